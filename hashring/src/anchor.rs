@@ -243,7 +243,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
             let needed = usize::from(self.capacity) + 1;
             return Err(Refused::NoRoom { needed });
         }
-        self.take_back(node);
+        self.undo_free(node);
         Ok(())
     }
 
@@ -286,7 +286,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
     }
 
     /// Undoes the most recent [`free`](Self::free) that is still in effect.
-    fn take_back(&mut self, node: I) {
+    fn undo_free(&mut self, node: I) {
         let left = self.working;
         let number = self.place(left).map_or(left, |slot| slot.order);
         let Some(Place {
@@ -349,7 +349,7 @@ impl Draws {
     #[inline]
     #[expect(
         clippy::cast_possible_truncation,
-        reason = "a part of 16 bits has no more"
+        reason = "the result is below `end`, a u16"
     )]
     const fn below(self, end: u16) -> u16 {
         let mixed = self.0 ^ (end as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);

@@ -29,8 +29,9 @@
 //!
 //! *Failed* is the fraction of requests that fail at 80 % utilisation if one node fails fast, with
 //! [`Caution::NONE`]. With the default caution it is below 0.1 % for every policy. *Same node* is
-//! the fraction that went to the node that had served the same key before. `cargo test -p hashring
-//! --test properties balance::table` checks these figures.
+//! the fraction that went to the node that had served the same key before.
+//!
+//! `cargo test -p hashring --test properties balance::table` checks these figures.
 //!
 //! | policy | alike | ten balancers | one slow | weights say so | failed | same node |
 //! |---|---|---|---|---|---|---|

@@ -21,7 +21,7 @@ pub(crate) const fn halves(number: u64) -> (u32, u32) {
 
 /// The low 64 bits.
 #[inline]
-#[expect(clippy::cast_possible_truncation, reason = "the lower half is meant")]
+#[expect(clippy::cast_possible_truncation, reason = "truncation is intended")]
 pub(crate) const fn low(number: u128) -> u64 {
     number as u64
 }

@@ -50,7 +50,7 @@ pub use types::{
 
 /// How far an adoption raises the generation. It must exceed any generation that a lost shard may
 /// have issued unnoticed.
-const ADOPTION_LEAP: u32 = 256;
+const ADOPTION_GAP: u32 = 256;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -414,7 +414,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
     /// # Errors
     /// The slots do not exist, or the generation would overflow.
     pub fn adopt(&mut self, slots: Slots) -> Result<(), StepError> {
-        let generation = generation_after(&self.slots, ADOPTION_LEAP)?;
+        let generation = generation_after(&self.slots, ADOPTION_GAP)?;
         let adopted = Slot::held(Claim {
             generation,
             owner: self.id,
@@ -474,21 +474,22 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
     }
 
     fn entry(&mut self, source: u16) -> Result<&mut Inbound, StepError> {
-        let mut places = self.inbound.iter_mut();
-        let place = places.find(|place| place.is_none_or(|from| from.source == source));
+        let mut entry_slots = self.inbound.iter_mut();
+        let entry_slot =
+            entry_slots.find(|entry_slot| entry_slot.is_none_or(|from| from.source == source));
         let new = Inbound {
             source,
             closed: 0,
             open: None,
         };
-        Ok(place.ok_or(StepError::Exhausted)?.get_or_insert(new))
+        Ok(entry_slot.ok_or(StepError::Exhausted)?.get_or_insert(new))
     }
 }
 
-fn generation_after(slots: &[Slot], leap: u32) -> Result<u32, StepError> {
+fn generation_after(slots: &[Slot], gap: u32) -> Result<u32, StepError> {
     let highest = slots.iter().map(|slot| slot.generation).max();
     highest
         .unwrap_or(0)
-        .checked_add(leap)
+        .checked_add(gap)
         .ok_or(StepError::Exhausted)
 }

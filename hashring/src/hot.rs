@@ -122,13 +122,13 @@ impl<const N: usize> HotKeys<N> {
         let mut ranked = [0; N];
         let (mut rest, mut order) = (slots.as_mut_slice(), ranked.as_mut_slice());
         let mut rank = 0;
-        while let (Some((slot, slots)), Some((place, places))) =
+        while let (Some((slot, slots)), Some((entry, entries))) =
             (rest.split_first_mut(), order.split_first_mut())
         {
             slot.rank = rank;
-            *place = rank;
+            *entry = rank;
             rank += 1;
-            (rest, order) = (slots, places);
+            (rest, order) = (slots, entries);
         }
         Self {
             slots,
@@ -294,12 +294,12 @@ impl<const N: usize> HotKeys<N> {
 
     /// Swaps the slot `number`, which has the rank `rank`, with the slot at the rank `first`.
     fn swap(&mut self, number: u16, rank: u16, first: usize) {
-        let Some(place) = self.ranked.get_mut(first) else {
+        let Some(entry) = self.ranked.get_mut(first) else {
             return;
         };
-        let other = core::mem::replace(place, number);
-        if let Some(place) = self.ranked.get_mut(usize::from(rank)) {
-            *place = other;
+        let other = core::mem::replace(entry, number);
+        if let Some(entry) = self.ranked.get_mut(usize::from(rank)) {
+            *entry = other;
         }
         let first = self
             .slots

@@ -100,9 +100,9 @@ impl Placement for JumpBack {
         let lower = jumps & half;
         // Consecutive jumps take their targets from different halves of the word, so that they are
         // independent.
-        let (other, place) = halves(word.rotate_left(lower.count_ones() % 2 * 32));
-        let places = below(lower);
-        let lower = (lower & !places) | (place & places);
+        let (other, target) = halves(word.rotate_left(lower.count_ones() % 2 * 32));
+        let mask = below(lower);
+        let lower = (lower & !mask) | (target & mask);
         let last = select_unpredictable(jumps & top == 0, 0, top | (other & half));
         let last = back_below(last, count, key);
         select_unpredictable(last > half, last, lower)

@@ -155,18 +155,18 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>, P: Program> Ring<I
         memory: M,
         servers: &[Server<'a, I>],
         count: impl Fn(&Server<'a, I>) -> u64,
-        essence: impl Fn(&'a [u8]) -> &'a [u8],
+        normalise: impl Fn(&'a [u8]) -> &'a [u8],
         positions: impl Fn(&'a [u8]) -> Positions,
     ) -> Result<Self, Refused<I>> {
         let mut points = 0_u64;
-        for (place, server) in servers.iter().enumerate() {
+        for (index, server) in servers.iter().enumerate() {
             let count = count(server);
             if count == 0 {
                 return Err(Refused::ZeroWeight(server.node));
             }
-            let name = essence(server.name);
-            let mut before = servers.iter().take(place);
-            if before.any(|other| other.node == server.node || essence(other.name) == name) {
+            let name = normalise(server.name);
+            let mut before = servers.iter().take(index);
+            if before.any(|other| other.node == server.node || normalise(other.name) == name) {
                 return Err(Refused::Duplicate(server.node));
             }
             points = points.checked_add(count).ok_or(Refused::Overweight)?;
@@ -185,7 +185,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>, P: Program> Ring<I
         }
         let points = servers.iter().flat_map(|server| {
             let count = usize::try_from(count(server)).unwrap_or(usize::MAX);
-            let positions = positions(essence(server.name)).take(count);
+            let positions = positions(normalise(server.name)).take(count);
             positions.map(|position| Point::new(position, server.node))
         });
         // Coinciding points of one server count as one, as in the other programs.
@@ -211,7 +211,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P> Placement for Ring<I, M, P> {
     fn nodes(&self) -> impl Iterator<Item = I> {
         let points = || self.table.points().map(|point| point.node);
         let first =
-            move |(place, node): &(usize, I)| !points().take(*place).any(|before| before == *node);
+            move |(index, node): &(usize, I)| !points().take(*index).any(|before| before == *node);
         let nodes = points().enumerate().filter(first);
         nodes.map(|(_, node)| node).take(self.server_count)
     }

@@ -173,7 +173,7 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Maglev<I, M> {
     #[inline]
     fn owner(&self, key: Key) -> I {
         let table = self.table();
-        let entry = ranges::piece_at(key.position(), ranges::count(table));
+        let entry = ranges::range_at(key.position(), ranges::count(table));
         table
             .get(ranges::index(entry))
             .copied()
@@ -191,7 +191,7 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Maglev<I, M> {
 
     /// All entries once, starting at that of the key and wrapping around.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
-        ranges::once_round(self.table(), key.position())
+        ranges::wrapping_from(self.table(), key.position())
     }
 }
 

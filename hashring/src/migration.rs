@@ -159,7 +159,7 @@ pub struct Pace {
 /// }
 /// assert!(migration.progress().is_done());
 /// assert_eq!(migration.route(Key::at(u32::MAX)), Route::One(3));
-/// assert_eq!(now, Duration::from_millis(500)); // The second piece had to wait for the first.
+/// assert_eq!(now, Duration::from_millis(500)); // The rate limit delayed the second chunk.
 /// ```
 #[doc(alias = "resharding")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -167,7 +167,7 @@ pub struct Pace {
 pub struct Migration<Old: Ranged, New, const W: usize, const K: usize = 1> {
     plan: Plan<Old, New, K>,
     pace: Pace,
-    pieces: [Option<Piece<Old::Node>>; W],
+    pieces: [Option<Chunk<Old::Node>>; W],
     /// The rest of the move that is being split into chunks, or `None` if no move is left.
     next: Option<Move<Old::Node>>,
     /// The next replica to move for the positions that were opened last, and its index.
@@ -185,7 +185,7 @@ pub struct Migration<Old: Ranged, New, const W: usize, const K: usize = 1> {
 /// A chunk whose keys have two owners.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-struct Piece<I> {
+struct Chunk<I> {
     moving: Move<I>,
     begun: Duration,
     state: State,
@@ -202,7 +202,7 @@ enum State {
     Moved,
 }
 
-impl<I> Piece<I> {
+impl<I> Chunk<I> {
     fn retry_at(&self) -> Option<Duration> {
         match self.state {
             State::Failed { retry_at } => Some(retry_at),
@@ -257,12 +257,12 @@ where
         }
         let now = self.now;
         let mut waiting = self.pieces.iter_mut().flatten();
-        if let Some(piece) = waiting.find(|piece| piece.retry_at().is_some_and(|at| at <= now)) {
-            piece.state = State::Copying;
-            piece.begun = now;
-            return Some(piece.moving);
+        if let Some(chunk) = waiting.find(|chunk| chunk.retry_at().is_some_and(|at| at <= now)) {
+            chunk.state = State::Copying;
+            chunk.begun = now;
+            return Some(chunk.moving);
         }
-        let slot = self.pieces.iter_mut().find(|piece| piece.is_none())?;
+        let slot = self.pieces.iter_mut().find(|chunk| chunk.is_none())?;
         let (moving, before) = match self.copy {
             Some(copy) => copy,
             None => {
@@ -277,7 +277,7 @@ where
         let index = before + 1;
         let copy = (index < K).then(|| self.plan.move_at(moving.positions, index));
         self.copy = copy.flatten().map(|copy| (copy, index));
-        *slot = Some(Piece {
+        *slot = Some(Chunk {
             moving,
             begun: now,
             state: State::Copying,
@@ -294,7 +294,7 @@ where
             Duration::ZERO
         } else {
             let waiting = self.pieces.iter().flatten();
-            waiting.filter_map(Piece::retry_at).min()?
+            waiting.filter_map(Chunk::retry_at).min()?
         };
         let at = at.max(self.paid);
         // The deadline may come from a wrong clock reading, which only another reading can reveal.
@@ -304,38 +304,38 @@ where
 
     /// Reports that the new owner has the whole chunk, whose size was `size`. Reports for chunks
     /// that are not in flight are ignored.
-    pub fn handle_moved(&mut self, now: Duration, piece: Move<Old::Node>, size: u64) {
+    pub fn handle_moved(&mut self, now: Duration, chunk: Move<Old::Node>, size: u64) {
         self.advance(now);
-        let price = price(size, self.pace.rate);
-        let Some(piece) = self.piece(piece) else {
+        let copy_time = copy_time(size, self.pace.rate);
+        let Some(chunk) = self.chunk(chunk) else {
             return;
         };
-        piece.state = State::Moved;
-        let begun = piece.begun;
-        self.paid = self.paid.max(begun).saturating_add(price);
+        chunk.state = State::Moved;
+        let begun = chunk.begun;
+        self.paid = self.paid.max(begun).saturating_add(copy_time);
         let moved = self.progress().moved;
         for slot in &mut self.pieces {
-            *slot = slot.filter(|piece| piece.state != State::Moved || first(piece.moving) > moved);
+            *slot = slot.filter(|chunk| chunk.state != State::Moved || first(chunk.moving) > moved);
         }
     }
 
     /// Reports that the chunk was not completely copied. It is retried after a pause, and its keys
     /// keep two owners meanwhile.
-    pub fn handle_failed(&mut self, now: Duration, piece: Move<Old::Node>) {
+    pub fn handle_failed(&mut self, now: Duration, chunk: Move<Old::Node>) {
         self.advance(now);
         let retry_at = self.now.saturating_add(self.pace.retry_after);
-        if let Some(piece) = self.piece(piece) {
-            piece.state = State::Failed { retry_at };
+        if let Some(chunk) = self.chunk(chunk) {
+            chunk.state = State::Failed { retry_at };
         }
     }
 
     /// Reports that the chunks in flight will get no report, for example because their futures were
     /// cancelled. Each is retried as soon as the rate allows, and a late copy is harmless.
     pub fn handle_abandoned(&mut self) {
-        for piece in self.pieces.iter_mut().flatten() {
-            if piece.state == State::Copying {
+        for chunk in self.pieces.iter_mut().flatten() {
+            if chunk.state == State::Copying {
                 let retry_at = Duration::ZERO;
-                piece.state = State::Failed { retry_at };
+                chunk.state = State::Failed { retry_at };
             }
         }
     }
@@ -367,9 +367,9 @@ where
     pub fn progress(&self) -> Progress {
         let next = self.next.map_or(Progress::END, first);
         let mut moved = self.copy.map_or(next, |(copy, _)| first(copy));
-        for piece in self.pieces.iter().flatten() {
-            if piece.state != State::Moved {
-                moved = moved.min(first(piece.moving));
+        for chunk in self.pieces.iter().flatten() {
+            if chunk.state != State::Moved {
+                moved = moved.min(first(chunk.moving));
             }
         }
         Progress {
@@ -384,9 +384,9 @@ where
         if let Reading::Corrected { by } = self.clock.observe(reading) {
             move_back(&mut self.now, by);
             move_back(&mut self.paid, by);
-            for piece in self.pieces.iter_mut().flatten() {
-                move_back(&mut piece.begun, by);
-                if let State::Failed { retry_at } = &mut piece.state {
+            for chunk in self.pieces.iter_mut().flatten() {
+                move_back(&mut chunk.begun, by);
+                if let State::Failed { retry_at } = &mut chunk.state {
                     move_back(retry_at, by);
                 }
             }
@@ -395,9 +395,9 @@ where
     }
 
     /// The chunk in flight that a report refers to.
-    fn piece(&mut self, moving: Move<Old::Node>) -> Option<&mut Piece<Old::Node>> {
+    fn chunk(&mut self, moving: Move<Old::Node>) -> Option<&mut Chunk<Old::Node>> {
         let mut pieces = self.pieces.iter_mut().flatten();
-        pieces.find(|piece| piece.moving == moving && piece.state != State::Moved)
+        pieces.find(|chunk| chunk.moving == moving && chunk.state != State::Moved)
     }
 }
 
@@ -409,7 +409,7 @@ fn first<I>(moving: Move<I>) -> u64 {
 fn cut<I: Copy>(moving: Move<I>, positions_max: NonZeroU32) -> (Move<I>, Option<Move<I>>) {
     let Positions { first, last } = moving.positions;
     let end = first.saturating_add(positions_max.get() - 1).min(last);
-    let piece = Positions { first, last: end };
+    let chunk = Positions { first, last: end };
     let left = (end < last).then(|| Positions {
         first: end.saturating_add(1),
         last,
@@ -418,7 +418,7 @@ fn cut<I: Copy>(moving: Move<I>, positions_max: NonZeroU32) -> (Move<I>, Option<
         positions,
         ..moving
     };
-    (with(piece), left.map(with))
+    (with(chunk), left.map(with))
 }
 
 /// Subtracts in microseconds, because core's subtraction of durations links a path to a panic.
@@ -428,7 +428,7 @@ fn move_back(time: &mut Duration, by: clocks::Duration) {
 }
 
 /// How long it takes to copy `size` at `rate`, rounded up to microseconds.
-fn price(size: u64, rate: NonZeroU64) -> Duration {
+fn copy_time(size: u64, rate: NonZeroU64) -> Duration {
     let rest = size % rate;
     let micros = match rest.checked_mul(1_000_000) {
         Some(product) => product.div_ceil(rate.get()),

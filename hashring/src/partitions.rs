@@ -46,7 +46,7 @@ use core::marker::PhantomData;
 use core::ops::RangeInclusive;
 
 use crate::{Basis, Identifier, Key, Placement, Ranged, Refused, Weighted, basis};
-use bound::Room;
+use bound::Quotas;
 
 /// The owners of all partitions, in the memory `M`: an array, a borrowed slice, a `Vec`, or a
 /// constant. Its length is the number of partitions.
@@ -130,9 +130,9 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>, B: Basis> Partitions<I, M, B> {
         N: Copy + Into<Weighted<I>>,
     {
         let partitions = ranges::count(memory.as_ref());
-        let mut room = Room::new(nodes, partitions, excess_percent, scratch)?;
+        let mut quotas = Quotas::new(nodes, partitions, excess_percent, scratch)?;
         for (partition, owner) in (0..partitions).zip(memory.as_mut()) {
-            *owner = room.place(partition, source).unwrap_or(*owner);
+            *owner = quotas.place(partition, source).unwrap_or(*owner);
         }
         Self::wrap(memory)
     }
@@ -168,7 +168,7 @@ impl<I: Identifier, M: AsRef<[I]>, B> Partitions<I, M, B> {
     #[inline]
     #[must_use]
     pub fn partition(&self, key: Key) -> u32 {
-        ranges::piece_at(key.position(), self.count())
+        ranges::range_at(key.position(), self.count())
     }
 
     /// The owner of `partition`, or `None` if there is no such partition.
@@ -248,20 +248,20 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>> Partitions<I, M, basis::History>
         N: Copy + Into<Weighted<I>>,
     {
         let partitions = self.count();
-        let mut room = Room::new(nodes, partitions, excess_percent, scratch)?;
+        let mut quotas = Quotas::new(nodes, partitions, excess_percent, scratch)?;
         for owner in self.owners() {
-            if let Some(left) = room.left(*owner) {
+            if let Some(left) = quotas.left(*owner) {
                 *left -= 1;
             }
         }
         let mut moved = 0;
         for (partition, owner) in (0..partitions).zip(self.owners.as_mut()) {
-            match room.left(*owner) {
+            match quotas.left(*owner) {
                 Some(left) if *left >= 0 => continue,
                 Some(left) => *left += 1,
                 None => {}
             }
-            *owner = room.place(partition, source).unwrap_or(*owner);
+            *owner = quotas.place(partition, source).unwrap_or(*owner);
             moved += 1;
         }
         Ok(moved)
@@ -288,7 +288,7 @@ impl<I: Identifier, M: AsRef<[I]>, B: Basis> Placement for Partitions<I, M, B> {
 
     /// The owners of all partitions, starting at that of the key and wrapping around.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
-        ranges::once_round(self.owners(), key.position())
+        ranges::wrapping_from(self.owners(), key.position())
     }
 }
 

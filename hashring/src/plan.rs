@@ -183,7 +183,7 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
 
     /// The move of the replica with this index. The owners must be the same throughout `positions`.
     pub(crate) fn move_at(&self, positions: Positions, index: usize) -> Option<Move<Old::Node>> {
-        let (holders, _) = self.piece(positions.first);
+        let (holders, _) = self.holders_at(positions.first);
         let (before, after) = holders?;
         let change = Change {
             positions,
@@ -207,13 +207,13 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
     fn change_from(&self, position: u32) -> Option<Change<Old::Node, K>> {
         let mut first = position;
         loop {
-            let (owners, mut last) = self.piece(first);
+            let (owners, mut last) = self.holders_at(first);
             let Some((before, after)) = owners else {
                 first = last.checked_add(1)?;
                 continue;
             };
             while let Some(next) = last.checked_add(1) {
-                let (same, end) = self.piece(next);
+                let (same, end) = self.holders_at(next);
                 if same != owners {
                     break;
                 }
@@ -229,8 +229,8 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
 
     /// The old and new holders at `position` if they differ, and the last position of their common
     /// range.
-    #[expect(clippy::type_complexity, reason = "it is taken apart at once")]
-    fn piece(
+    #[expect(clippy::type_complexity, reason = "callers destructure it at once")]
+    fn holders_at(
         &self,
         position: u32,
     ) -> (Option<(Holders<Old::Node, K>, Holders<Old::Node, K>)>, u32) {
@@ -243,7 +243,7 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
             .min(self.new.piece_end(position));
         // Guarantee progress even if a placement returns an end before `position`.
         (
-            (!before.are(after)).then_some((before, after)),
+            (!before.same_nodes(after)).then_some((before, after)),
             end.max(position),
         )
     }

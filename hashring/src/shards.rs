@@ -179,11 +179,11 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
     }
 
     fn at(&self, index: usize) -> Shard<&K, &I> {
-        let border = |index: usize| self.later.get(index).map(|(start, _)| start);
+        let boundary = |index: usize| self.later.get(index).map(|(start, _)| start);
         let owned = self.owned(index);
         Shard {
-            start: index.checked_sub(1).and_then(border),
-            end: border(index),
+            start: index.checked_sub(1).and_then(boundary),
+            end: boundary(index),
             owner: &owned.by,
             generation: owned.generation,
         }

@@ -58,8 +58,8 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
     /// Nothing else reveals that a change was lost or reordered.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
-        self.saved().fold(u64::from(self.capacity), |sum, piece| {
-            hash::mix64(match piece {
+        self.saved().fold(u64::from(self.capacity), |sum, entry| {
+            hash::mix64(match entry {
                 Saved::Free(place) => hash::mix64(sum) ^ u64::from(place),
                 Saved::Node(node) => !hash::mix64(sum) ^ node.into(),
             })
@@ -99,20 +99,20 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
             return Err(NotRestored::Damaged);
         };
         let mut anchor = Self::all_working(memory, capacity, *any);
-        let mut pieces = saved.iter().peekable();
+        let mut entries = saved.iter().peekable();
         while let Some(Saved::Free(number)) =
-            pieces.next_if(|piece| matches!(piece, Saved::Free(_)))
+            entries.next_if(|entry| matches!(entry, Saved::Free(_)))
         {
-            let works =
+            let is_working =
                 *number < capacity && anchor.place(*number).is_some_and(|place| place.left == 0);
-            if !works {
+            if !is_working {
                 return Err(NotRestored::Damaged);
             }
             anchor.free(*number);
         }
         let working = anchor.places.as_mut().iter_mut().take(capacity.into());
-        for (place, piece) in working.filter(|place| place.left == 0).zip(pieces) {
-            match piece {
+        for (place, entry) in working.filter(|place| place.left == 0).zip(entries) {
+            match entry {
                 Saved::Node(node) => place.node = *node,
                 Saved::Free(_) => return Err(NotRestored::Damaged),
             }

@@ -42,27 +42,27 @@ impl<P: Placement> Policy<P::Node> for BoundedLoad<P> {
     type Note = ();
 
     fn choose(&mut self, open: &mut Open<'_, P::Node, ()>, key: Key) -> Option<usize> {
-        let room = Room::of(open, self.excess_percent);
+        let limit = LoadLimit::of(open, self.excess_percent);
         let offered = self
             .placement
             .offers(key)
             .filter_map(|id| open.place(id))
-            .find(|place| room.is_at(open, *place));
+            .find(|place| limit.has_room_at(open, *place));
         offered.or_else(|| {
             let mut places = open.in_turn().map(|(place, _)| place);
-            places.find(|place| room.is_at(open, *place))
+            places.find(|place| limit.has_room_at(open, *place))
         })
     }
 }
 
 /// The total load, including the new request, and the total capacity.
-struct Room {
+struct LoadLimit {
     /// In hundredths of a request, including the excess.
     requests: u128,
     capacity: u128,
 }
 
-impl Room {
+impl LoadLimit {
     fn of<I: Identifier>(open: &Open<'_, I, ()>, excess_percent: u16) -> Self {
         let (in_flight, capacity) =
             open.in_turn()
@@ -80,7 +80,7 @@ impl Room {
 
     /// Whether the node is below its limit. An integer is below the exact limit if and only if it
     /// is below the limit rounded up.
-    fn is_at<I: Identifier>(&self, open: &Open<'_, I, ()>, place: usize) -> bool {
+    fn has_room_at<I: Identifier>(&self, open: &Open<'_, I, ()>, place: usize) -> bool {
         open.at(place).is_some_and(|node| {
             u128::from(node.in_flight()) * 100 * self.capacity
                 < self.requests * u128::from(open.capacity(node))

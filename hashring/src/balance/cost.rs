@@ -35,12 +35,12 @@ impl Cost for InFlight {
 
 /// The ratio of a cost to a capacity.
 #[derive(Clone, Copy)]
-pub(super) struct Price {
+pub(super) struct CostRatio {
     pub(super) cost: u64,
     pub(super) capacity: u64,
 }
 
-impl Price {
+impl CostRatio {
     /// Greater than any other ratio.
     pub(super) const INFINITE: Self = Self {
         cost: 1,

@@ -9,7 +9,7 @@ const ONE: u64 = 1 << 32;
 
 /// 0.1699 with 16 fractional bits: the coefficient of the parabola that corrects the chord from 1
 /// to 1/2, which lies above the decay curve.
-const BULGE: u64 = 11_132;
+const CURVATURE: u64 = 11_132;
 
 /// Exponential decay with a given half-life.
 ///
@@ -39,7 +39,7 @@ impl HalfLife {
     pub(super) fn left(self, value: u64, elapsed: u64) -> u64 {
         let halvings = u128::from(elapsed) * u128::from(self.rate);
         let (whole, part) = (halvings >> 64, low(halvings) >> 48);
-        let left = ONE - (part << 15) - ((part * (65_536 - part) * BULGE) >> 16);
+        let left = ONE - (part << 15) - ((part * (65_536 - part) * CURVATURE) >> 16);
         let shift = low(whole.min(64)) + 32;
         low((u128::from(value) * u128::from(left)) >> shift)
     }

@@ -8,10 +8,10 @@ use super::decay::{HalfLife, nanos};
 pub(super) const REQUEST: u64 = 256;
 
 /// A node's full capacity per unit of weight. During a slow start it has a fraction of this.
-const TRUSTED: u64 = 256;
+const FULL_CAPACITY: u64 = 256;
 
 /// The capacity at the beginning of a slow start: a tenth.
-const NEWCOMER: u64 = 26;
+const INITIAL_CAPACITY: u64 = 26;
 
 /// The ejection time doubles at most this often, to 256 times its initial value.
 const DOUBLINGS_MAX: u32 = 8;
@@ -103,7 +103,7 @@ pub(super) struct Health {
     /// The node gets no requests before this time.
     closed_until: u64,
     /// The end of the slow start.
-    trusted_at: u64,
+    slow_start_end: u64,
     /// The failure penalty as of the last failure.
     failure_load: u64,
     failed_at: u64,
@@ -117,7 +117,7 @@ impl Health {
     pub(super) fn new(now: u64, rules: &Rules) -> Self {
         Self {
             closed_until: now,
-            trusted_at: now.saturating_add(rules.slow_start_time),
+            slow_start_end: now.saturating_add(rules.slow_start_time),
             failure_load: 0,
             failed_at: 0,
             failures: 0,
@@ -131,7 +131,7 @@ impl Health {
         if !self.is_suspended() {
             self.closed_until = 0;
         }
-        (self.trusted_at, self.failure_load) = (0, 0);
+        (self.slow_start_end, self.failure_load) = (0, 0);
     }
 
     pub(super) fn suspend(&mut self) {
@@ -149,7 +149,7 @@ impl Health {
     }
 
     pub(super) fn succeeded(&mut self, began: u64) {
-        if self.is_told_by(began) {
+        if self.counts_outcome(began) {
             self.failures = 0;
             self.ejections = 0;
         }
@@ -160,7 +160,7 @@ impl Health {
             .failures_left(now, rules)
             .saturating_add(rules.failure_load);
         self.failed_at = now;
-        if !self.is_told_by(began) {
+        if !self.counts_outcome(began) {
             return;
         }
         self.failures = self.failures.saturating_add(1);
@@ -170,13 +170,13 @@ impl Health {
                 .saturating_mul(1 << self.ejections.min(DOUBLINGS_MAX));
             self.ejections = self.ejections.saturating_add(1);
             self.closed_until = now.saturating_add(time).min(LATEST);
-            self.trusted_at = self.closed_until.saturating_add(rules.slow_start_time);
+            self.slow_start_end = self.closed_until.saturating_add(rules.slow_start_time);
         }
     }
 
     /// Whether the outcome of a request that started at `began` counts. Requests from before the
     /// end of an ejection do not, so that a hundred that fail together cause one ejection.
-    fn is_told_by(&self, began: u64) -> bool {
+    fn counts_outcome(&self, began: u64) -> bool {
         self.closed_until <= began
     }
 
@@ -193,9 +193,9 @@ impl Health {
 
     /// The fraction of its weight that the node can take now, in units of 1/256.
     #[inline]
-    pub(super) fn trust(&self, now: u64, rules: &Rules) -> u64 {
-        match self.trusted_at.saturating_sub(now) {
-            0 => TRUSTED,
+    pub(super) fn ramp_up(&self, now: u64, rules: &Rules) -> u64 {
+        match self.slow_start_end.saturating_sub(now) {
+            0 => FULL_CAPACITY,
             missing => slow_start(missing, rules.slow_start_time),
         }
     }
@@ -204,6 +204,8 @@ impl Health {
 #[cold]
 fn slow_start(missing: u64, time: u64) -> u64 {
     // Divide the slow start into 256 steps, so that the result is below 256.
-    let step = (time / TRUSTED).max(1);
-    TRUSTED.saturating_sub(missing / step).max(NEWCOMER)
+    let step = (time / FULL_CAPACITY).max(1);
+    FULL_CAPACITY
+        .saturating_sub(missing / step)
+        .max(INITIAL_CAPACITY)
 }

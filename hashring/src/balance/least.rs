@@ -1,6 +1,6 @@
 //! The least-cost policy.
 
-use super::cost::{Cost, InFlight, Price};
+use super::cost::{Cost, CostRatio, InFlight};
 use super::node::{Node, Open};
 use super::policy::{Lesson, Policy};
 use crate::{Identifier, Key};
@@ -45,11 +45,11 @@ pub(super) fn least<I: Identifier, C: Cost>(
     cost: &C,
     open: &Open<'_, I, C::Note>,
 ) -> Option<usize> {
-    let nobody = (None, Price::INFINITE);
-    let (best, _) = open.in_turn().fold(nobody, |best, (place, node)| {
-        let price = price(cost, open, node);
-        match price.is_below(best.1) {
-            true => (Some(place), price),
+    let none_yet = (None, CostRatio::INFINITE);
+    let (best, _) = open.in_turn().fold(none_yet, |best, (index, node)| {
+        let cost_ratio = cost_ratio(cost, open, node);
+        match cost_ratio.is_below(best.1) {
+            true => (Some(index), cost_ratio),
             false => best,
         }
     });
@@ -57,12 +57,12 @@ pub(super) fn least<I: Identifier, C: Cost>(
 }
 
 #[inline]
-pub(super) fn price<I: Identifier, C: Cost>(
+pub(super) fn cost_ratio<I: Identifier, C: Cost>(
     cost: &C,
     open: &Open<'_, I, C::Note>,
     node: &Node<I, C::Note>,
-) -> Price {
-    Price {
+) -> CostRatio {
+    CostRatio {
         cost: cost.cost(&node.note, open.load(node), open.now_nanos()),
         capacity: open.capacity(node),
     }

@@ -41,7 +41,7 @@ impl<I: Identifier, T> Node<I, T> {
 
     #[inline]
     fn capacity(&self, now: u64, rules: &Rules) -> u64 {
-        u64::from(self.weight) * self.health.trust(now, rules)
+        u64::from(self.weight) * self.health.ramp_up(now, rules)
     }
 }
 

@@ -17,6 +17,6 @@ impl<I: Identifier> Policy<I> for RoundRobin {
 
     #[inline]
     fn choose(&mut self, open: &mut Open<'_, I, ()>, _: Key) -> Option<usize> {
-        open.in_turn().next().map(|(place, _)| place)
+        open.in_turn().next().map(|(index, _)| index)
     }
 }

@@ -31,23 +31,23 @@ impl<I: Identifier> Policy<I> for SmoothRoundRobin {
 
     fn choose(&mut self, open: &mut Open<'_, I, i64>, _: Key) -> Option<usize> {
         let (mut total, mut sum) = (0, 0);
-        for (_, capacity, owed) in open.shares() {
+        for (_, capacity, credit) in open.shares() {
             total += capacity.cast_signed();
-            sum += *owed;
+            sum += *credit;
         }
         if total != self.total || sum != 0 {
-            self.settle(open, total);
+            self.rescale(open, total);
         }
         let mut most: Option<(usize, &mut i64)> = None;
-        for (place, capacity, owed) in open.shares().filter(|(_, capacity, _)| *capacity > 0) {
-            *owed += capacity.cast_signed();
-            if most.as_ref().is_none_or(|(_, most)| *owed > **most) {
-                most = Some((place, owed));
+        for (index, capacity, credit) in open.shares().filter(|(_, capacity, _)| *capacity > 0) {
+            *credit += capacity.cast_signed();
+            if most.as_ref().is_none_or(|(_, most)| *credit > **most) {
+                most = Some((index, credit));
             }
         }
-        let (place, owed) = most?;
-        *owed -= total;
-        Some(place)
+        let (index, credit) = most?;
+        *credit -= total;
+        Some(index)
     }
 }
 
@@ -55,17 +55,17 @@ impl SmoothRoundRobin {
     /// Rescales the credits to a new total weight, and spreads the credit of removed nodes over the
     /// rest, so that the sum is 0 again.
     #[cold]
-    fn settle<I: Identifier>(&mut self, open: &mut Open<'_, I, i64>, total: i64) {
+    fn rescale<I: Identifier>(&mut self, open: &mut Open<'_, I, i64>, total: i64) {
         let (old, new) = (i128::from(self.total.max(1)), i128::from(total));
         let mut missing = 0;
-        for (_, _, owed) in open.shares() {
-            *owed = i64::try_from(i128::from(*owed) * new / old).unwrap_or(0);
-            missing -= *owed;
+        for (_, _, credit) in open.shares() {
+            *credit = i64::try_from(i128::from(*credit) * new / old).unwrap_or(0);
+            missing -= *credit;
         }
         let count = i64::try_from(open.places()).unwrap_or(i64::MAX).max(1);
         let (each, mut rest) = (missing / count, missing % count);
-        for (_, _, owed) in open.shares() {
-            *owed += each + rest.signum();
+        for (_, _, credit) in open.shares() {
+            *credit += each + rest.signum();
             rest -= rest.signum();
         }
         self.total = total;

@@ -1,7 +1,7 @@
 //! The power-of-two-choices policy.
 
 use super::cost::{Cost, InFlight};
-use super::least::{least, price};
+use super::least::{cost_ratio, least};
 use super::node::Open;
 use super::policy::{Lesson, Policy};
 use super::random::Random;
@@ -47,7 +47,8 @@ impl<I: Identifier, C: Cost> Policy<I> for TwoChoices<C> {
             let (one, other) = self.random.pair(count);
             let (one, other) = (one as usize, other as usize);
             if let (Some(a), Some(b)) = (open.at(one), open.at(other)) {
-                let is_other = price(&self.cost, open, b).is_below(price(&self.cost, open, a));
+                let is_other =
+                    cost_ratio(&self.cost, open, b).is_below(cost_ratio(&self.cost, open, a));
                 return Some(if is_other { other } else { one });
             }
         }

@@ -5,7 +5,7 @@ const POLYNOMIAL: u32 = 0xedb8_8320;
 
 /// Each nibble's contribution to the CRC of a 32-bit word, with one row per nibble position. A word
 /// takes eight independent lookups, and the table takes 512 bytes.
-static HALF_BYTES: [[u32; 16]; 8] = half_bytes();
+static NIBBLE_TABLE: [[u32; 16]; 8] = nibble_table();
 
 /// The CRC-32 of Ethernet, zip and PNG, which nginx hashes keys with.
 ///
@@ -42,10 +42,10 @@ pub(crate) const fn crc32_on(before: u32, bytes: &[u8]) -> u32 {
 
 #[expect(
     clippy::indexing_slicing,
-    reason = "half a byte is below 16, which the compiler sees"
+    reason = "a nibble is below 16, which the compiler can prove"
 )]
 const fn after_word(word: u32) -> u32 {
-    let [a, b, c, d, e, f, g, h] = &HALF_BYTES;
+    let [a, b, c, d, e, f, g, h] = &NIBBLE_TABLE;
     a[(word & 15) as usize]
         ^ b[(word >> 4 & 15) as usize]
         ^ c[(word >> 8 & 15) as usize]
@@ -60,7 +60,7 @@ const fn after_word(word: u32) -> u32 {
     clippy::indexing_slicing,
     reason = "evaluated when the crate is compiled"
 )]
-const fn half_bytes() -> [[u32; 16]; 8] {
+const fn nibble_table() -> [[u32; 16]; 8] {
     let mut table = [[0; 16]; 8];
     let mut entry = 0_u32;
     while entry < 128 {

@@ -11,7 +11,7 @@ use crate::bits::low;
 /// ```
 /// use hashring::{Key, hash::sip24};
 ///
-/// let secret = [7; 16]; // In earnest: random, and from your configuration.
+/// let secret = [7; 16]; // In production: random, from your configuration.
 /// let key = Key::new(sip24(&secret, b"/whatever/they/send"));
 /// # assert_ne!(key, Key::new(sip24(&[8; 16], b"/whatever/they/send")));
 /// ```

@@ -144,15 +144,15 @@ fn round<const STRIDE: usize, const FIRST: usize>(
     state: [u32; 4],
     words: &[u32; 16],
     sines: &[u32; 16],
-    turns: [u32; 4],
+    rotations: [u32; 4],
     mix: impl Fn(u32, u32, u32) -> u32,
 ) -> [u32; 4] {
     let [mut a, mut b, mut c, mut d] = state;
     for (step, sine) in sines.iter().enumerate() {
         let word = words[(STRIDE * step + FIRST) % 16];
         let sum = a.wrapping_add(mix(b, c, d)).wrapping_add(*sine);
-        let turned = sum.wrapping_add(word).rotate_left(turns[step % 4]);
-        (a, b, c, d) = (d, b.wrapping_add(turned), b, c);
+        let rotated = sum.wrapping_add(word).rotate_left(rotations[step % 4]);
+        (a, b, c, d) = (d, b.wrapping_add(rotated), b, c);
     }
     [a, b, c, d]
 }

@@ -71,7 +71,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Memcach
             memory,
             servers,
             weighted_count(servers)?,
-            without_usual_port,
+            without_default_port,
             positions,
         )
     }
@@ -95,7 +95,7 @@ pub(super) fn weighted_count<I>(
     })
 }
 
-pub(super) fn without_usual_port(name: &[u8]) -> &[u8] {
+pub(super) fn without_default_port(name: &[u8]) -> &[u8] {
     name.strip_suffix(b":11211").unwrap_or(name)
 }
 
@@ -173,10 +173,10 @@ impl Single {
 
     /// The integer part, which must be below 2^64.
     const fn floor(self) -> u64 {
-        let places = self.exponent.unsigned_abs();
+        let shift = self.exponent.unsigned_abs();
         match self.exponent {
-            0.. => self.digits << places,
-            -63..0 => self.digits >> places,
+            0.. => self.digits << shift,
+            -63..0 => self.digits >> shift,
             _ => 0,
         }
     }

@@ -1,6 +1,6 @@
 //! The ring of twemproxy with its default hash.
 
-use super::memcached::{positions, weighted_count, without_usual_port};
+use super::memcached::{positions, weighted_count, without_default_port};
 use super::{Program, Ring, Server};
 use crate::ring::Point;
 use crate::{Identifier, Refused};
@@ -37,7 +37,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Twempro
             memory,
             servers,
             weighted_count(servers)?,
-            without_usual_port,
+            without_default_port,
             positions,
         )
     }

@@ -7,21 +7,21 @@ use crate::{Identifier, Key};
 /// A permutation with a starting offset and a fixed step. It visits every entry once, because the
 /// step is coprime with the table's length.
 #[derive(Clone, Copy)]
-pub(super) struct Walk {
+pub(super) struct Permutation {
     /// The next entry, below `entries`.
     pub(super) next: u32,
     /// At least 1, and below `entries` if that is more than 1.
     pub(super) step: u32,
 }
 
-impl Walk {
+impl Permutation {
     /// The walk of `node` over a table of `entries`.
     pub(super) fn new<I: Identifier>(node: I, entries: u32) -> Self {
         let (first, step) = halves(draw(node));
         let shorter = entries.saturating_sub(1);
         let mut step = 1 + part(shorter, step);
         // `entries - 1` is coprime with `entries`, so the search terminates.
-        while step < shorter && common_divisor(entries, step) > 1 {
+        while step < shorter && gcd(entries, step) > 1 {
             step += 1;
         }
         Self {
@@ -50,9 +50,9 @@ pub(super) fn home<I: Identifier>(node: I, table: &[I]) -> Option<usize> {
     // That is nearly always the very first one, which avoids computing the step.
     let first = part(entries, halves(draw(node)).0);
     Some(ranges::index(first)).filter(has).or_else(|| {
-        let mut walk = Walk::new(node, entries);
+        let mut order = Permutation::new(node, entries);
         (0..entries)
-            .map(|_| ranges::index(walk.advance(entries)))
+            .map(|_| ranges::index(order.advance(entries)))
             .find(has)
     })
 }
@@ -62,7 +62,7 @@ fn draw<I: Identifier>(node: I) -> u64 {
     Key::number(node.into()).again(1).hash()
 }
 
-const fn common_divisor(mut a: u32, mut b: u32) -> u32 {
+const fn gcd(mut a: u32, mut b: u32) -> u32 {
     while let Some(rest) = a.checked_rem(b) {
         (a, b) = (b, rest);
     }

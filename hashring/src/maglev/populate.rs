@@ -2,13 +2,13 @@
 
 use core::mem::swap;
 
-use super::{PER_SHARE, permutation::Walk};
+use super::{PER_SHARE, permutation::Permutation};
 use crate::bits::halves;
 use crate::partitions::ranges;
 use crate::{Identifier, Refused, Weighted, list};
 
 /// A node's state while the table is populated: its index in the list, the two fields of its
-/// [`Walk`], and its credit.
+/// [`Permutation`], and its credit.
 type Turn = [u32; WORDS];
 
 /// The words of a [`Turn`].
@@ -27,7 +27,7 @@ pub(super) fn fill<I: Identifier, N: Copy + Into<Weighted<I>>>(
         .and_then(|scratch| scratch.split_at_mut_checked(nodes.len().saturating_mul(WORDS)))
         .ok_or(Refused::NoRoom { needed })?;
     let (turns, _) = turns.as_chunks_mut::<WORDS>();
-    line_up(nodes, turns, ranges::count(table))?;
+    init_turns(nodes, turns, ranges::count(table))?;
     taken.fill(0);
     let mut left = ranges::count(table);
     while left > 0 {
@@ -53,13 +53,13 @@ fn check<I: Identifier, N: Copy + Into<Weighted<I>>>(
 }
 
 /// Prepares a turn for each node, in the order of the identifiers.
-fn line_up<I: Identifier, N: Copy + Into<Weighted<I>>>(
+fn init_turns<I: Identifier, N: Copy + Into<Weighted<I>>>(
     nodes: &[N],
     turns: &mut [Turn],
     entries: u32,
 ) -> Result<(), Refused<I>> {
-    for (place, turn) in (0..).zip(&mut *turns) {
-        *turn = [place, 0, 0, 0];
+    for (list_index, turn) in (0..).zip(&mut *turns) {
+        *turn = [list_index, 0, 0, 0];
     }
     let name = |turn: &Turn| node_of(nodes, turn).map(|weighted| weighted.node);
     sort(turns, name);
@@ -70,9 +70,9 @@ fn line_up<I: Identifier, N: Copy + Into<Weighted<I>>>(
             if before == Some(node) {
                 return Err(Refused::Duplicate(node));
             }
-            let Walk { next, step } = Walk::new(node, entries);
-            let [place, ..] = *turn;
-            *turn = [place, next, step, 0];
+            let Permutation { next, step } = Permutation::new(node, entries);
+            let [list_index, ..] = *turn;
+            *turn = [list_index, next, step, 0];
         }
         before = node;
     }
@@ -113,7 +113,7 @@ fn take_turn<I: Identifier, N: Copy + Into<Weighted<I>>>(
     };
     let entries = ranges::count(table);
     let [_, next, step, saved] = turn;
-    let mut walk = Walk {
+    let mut order = Permutation {
         next: *next,
         step: *step,
     };
@@ -124,13 +124,13 @@ fn take_turn<I: Identifier, N: Copy + Into<Weighted<I>>>(
         credit -= u64::from(weights);
         left -= 1;
         let free = (0..entries)
-            .map(|_| ranges::index(walk.advance(entries)))
+            .map(|_| ranges::index(order.advance(entries)))
             .find(|entry| take(taken, *entry));
         if let Some(entry) = free.and_then(|entry| table.get_mut(entry)) {
             *entry = node;
         }
     }
-    *next = walk.next;
+    *next = order.next;
     *saved = halves(credit).1;
     left
 }
@@ -153,6 +153,8 @@ fn node_of<I: Identifier, N: Copy + Into<Weighted<I>>>(
     nodes: &[N],
     turn: &Turn,
 ) -> Option<Weighted<I>> {
-    let [place, ..] = turn;
-    nodes.get(ranges::index(*place)).map(|node| (*node).into())
+    let [list_index, ..] = turn;
+    nodes
+        .get(ranges::index(*list_index))
+        .map(|node| (*node).into())
 }

@@ -89,7 +89,7 @@ impl Progress {
             key,
             || plan.old.holders(key),
             || plan.new.holders(key),
-            Holders::are,
+            Holders::same_nodes,
         )
     }
 

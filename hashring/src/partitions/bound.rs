@@ -7,12 +7,12 @@ use crate::{Identifier, Key, Placement, Refused, Weighted, list};
 ///
 /// Each node's bound is at least its share, and the shares add up to all partitions. So while a
 /// partition is unassigned, some node is below its bound, for any weights.
-pub(super) struct Room<'a, N> {
+pub(super) struct Quotas<'a, N> {
     nodes: &'a [N],
     left: &'a mut [i64],
 }
 
-impl<'a, N: Copy> Room<'a, N> {
+impl<'a, N: Copy> Quotas<'a, N> {
     /// Starts with no partitions assigned.
     pub(super) fn new<I: Identifier>(
         nodes: &'a [N],

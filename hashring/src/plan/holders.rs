@@ -56,7 +56,7 @@ impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
     }
 
     /// Whether both have the same nodes, in any order.
-    pub(crate) fn are(self, others: Self) -> bool {
+    pub(crate) fn same_nodes(self, others: Self) -> bool {
         self.without(others).next().is_none() && others.without(self).next().is_none()
     }
 }

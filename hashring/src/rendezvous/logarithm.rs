@@ -72,9 +72,9 @@ pub(super) const fn logarithm_min(bid: u64) -> u64 {
 fn slope(distance: u64) -> u64 {
     const BETWEEN_BITS: u32 = 26;
     let between = (distance >> (63 - PARTS_LOG2 - BETWEEN_BITS)) & ((1 << BETWEEN_BITS) - 1);
-    let part = (distance >> (63 - PARTS_LOG2)) & ((1 << PARTS_LOG2) - 1);
-    let part = usize::try_from(part).unwrap_or(0);
-    match (SLOPES.get(part), SLOPES.get(part + 1)) {
+    let segment = (distance >> (63 - PARTS_LOG2)) & ((1 << PARTS_LOG2) - 1);
+    let segment = usize::try_from(segment).unwrap_or(0);
+    match (SLOPES.get(segment), SLOPES.get(segment + 1)) {
         (Some(from), Some(to)) => {
             let (from, to) = (u64::from(*from), u64::from(*to));
             from + (((to - from) * between) >> BETWEEN_BITS)

@@ -10,11 +10,11 @@ use core::mem::swap;
 use super::Point;
 
 /// The maximum size of a bucket that is left to insertion sort.
-const FEW: usize = 16;
+const INSERTION_SORT_MAX: usize = 16;
 
 /// The bits per digit, and the resulting number of buckets.
 const DIGIT: u32 = 5;
-const PARTS: usize = 1 << DIGIT;
+const BUCKETS: usize = 1 << DIGIT;
 
 /// Sorts the points in at most seven linear passes. Points with equal positions take quadratic
 /// time.
@@ -30,9 +30,9 @@ pub(super) fn sort<I: Copy + Ord>(points: &mut [Point<I>]) {
                 difference.checked_shr(unknown).unwrap_or(0) == 0
             };
             let len = rest.iter().take_while(is_with_first).count();
-            let part = rest.split_off_mut(..len).unwrap_or_default();
-            if part.len() > FEW {
-                divide(part, unknown.saturating_sub(DIGIT));
+            let bucket = rest.split_off_mut(..len).unwrap_or_default();
+            if bucket.len() > INSERTION_SORT_MAX {
+                distribute(bucket, unknown.saturating_sub(DIGIT));
                 many = true;
             }
         }
@@ -45,9 +45,9 @@ pub(super) fn sort<I: Copy + Ord>(points: &mut [Point<I>]) {
 }
 
 /// Distributes the points into buckets by the digit of their positions at the bit `shift`.
-fn divide<I: Copy>(points: &mut [Point<I>], shift: u32) {
-    let digit = |point: &Point<I>| (point.position >> shift) as usize % PARTS;
-    let mut lens = [0; PARTS];
+fn distribute<I: Copy>(points: &mut [Point<I>], shift: u32) {
+    let digit = |point: &Point<I>| (point.position >> shift) as usize % BUCKETS;
+    let mut lens = [0; BUCKETS];
     for point in points.iter() {
         if let Some(len) = lens.get_mut(digit(point)) {
             *len += 1;
@@ -55,18 +55,18 @@ fn divide<I: Copy>(points: &mut [Point<I>], shift: u32) {
     }
     let mut rest = points;
     // The unfilled rest of each bucket.
-    let mut parts = lens.map(|len| rest.split_off_mut(..len).unwrap_or_default());
-    for part in 0..PARTS {
-        while let Some(free) = parts
-            .get_mut(part)
-            .and_then(|part| part.split_off_first_mut())
+    let mut buckets = lens.map(|len| rest.split_off_mut(..len).unwrap_or_default());
+    for bucket in 0..BUCKETS {
+        while let Some(free) = buckets
+            .get_mut(bucket)
+            .and_then(|bucket| bucket.split_off_first_mut())
         {
             // Follow the cycle: swap each displaced point into its bucket, until one belongs here.
             let mut moving = *free;
-            while let Some(there) = parts
+            while let Some(there) = buckets
                 .get_mut(digit(&moving))
-                .filter(|_| digit(&moving) != part)
-                .and_then(|part| part.split_off_first_mut())
+                .filter(|_| digit(&moving) != bucket)
+                .and_then(|bucket| bucket.split_off_first_mut())
             {
                 swap(there, &mut moving);
             }

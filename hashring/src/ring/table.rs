@@ -54,9 +54,9 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
             return None;
         }
         // Use the largest number of homes for which no point is before its home.
-        let homes = (1..).zip(points).map(|(places, point)| {
+        let homes = (1..).zip(points).map(|(slots_used, point)| {
             let beyond = u64::from(point.position) + 1;
-            (places << 32) / beyond
+            (slots_used << 32) / beyond
         });
         let homes = homes.fold(points.len() as u64, u64::min);
         Some(Self {
@@ -107,17 +107,17 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
 
     /// The position of the first point at or after `position`, if there is one.
     pub(crate) fn next_position(&self, position: u32) -> Option<u32> {
-        let place = self.find(position);
-        self.live().get(place).map(|point| point.position)
+        let target = self.find(position);
+        self.live().get(target).map(|point| point.position)
     }
 
     pub(crate) fn contains(&self, point: Point<I>) -> bool {
-        self.live().get(self.place(point)) == Some(&point)
+        self.live().get(self.target(point)) == Some(&point)
     }
 
     /// All points in order.
     pub(crate) fn points(&self) -> impl Iterator<Item = Point<I>> {
-        real(self.live(), None)
+        without_gaps(self.live(), None)
     }
 
     /// All points, clockwise from the first one at or after `position`.
@@ -126,7 +126,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
         let (before, after) = live
             .split_at_checked(self.find(position))
             .unwrap_or((live, &[]));
-        real(after, None).chain(real(before, after.first()))
+        without_gaps(after, None).chain(without_gaps(before, after.first()))
     }
 
     /// The slots up to the last point.
@@ -136,7 +136,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
     }
 
     /// The slot where `point` is or belongs: the first from its home on that is not smaller.
-    fn place(&self, point: Point<I>) -> usize {
+    fn target(&self, point: Point<I>) -> usize {
         let home = home(point.position, self.homes);
         match self.live().get(home..) {
             Some(slots) => home + count_before(slots, |slot| *slot < point),
@@ -171,7 +171,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         let Some(&Point { node: first, .. }) = sorted.first() else {
             return Err(Refused::NoNodes);
         };
-        let twice = gap(sorted).and_then(|place| sorted.get(place).map(|point| point.node));
+        let twice = gap(sorted).and_then(|target| sorted.get(target).map(|point| point.node));
         let mut table = Self {
             slots,
             homes: 0,
@@ -180,7 +180,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             first,
         };
         if twice.is_some() {
-            table.gather(slot_count - len);
+            table.compact(slot_count - len);
         }
         table.spread(homes_max(slot_count));
         Ok((table, twice))
@@ -192,11 +192,11 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             return false;
         }
         loop {
-            let place = self.place(point);
-            if self.live().get(place) == Some(&point) {
+            let target = self.target(point);
+            if self.live().get(target) == Some(&point) {
                 return false;
             }
-            if self.put(point, place) {
+            if self.put(point, target) {
                 break;
             }
             // The points reach the end of the table, so use fewer homes. With 0 homes there are no
@@ -204,7 +204,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             let Some(homes) = fewer(self.homes) else {
                 return false;
             };
-            self.gather(0);
+            self.compact(0);
             self.spread(homes);
         }
         self.len += 1;
@@ -214,33 +214,33 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
     /// Removes a point. Returns `false` and changes nothing if it does not exist or is the last
     /// one.
     pub(crate) fn remove(&mut self, point: Point<I>) -> bool {
-        let place = self.place(point);
-        if self.len <= 1 || self.live().get(place) != Some(&point) {
+        let target = self.target(point);
+        if self.len <= 1 || self.live().get(target) != Some(&point) {
             return false;
         }
-        let (homes, end, closing) = (self.homes, self.end, self.closing());
+        let (homes, end, sentinel) = (self.homes, self.end, self.sentinel());
         let slots = self.slots.as_mut();
         // Shift back the points that are not at home. A gap ends the shift, because the point that
         // it copies is at home further on.
-        let mut freed = place;
-        let mut next = closing;
-        for index in place + 1..end {
-            next = slots.get(index).copied().unwrap_or(closing);
+        let mut freed = target;
+        let mut next = sentinel;
+        for index in target + 1..end {
+            next = slots.get(index).copied().unwrap_or(sentinel);
             if home(next.position, homes) >= index {
                 break;
             }
             write(slots, freed, next);
             freed = index;
-            next = closing;
+            next = sentinel;
         }
         write(slots, freed, next);
-        let successor = slots.get(place).copied().unwrap_or(closing);
-        let copies = replace_back(slots, place, successor, |_, slot| *slot == point);
+        let successor = slots.get(target).copied().unwrap_or(sentinel);
+        let copies = replace_back(slots, target, successor, |_, slot| *slot == point);
         if freed + 1 == end {
-            self.end = if freed == place { copies } else { freed };
+            self.end = if freed == target { copies } else { freed };
         }
         self.len -= 1;
-        self.close();
+        self.update_sentinels();
         self.widen();
         true
     }
@@ -250,36 +250,36 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         let slot_count = self.slots.as_ref().len();
         let homes = homes_max(slot_count);
         if self.len == slot_count / 2 && self.homes < homes {
-            self.gather(0);
+            self.compact(0);
             self.spread(homes);
         }
     }
 
-    /// Inserts a new point at the slot `index`, unless that would use the last slot.
-    fn put(&mut self, point: Point<I>, place: usize) -> bool {
+    /// Inserts a new point at the slot `target`, unless that would use the last slot.
+    fn put(&mut self, point: Point<I>, target: usize) -> bool {
         let end = self.end;
-        let gap = match self.live().get(place..) {
-            Some(slots) => gap(slots).map_or(end, |gap| place + gap),
-            None => place,
+        let gap = match self.live().get(target..) {
+            Some(slots) => gap(slots).map_or(end, |gap| target + gap),
+            None => target,
         };
         let slots = self.slots.as_mut();
         if gap + 1 >= slots.len() {
             return false;
         }
         let mut moving = point;
-        for slot in slots.get_mut(place..=gap).unwrap_or_default() {
+        for slot in slots.get_mut(target..=gap).unwrap_or_default() {
             moving = replace(slot, moving);
         }
-        replace_back(slots, place, point, |index, slot| {
+        replace_back(slots, target, point, |index, slot| {
             index >= end || *slot > point
         });
         self.end = end.max(gap + 1);
-        self.close();
+        self.update_sentinels();
         true
     }
 
     /// Compacts the points from the slot `from` on towards the end of the table.
-    fn gather(&mut self, from: usize) {
+    fn compact(&mut self, from: usize) {
         let slots = self.slots.as_mut();
         let mut free = slots.len();
         let mut after = None;
@@ -301,7 +301,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         let gathered = slots.len().saturating_sub(self.len);
         let sorted = slots.get(gathered..).unwrap_or_default();
         self.homes = homes;
-        while places(sorted, self.homes) >= slots.len() {
+        while slots_used(sorted, self.homes) >= slots.len() {
             let Some(homes) = fewer(self.homes) else {
                 break;
             };
@@ -314,34 +314,34 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             let Some(&point) = slots.get(index) else {
                 break;
             };
-            let place = end.max(home(point.position, self.homes));
-            slots.get_mut(end..=place).unwrap_or_default().fill(point);
-            end = place + 1;
+            let target = end.max(home(point.position, self.homes));
+            slots.get_mut(end..=target).unwrap_or_default().fill(point);
+            end = target + 1;
         }
         self.end = end;
         if let Some(point) = slots.first() {
             self.first = point.node;
         }
-        let closing = self.closing();
+        let sentinel = self.sentinel();
         let slots = self.slots.as_mut();
-        slots.get_mut(end..).unwrap_or_default().fill(closing);
+        slots.get_mut(end..).unwrap_or_default().fill(sentinel);
     }
 
     /// Rewrites the sentinels if the first point's node has changed.
-    fn close(&mut self) {
+    fn update_sentinels(&mut self) {
         let slots = self.slots.as_mut();
         if let Some(&Point { node, .. }) = slots.first()
             && node != self.first
         {
             self.first = node;
-            let closing = self.closing();
+            let sentinel = self.sentinel();
             let slots = self.slots.as_mut();
-            slots.get_mut(self.end..).unwrap_or_default().fill(closing);
+            slots.get_mut(self.end..).unwrap_or_default().fill(sentinel);
         }
     }
 
     /// The sentinel that follows the last point.
-    fn closing(&self) -> Point<I> {
+    fn sentinel(&self) -> Point<I> {
         Point::new(u32::MAX, self.first)
     }
 }
@@ -380,7 +380,7 @@ fn fewer(homes: u32) -> Option<u32> {
 }
 
 /// The number of slots that these points take, including gaps.
-fn places<I>(sorted: &[Point<I>], homes: u32) -> usize {
+fn slots_used<I>(sorted: &[Point<I>], homes: u32) -> usize {
     sorted
         .iter()
         .fold(0, |end, point| end.max(home(point.position, homes)) + 1)
@@ -396,7 +396,7 @@ fn gap<I: PartialEq>(slots: &[Point<I>]) -> Option<usize> {
 }
 
 /// The points in these slots without the gaps. `after` is the slot that follows them.
-fn real<I: Copy + PartialEq>(
+fn without_gaps<I: Copy + PartialEq>(
     slots: &[Point<I>],
     after: Option<&Point<I>>,
 ) -> impl Iterator<Item = Point<I>> {
@@ -427,16 +427,16 @@ fn write<I>(slots: &mut [Point<I>], index: usize, point: Point<I>) {
     }
 }
 
-/// Writes `point` into the slots before `place`, as far back as `stale` holds, and returns the
+/// Writes `point` into the slots before `target`, as far back as `stale` holds, and returns the
 /// first of them.
 fn replace_back<I: Copy>(
     slots: &mut [Point<I>],
-    place: usize,
+    target: usize,
     point: Point<I>,
     stale: impl Fn(usize, &Point<I>) -> bool,
 ) -> usize {
-    let mut first = place;
-    for (index, slot) in slots.iter_mut().enumerate().take(place).rev() {
+    let mut first = target;
+    for (index, slot) in slots.iter_mut().enumerate().take(target).rev() {
         if !stale(index, slot) {
             break;
         }

@@ -42,15 +42,15 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
             },
             later: Vec::new(),
         };
-        let mut border = first.end;
+        let mut boundary = first.end;
         for (number, shard) in (1..).zip(shards) {
             let gap = NotWhole::Gap { shard: number };
-            let start = border.filter(|border| shard.start.as_ref() == Some(border));
+            let start = boundary.filter(|boundary| shard.start.as_ref() == Some(boundary));
             let start = start.ok_or(gap)?;
             if shard.end.as_ref().is_some_and(|end| *end <= start) {
                 return Err(gap);
             }
-            border = shard.end;
+            boundary = shard.end;
             let owned = Owned {
                 by: shard.owner,
                 generation: shard.generation,
@@ -58,7 +58,7 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
             let room = restored.later.push((start, owned));
             room.map_err(|_| NotWhole::Full)?;
         }
-        match border {
+        match boundary {
             None => Ok(restored),
             Some(_) => Err(NotWhole::Gap {
                 shard: restored.later.len() + 1,

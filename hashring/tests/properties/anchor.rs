@@ -108,7 +108,7 @@ fn change_of(change: Change<u16>) -> u16 {
 
 fn changes() -> impl Strategy<Value = Vec<Change<u16>>> {
     let change = (any::<bool>(), 0u16..16);
-    let change = change.prop_map(|(comes, node)| match comes {
+    let change = change.prop_map(|(is_insert, node)| match is_insert {
         true => Change::Insert(node),
         false => Change::Remove(node),
     });
@@ -127,7 +127,7 @@ fn another_order_of_the_same_changes_gives_other_owners() {
 }
 
 #[test]
-fn entry_that_comes_again_does_nothing() {
+fn repeated_entry_is_ignored() {
     let mut table = table(8, 4);
     assert_eq!(table.apply(7, Change::Remove(2)), Ok(Applied::Now));
     let before = table.fingerprint();
@@ -160,7 +160,7 @@ fn impossible_changes_are_refused_and_leave_everything_as_it_was() {
 /// A chi-squared test. The statistic is about the number of nodes, and is larger if draws are
 /// correlated.
 #[test]
-fn shares_are_equal_within_what_chance_allows() {
+fn shares_pass_a_chi_squared_test() {
     for (places, nodes) in [(12, 3), (64, 32), (65, 33), (200, 100), (500, 50)] {
         let lost: Vec<_> = (0..nodes / 2)
             .map(|node| Change::Remove(node * 7 % nodes))
@@ -182,7 +182,7 @@ fn shares_are_equal_within_what_chance_allows() {
 }
 
 #[test]
-fn busiest_of_ten_is_no_busier_than_chance_makes_it() {
+fn busiest_of_ten_is_within_one_percent_of_the_mean() {
     assert!(peak(&table(20, 10), 1_000_000) < 1.01);
     let worn: Vec<_> = [3, 9, 0, 12, 5, 14, 1, 8, 2, 11].map(Change::Remove).into();
     assert!(peak(&after(table(40, 20), &worn), 1_000_000) < 1.01);
@@ -261,7 +261,7 @@ proptest! {
     }
 
     #[test]
-    fn restored_table_goes_on_as_the_old_one(first in changes(), then in changes()) {
+    fn restored_table_behaves_like_the_original(first in changes(), then in changes()) {
         let mut old = table(14, 8);
         for (index, change) in (1..).zip(first) {
             let _ = old.apply(index, change);

@@ -8,6 +8,6 @@ fn vectors_hold() {
 }
 
 #[test]
-fn a_spoiled_vector_is_noticed() {
+fn a_corrupted_vector_is_detected() {
     assert!(check(true).is_err());
 }

@@ -22,7 +22,7 @@ const BUGS: [(&str, &str); 6] = [
 ];
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-enum Wish {
+enum Request {
     Write(u16),
     Move(Slots, u16),
     Gossip(usize),
@@ -123,14 +123,14 @@ impl Shard {
         }
     }
 
-    fn grant(&mut self, wish: &Wish, out: &mut Out<u16>) {
+    fn handle_request(&mut self, wish: &Request, out: &mut Out<u16>) {
         match *wish {
-            Wish::Write(slot) if self.route(slot, Access::Write) == Route::Here => {
+            Request::Write(slot) if self.route(slot, Access::Write) == Route::Here => {
                 self.data.own[usize::from(slot)] += 1;
                 out.tell(slot);
             }
-            Wish::Write(_) => {}
-            Wish::Move(slots, target) => {
+            Request::Write(_) => {}
+            Request::Move(slots, target) => {
                 if self
                     .handoff
                     .freeze(self.handoff.next_number(), slots, target)
@@ -139,12 +139,12 @@ impl Shard {
                     self.tell_target(out);
                 }
             }
-            Wish::Gossip(to) => out.say(to, &Message::Hints(self.handoff.runs().collect())),
+            Request::Gossip(to) => out.say(to, &Message::Hints(self.handoff.runs().collect())),
         }
     }
 
     /// Returns the reply.
-    fn hear(&mut self, message: Message, out: &mut Out<u16>) -> Option<Message> {
+    fn handle_message(&mut self, message: Message, out: &mut Out<u16>) -> Option<Message> {
         match message {
             Message::Piece(of, slot, value) => {
                 if self.bug == "late-pieces" && of.number <= self.handoff.closed(of.source) {
@@ -206,7 +206,7 @@ impl Shard {
 
 impl Process for Shard {
     type Plan = ();
-    type Wish = Wish;
+    type Wish = Request;
     /// A write to this slot was acknowledged.
     type Fact = u16;
 
@@ -231,14 +231,16 @@ impl Process for Shard {
         shard
     }
 
-    fn handle(&mut self, now: Instant, input: Input<'_, Wish>, out: &mut Out<u16>) {
+    fn handle(&mut self, now: Instant, input: Input<'_, Request>, out: &mut Out<u16>) {
         let before = self.clone();
         // The driver's timer outlasts a jump of its clock.
         self.timeout = self.timeout.min(now.saturating_add(RETRY));
         match input {
-            Input::Wish(wish) => self.grant(wish, out),
+            Input::Wish(wish) => self.handle_request(wish, out),
             Input::Packet(from, packet) => {
-                if let Some(reply) = read(packet).and_then(|message| self.hear(message, out)) {
+                if let Some(reply) =
+                    read(packet).and_then(|message| self.handle_message(message, out))
+                {
                     out.say(from, &reply);
                 }
             }
@@ -288,13 +290,13 @@ const BOTH: Slots = Slots { first: 0, last: 1 };
 struct Invariants([u32; SLOTS]);
 
 impl Invariants {
-    fn check(&self, shards: &[&Shard], slot: u16, court: &mut Court) {
+    fn check(&self, shards: &[&Shard], slot: u16, checker: &mut Court) {
         let what = || format!("slot {slot}");
         let owners: Vec<_> = shards
             .iter()
             .filter(|shard| shard.handoff.holds(slot))
             .collect();
-        court.must("one-owner", owners.len() <= 1, what);
+        checker.must("one-owner", owners.len() <= 1, what);
         let mut moves = shards.iter().filter_map(|shard| shard.handoff.outgoing());
         let is_in_transit = moves.any(|(of, phase)| {
             phase == Phase::Given
@@ -303,9 +305,9 @@ impl Invariants {
                     .get(usize::from(of.target))
                     .is_some_and(|target| target.has_all(&of))
         });
-        court.must("no-loss", !owners.is_empty() || is_in_transit, what);
+        checker.must("no-loss", !owners.is_empty() || is_in_transit, what);
         let index = usize::from(slot);
-        court.must(
+        checker.must(
             "latest-data",
             owners
                 .iter()
@@ -319,7 +321,7 @@ impl Invariants {
                     .map_or(Route::Down, |next| next.route(slot, Access::Read)),
                 end => end,
             });
-            court.must("no-loop", matches!(end, Route::Here | Route::Wait), what);
+            checker.must("no-loop", matches!(end, Route::Here | Route::Wait), what);
         }
     }
 }
@@ -348,28 +350,28 @@ impl Judge<Shard> for Invariants {
             .into()
     }
 
-    fn look(&mut self, group: &Group<'_, Shard>, event: &Event<'_, Shard>, court: &mut Court) {
+    fn look(&mut self, group: &Group<'_, Shard>, event: &Event<'_, Shard>, checker: &mut Court) {
         match event {
             Event::Told(_, slot) => self.0[usize::from(**slot)] += 1,
             Event::Served(_) => {
                 let shards: Option<Vec<_>> = (0..SHARDS).map(|id| group.member(id)).collect();
                 if let Some(shards) = shards {
                     BOTH.iter()
-                        .for_each(|slot| self.check(&shards, slot, court));
+                        .for_each(|slot| self.check(&shards, slot, checker));
                 }
             }
             _ => {}
         }
     }
 
-    fn wish(&self, group: &Group<'_, Shard>, chance: &mut Random) -> Option<(usize, Wish)> {
-        let (slot, other) = (chance.pick(&[0, 1]), chance.index(SHARDS));
-        let wish = match chance.below(4) {
-            0 => Wish::Write(slot),
-            1 => Wish::Gossip(other),
-            _ => Wish::Move(chance.pick(&[Slots::one(slot), BOTH]), other as u16),
+    fn wish(&self, group: &Group<'_, Shard>, rng: &mut Random) -> Option<(usize, Request)> {
+        let (slot, other) = (rng.pick(&[0, 1]), rng.index(SHARDS));
+        let wish = match rng.below(4) {
+            0 => Request::Write(slot),
+            1 => Request::Gossip(other),
+            _ => Request::Move(rng.pick(&[Slots::one(slot), BOTH]), other as u16),
         };
-        (!group.is_calm()).then(|| (chance.index(SHARDS), wish))
+        (!group.is_calm()).then(|| (rng.index(SHARDS), wish))
     }
 
     fn is_well(&self, group: &Group<'_, Shard>) -> bool {
@@ -388,23 +390,23 @@ fn search(fault: Fault, only: Option<&'static str>) -> End {
     let (one, other) = (Slots::one(0), Slots::one(1));
     let wishes = vec![
         vec![
-            Wish::Move(BOTH, 1),
-            Wish::Write(0),
-            Wish::Move(one, 1),
-            Wish::Move(other, 2),
-            Wish::Gossip(2),
+            Request::Move(BOTH, 1),
+            Request::Write(0),
+            Request::Move(one, 1),
+            Request::Move(other, 2),
+            Request::Gossip(2),
         ],
         vec![
-            Wish::Write(0),
-            Wish::Move(one, 2),
-            Wish::Gossip(0),
-            Wish::Move(other, 0),
+            Request::Write(0),
+            Request::Move(one, 2),
+            Request::Gossip(0),
+            Request::Move(other, 0),
         ],
         vec![
-            Wish::Move(one, 0),
-            Wish::Gossip(1),
-            Wish::Write(1),
-            Wish::Move(other, 1),
+            Request::Move(one, 0),
+            Request::Gossip(1),
+            Request::Write(1),
+            Request::Move(other, 1),
         ],
     ];
     let bounds = Bounds {

@@ -104,7 +104,7 @@ proptest! {
     }
 
     #[test]
-    fn the_place_of_the_bytes_in_memory_does_not_matter(bytes in prop::collection::vec(any::<u8>(), 0..80), offset in 0_usize..16) {
+    fn alignment_does_not_matter(bytes in prop::collection::vec(any::<u8>(), 0..80), offset in 0_usize..16) {
         let moved = [vec![0; offset], bytes.clone()].concat();
         prop_assert_eq!(xx64(3, &bytes), xx64(3, &moved[offset..]));
         prop_assert_eq!(sip24(&[3; 16], &bytes), sip24(&[3; 16], &moved[offset..]));

@@ -177,7 +177,7 @@ fn width_follows_the_share_of_a_key() {
 
 /// A key whose share oscillates around a threshold does not gain and lose nodes each time.
 #[test]
-fn width_does_not_go_to_and_fro() {
+fn width_does_not_oscillate() {
     let mut width = 1;
     let mut seen = Vec::new();
     for hot in [190, 210, 190, 210, 110, 190, 100, 99, 51, 50, 51, 99] {
@@ -189,7 +189,7 @@ fn width_does_not_go_to_and_fro() {
 }
 
 #[test]
-fn who_served_a_key_still_does_when_it_is_spread_more() {
+fn widening_keeps_the_nodes_that_served_a_key() {
     let nodes = Naive((0..12).collect());
     for key in keys(50) {
         let candidates = Candidates::new(&nodes, key, |node| [u32::from(node % 3)]);

@@ -40,11 +40,11 @@ fn key_that_divides(from: u64, divisor: u64) -> u64 {
         .map(|free| state_before((divisor - 1) << 33 | free))
         .find(|first| (1 << 31) / ((first >> 33) + 1) == from - 1)
         .map(state_before)
-        .expect("one of so many does")
+        .expect("such a key exists")
 }
 
 /// The chi-squared statistic against equal shares, in standard deviations from its mean.
-fn surprise<P: Placement>(placement: &P, keys: u64) -> f64 {
+fn chi_squared_score<P: Placement>(placement: &P, keys: u64) -> f64 {
     let loads = loads(placement, keys);
     let freedom = loads.len() as f64 - 1.0;
     let mean = keys as f64 / loads.len() as f64;
@@ -70,24 +70,27 @@ fn grows_without_other_moves<P: Placement<Node = u32>>(placement: impl Fn(u32) -
 }
 
 #[test]
-fn keys_move_only_to_the_new_number() {
+fn keys_move_only_to_the_new_shard() {
     grows_without_other_moves(|nodes| JumpBack::new(count(nodes)), 1_030);
     grows_without_other_moves(|nodes| Jump::new(count(nodes)), 300);
 }
 
 #[test]
-fn shares_are_equal_within_what_chance_allows() {
+fn shares_pass_a_chi_squared_test() {
     for nodes in [
         2, 3, 5, 7, 8, 9, 10, 12, 15, 16, 17, 31, 33, 48, 63, 100, 129, 1000,
     ] {
-        let surprise = surprise(&JumpBack::new(count(nodes)), 400_000);
-        assert!(surprise.abs() < 4.5, "{nodes} nodes: {surprise}");
+        let chi_squared_score = chi_squared_score(&JumpBack::new(count(nodes)), 400_000);
+        assert!(
+            chi_squared_score.abs() < 4.5,
+            "{nodes} nodes: {chi_squared_score}"
+        );
     }
-    assert!(surprise(&Jump::new(count(10)), 400_000).abs() < 4.5);
+    assert!(chi_squared_score(&Jump::new(count(10)), 400_000).abs() < 4.5);
 }
 
 #[test]
-fn busiest_of_ten_is_no_busier_than_chance_makes_it() {
+fn busiest_of_ten_is_within_one_percent_of_the_mean() {
     assert!(peak(&JumpBack::new(count(10)), 1_000_000) < 1.01);
     assert!(peak(&Jump::new(count(10)), 1_000_000) < 1.01);
 }

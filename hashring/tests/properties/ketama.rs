@@ -12,7 +12,7 @@ use proptest::prelude::*;
 const NGINX: &str = include_str!("../data/nginx.txt");
 const MEMCACHED: &str = include_str!("../data/memcached.txt");
 
-type Lent = Vec<Point<u32>>;
+type Memory = Vec<Point<u32>>;
 
 /// A list of servers, and keys with the indexes of the servers that were tried.
 struct Upstream<'a> {
@@ -38,32 +38,32 @@ fn upstreams(answers: &str) -> impl Iterator<Item = Upstream<'_>> {
     })
 }
 
-fn memory(servers: &[Server<'_, u32>]) -> Lent {
+fn memory(servers: &[Server<'_, u32>]) -> Memory {
     let shares: u32 = servers.iter().map(|server| server.weight).sum();
     vec![Point::default(); slots(shares as usize)]
 }
 
-fn nginx(servers: &[Server<'_, u32>]) -> Ring<u32, Lent, Nginx> {
+fn nginx(servers: &[Server<'_, u32>]) -> Ring<u32, Memory, Nginx> {
     Ring::nginx(memory(servers), servers).unwrap()
 }
 
-fn memcached(servers: &[Server<'_, u32>]) -> Ring<u32, Lent, Memcached> {
+fn memcached(servers: &[Server<'_, u32>]) -> Ring<u32, Memory, Memcached> {
     Ring::memcached(vec![Point::default(); slots(servers.len())], servers).unwrap()
 }
 
 /// The servers in the order in which nginx tries them, and the number of points that it skips
 /// before the last one.
-fn tries(ring: &Ring<u32, Lent, Nginx>, key: &str) -> (Vec<u32>, usize) {
+fn tries(ring: &Ring<u32, Memory, Nginx>, key: &str) -> (Vec<u32>, usize) {
     let mut tried = Vec::new();
-    let mut in_vain = 0;
+    let mut skipped = 0;
     for node in ring.offers(ring.key(key.as_bytes())) {
         if !tried.contains(&node) {
             tried.push(node);
         } else if tried.len() < ring.nodes().count() {
-            in_vain += 1;
+            skipped += 1;
         }
     }
-    (tried, in_vain)
+    (tried, skipped)
 }
 
 #[test]
@@ -83,8 +83,8 @@ fn nginx_tries_the_same_servers_in_the_same_order() {
                 .map(|place| place.to_digit(10).unwrap())
                 .collect();
             assert_eq!(ring.owner_of(key.as_bytes()), answer[0], "{name} {key}");
-            let (tried, in_vain) = tries(&ring, key);
-            if in_vain <= 20 {
+            let (tried, skipped) = tries(&ring, key);
+            if skipped <= 20 {
                 assert_eq!(tried, answer, "{name} {key}");
             } else {
                 given_up += 1;
@@ -208,7 +208,7 @@ fn mistakes_are_refused_and_leave_the_memory_alone() {
 
 /// Both would have the same points, so the second would never get a key.
 #[test]
-fn server_of_memcached_with_and_without_its_usual_port_is_one() {
+fn default_port_does_not_make_another_memcached_server() {
     let servers = [
         Server::new(1_u32, b"cache", 1),
         Server::new(2, b"cache:11211", 1),
@@ -270,7 +270,7 @@ fn naive_nginx(servers: &[(u32, String, u32)]) -> BTreeMap<u32, u32> {
 }
 
 /// A server's number of points, computed in floating point as libmemcached does.
-fn fractions(weight: u32, total: u64, servers: usize) -> usize {
+fn points_by_floats(weight: u32, total: u64, servers: usize) -> usize {
     let share = weight as f32 / total as f32;
     4 * (share * 160.0 / 4.0 * servers as f32 + 0.000_000_000_1).floor() as usize
 }
@@ -312,13 +312,13 @@ proptest! {
     /// Two or more servers, one with a different weight. The ring's integer arithmetic must match
     /// the programs' floats.
     #[test]
-    fn memcached_rounds_as_with_fractions(heavy: u32, light in 1_u32.., servers in 2_usize..70) {
+    fn memcached_rounds_as_floats_do(heavy: u32, light in 1_u32.., servers in 2_usize..70) {
         let names: Vec<String> = (0..servers).map(|number| format!("host{number}")).collect();
         let servers: Vec<_> = (0_u32..).zip(&names).map(|(node, name)| {
             Server::new(node, name.as_bytes(), if node == 0 { heavy } else { light })
         }).collect();
         let total = u64::from(heavy) + u64::from(light) * (servers.len() as u64 - 1);
-        let (first, other) = (fractions(heavy, total, servers.len()), fractions(light, total, servers.len()));
+        let (first, other) = (points_by_floats(heavy, total, servers.len()), points_by_floats(light, total, servers.len()));
         let memory = vec![Point::default(); slots(servers.len() + 1)];
         let built = Ring::memcached(memory, &servers);
         if first == 0 || other == 0 {

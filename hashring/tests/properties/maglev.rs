@@ -20,7 +20,7 @@ fn alike(nodes: impl IntoIterator<Item = u16>) -> Nodes {
 }
 
 /// A node's complete permutation of the entries.
-fn wishes(node: u16, entries: usize) -> Vec<usize> {
+fn permutation(node: u16, entries: usize) -> Vec<usize> {
     let draw = hash::mix64(hash::mix64(u64::from(node)) ^ hash::mix64(1));
     let ranged = |half: u64, length: usize| ((half * length as u64) >> 32) as usize;
     let first = ranged(draw >> 32, entries);
@@ -46,7 +46,7 @@ fn in_turns(nodes: &[Weighted<u16>], entries: usize) -> Vec<u16> {
     let weights: u64 = nodes.iter().map(|node| u64::from(node.weight)).sum();
     let mut lists: Vec<_> = nodes
         .iter()
-        .map(|node| wishes(node.node, entries).into_iter())
+        .map(|node| permutation(node.node, entries).into_iter())
         .collect();
     let mut table = vec![None; entries];
     let mut taken = vec![0; nodes.len()];
@@ -137,7 +137,7 @@ proptest! {
     }
 
     #[test]
-    fn pieces_are_as_long_as_the_answers_stay((nodes, entries) in nodes_and_entries(), position: u32) {
+    fn offers_are_constant_within_a_range((nodes, entries) in nodes_and_entries(), position: u32) {
         let table = build(&nodes, entries).expect("the table is long enough");
         let end = table.piece_end(position);
         prop_assert!(end >= position);

@@ -11,8 +11,8 @@ use hashring::migration::{Migration, Pace, Progress, Route};
 use hashring::plan::{Move, Plan, Positions};
 use hashring::{Key, Placement, Ranged};
 
-use crate::plan::explicit::Toy;
-use cluster::{Cluster, Fault, Seen};
+use crate::plan::explicit::Explicit;
+use cluster::{Cluster, Coverage, Fault};
 
 fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
@@ -28,9 +28,9 @@ fn pace() -> Pace {
 }
 
 /// 250 positions go from 1 to 3, the rest stays with 2.
-fn plan() -> Plan<Toy, Toy> {
-    let old = Toy::new([(999, 2), (1249, 1), (u32::MAX, 2)]);
-    let new = Toy::new([(999, 2), (1249, 3), (u32::MAX, 2)]);
+fn plan() -> Plan<Explicit, Explicit> {
+    let old = Explicit::new([(999, 2), (1249, 1), (u32::MAX, 2)]);
+    let new = Explicit::new([(999, 2), (1249, 3), (u32::MAX, 2)]);
     Plan::new(old, new)
 }
 
@@ -43,7 +43,7 @@ fn piece(first: u32, last: u32) -> Move<u8> {
 }
 
 #[test]
-fn pieces_are_bounded_and_no_more_than_allowed_are_on_their_way() {
+fn chunk_size_and_chunks_in_flight_are_bounded() {
     let mut migration = Migration::<_, _, 2>::new(plan(), pace());
     assert_eq!(migration.poll_timeout(), Some(seconds(0)));
     assert_eq!(migration.poll_piece(seconds(0)), Some(piece(1000, 1099)));
@@ -61,7 +61,7 @@ fn pieces_are_bounded_and_no_more_than_allowed_are_on_their_way() {
 }
 
 #[test]
-fn the_next_piece_waits_until_the_last_is_paid_for() {
+fn next_chunk_waits_for_the_rate_limit() {
     let mut migration = Migration::<_, _, 1>::new(plan(), pace());
     let first = migration.poll_piece(seconds(100)).unwrap();
     // 50 units at 10 per second take 5 s from the start of the copy, of which 2 have passed.
@@ -76,7 +76,7 @@ fn the_next_piece_waits_until_the_last_is_paid_for() {
 }
 
 #[test]
-fn largest_rates_and_sizes_are_paid_for_in_full() {
+fn extreme_rates_and_sizes_do_not_overflow() {
     let wait = |rate, size| {
         let rate = NonZeroU64::new(rate).unwrap();
         let mut migration = Migration::<_, _, 1>::new(plan(), Pace { rate, ..pace() });
@@ -90,7 +90,7 @@ fn largest_rates_and_sizes_are_paid_for_in_full() {
 }
 
 #[test]
-fn what_is_begun_in_any_time_is_bounded_by_the_rate() {
+fn data_started_in_any_period_is_bounded_by_the_rate() {
     let mut migration = Migration::<_, _, 3>::new(
         plan(),
         Pace {
@@ -99,15 +99,15 @@ fn what_is_begun_in_any_time_is_bounded_by_the_rate() {
         },
     );
     let mut begun: Vec<(u64, u64)> = Vec::new();
-    let mut on_their_way = Vec::new();
+    let mut in_flight = Vec::new();
     for now in 0..2_000 {
         while let Some(piece) = migration.poll_piece(seconds(now)) {
             let size = 1 + Key::number(now).hash() % 40;
             begun.push((now, size));
-            on_their_way.push((piece, size));
+            in_flight.push((piece, size));
         }
-        if now % 3 == 0 && !on_their_way.is_empty() {
-            let (piece, size) = on_their_way.swap_remove(0);
+        if now % 3 == 0 && !in_flight.is_empty() {
+            let (piece, size) = in_flight.swap_remove(0);
             migration.handle_moved(seconds(now), piece, size);
         }
     }
@@ -125,7 +125,7 @@ fn what_is_begun_in_any_time_is_bounded_by_the_rate() {
 }
 
 #[test]
-fn a_piece_that_failed_comes_again_after_a_pause() {
+fn failed_chunk_is_retried_after_a_pause() {
     let mut migration = Migration::<_, _, 1>::new(plan(), pace());
     let first = migration.poll_piece(seconds(0)).unwrap();
     migration.handle_failed(seconds(5), first);
@@ -140,7 +140,7 @@ fn a_piece_that_failed_comes_again_after_a_pause() {
 }
 
 #[test]
-fn a_piece_that_is_stuck_keeps_few_keys_with_two_owners() {
+fn stuck_chunk_limits_the_keys_with_two_owners() {
     let mut migration = Migration::<_, _, 2>::new(plan(), pace());
     let stuck = migration.poll_piece(seconds(0)).unwrap();
     let second = migration.poll_piece(seconds(0)).unwrap();
@@ -183,7 +183,7 @@ fn reading_far_ahead_does_not_stop_the_migration() {
 }
 
 #[test]
-fn piece_that_is_never_reported_comes_again_once_it_is_abandoned() {
+fn abandoned_chunk_is_retried() {
     let mut migration = Migration::<_, _, 3>::new(plan(), pace());
     let [lost, moved, failed] = [(); 3].map(|()| migration.poll_piece(seconds(0)).unwrap());
     migration.handle_moved(seconds(0), moved, 0);
@@ -195,7 +195,7 @@ fn piece_that_is_never_reported_comes_again_once_it_is_abandoned() {
 }
 
 #[test]
-fn reports_of_strange_pieces_are_ignored() {
+fn reports_of_unknown_chunks_are_ignored() {
     let mut migration = Migration::<_, _, 1>::new(plan(), pace());
     let first = migration.poll_piece(seconds(0)).unwrap();
     let before = migration.clone();
@@ -209,12 +209,12 @@ fn reports_of_strange_pieces_are_ignored() {
 }
 
 #[test]
-fn each_key_is_routed_by_how_far_the_migration_has_come() {
+fn each_key_is_routed_by_the_progress() {
     let mut migration = Migration::<_, _, 2>::new(plan(), pace());
     let old = Route::One(1);
     let both = Route::Both { old: 1, new: 3 };
     let new = Route::One(3);
-    let routes = |migration: &Migration<Toy, Toy, 2>| {
+    let routes = |migration: &Migration<Explicit, Explicit, 2>| {
         [999, 1050, 1150, 1200, 1250].map(|at| migration.route(Key::at(at)))
     };
     let stays = Route::One(2);
@@ -231,7 +231,7 @@ fn each_key_is_routed_by_how_far_the_migration_has_come() {
 }
 
 #[test]
-fn a_restart_goes_on_from_what_was_saved_and_closes_nothing() {
+fn restart_resumes_from_the_saved_progress_and_closes_nothing() {
     let mut migration = Migration::<_, _, 2>::new(plan(), pace());
     let first = migration.poll_piece(seconds(0)).unwrap();
     let second = migration.poll_piece(seconds(0)).unwrap();
@@ -264,7 +264,7 @@ fn a_restart_goes_on_from_what_was_saved_and_closes_nothing() {
 }
 
 #[test]
-fn a_migration_that_was_stopped_is_a_placement_to_go_on_from() {
+fn stopped_migration_is_a_placement_to_plan_from() {
     let mut migration = Migration::<_, _, 2>::new(plan(), pace());
     let first = migration.poll_piece(seconds(0)).unwrap();
     migration.poll_piece(seconds(0)).unwrap();
@@ -304,7 +304,7 @@ fn nothing_to_move_is_done_at_once() {
 
 const SEEDS: u64 = 400;
 
-fn run<const K: usize>(seed: u64, routers: usize, fault: Fault) -> Result<Seen, String> {
+fn run<const K: usize>(seed: u64, routers: usize, fault: Fault) -> Result<Coverage, String> {
     let mut cluster = Cluster::<K>::new(seed, routers, fault);
     cluster.run(3_000)?;
     cluster.settle()?;
@@ -313,7 +313,7 @@ fn run<const K: usize>(seed: u64, routers: usize, fault: Fault) -> Result<Seen, 
 
 /// Runs the simulation with `K` copies of each key.
 fn no_acknowledged_write_is_lost<const K: usize>() {
-    let mut all = Seen::default();
+    let mut all = Coverage::default();
     for seed in harness::soak::seeds(0..SEEDS) {
         let seen = run::<K>(seed, 1 + seed as usize % 3, Fault::Nothing)
             .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
@@ -324,7 +324,7 @@ fn no_acknowledged_write_is_lost<const K: usize>() {
         all.stops += seen.stops;
     }
     println!("{all:?}");
-    let Seen {
+    let Coverage {
         reads_of_two,
         migrations,
         failures,
@@ -363,14 +363,14 @@ fn every_rule_of_the_guarantee_is_needed() {
         Fault::DropWhenMoved,
         Fault::ForgetBeforeDropping,
     ] {
-        does_harm::<1>(fault);
+        assert_caught::<1>(fault);
     }
 }
 
-fn does_harm<const K: usize>(fault: Fault) {
+fn assert_caught<const K: usize>(fault: Fault) {
     let failed = (0..SEEDS).find(|seed| run::<K>(*seed, 3, fault).is_err());
     println!("{fault:?}: seed {failed:?}");
-    assert!(failed.is_some(), "{fault:?} does no harm");
+    assert!(failed.is_some(), "{fault:?} was not caught");
 }
 
 #[cfg(feature = "serde")]

@@ -196,7 +196,7 @@ fn node_that_the_source_does_not_know_gets_what_is_left() {
 
 /// Without rehashing, the keys of one half all fall into the same half again.
 #[test]
-fn key_that_is_placed_twice_needs_a_further_draw() {
+fn key_that_is_placed_twice_needs_rehashing() {
     let halves = Partitions::stored([1_u8, 2]).expect("it is not empty");
     let is_first = |key: &Key| halves.owner(*key) == 1;
     let group: Vec<Key> = stats::keys(1_000).filter(is_first).collect();
@@ -217,7 +217,7 @@ fn operator_moves_a_partition() {
 }
 
 #[test]
-fn list_that_makes_no_sense_is_refused() {
+fn invalid_node_list_is_rejected() {
     let refused = [
         (vec![], Refused::NoNodes),
         (alike([5, 4, 5]), Refused::Duplicate(5)),

@@ -11,7 +11,7 @@ use hashring::{Key, Placement, Ranged, basis};
 use proptest::prelude::*;
 
 use crate::stats;
-use explicit::Toy;
+use explicit::Explicit;
 
 /// Every position near a boundary of the test placements, and one for the whole middle, each with
 /// the number of positions that it stands for.
@@ -25,7 +25,7 @@ fn positions() -> impl Iterator<Item = (u32, u64)> {
 }
 
 /// The first `K` distinct offers.
-fn owners<const K: usize>(toy: &Toy, position: u32) -> Vec<u8> {
+fn owners<const K: usize>(toy: &Explicit, position: u32) -> Vec<u8> {
     let mut owners = Vec::new();
     for node in toy.offers(Key::at(position)) {
         if owners.len() < K && !owners.contains(&node) {
@@ -36,7 +36,7 @@ fn owners<const K: usize>(toy: &Toy, position: u32) -> Vec<u8> {
 }
 
 /// The changes of owner, by looking up each position.
-fn differences(old: &Toy, new: &Toy) -> Vec<(u32, u8, u8)> {
+fn differences(old: &Explicit, new: &Explicit) -> Vec<(u32, u8, u8)> {
     let owners = positions().map(|(position, _)| {
         let key = Key::at(position);
         (position, old.owner(key), new.owner(key))
@@ -45,7 +45,7 @@ fn differences(old: &Toy, new: &Toy) -> Vec<(u32, u8, u8)> {
 }
 
 /// The changes of owner according to the plan.
-fn planned(old: &Toy, new: &Toy) -> Vec<(u32, u8, u8)> {
+fn planned(old: &Explicit, new: &Explicit) -> Vec<(u32, u8, u8)> {
     let moves: Vec<_> = Plan::new(old, new).moves().collect();
     let at = |position| {
         let holds = move |moving: &&Move<u8>| moving.positions.contains(Key::at(position));
@@ -58,7 +58,7 @@ fn planned(old: &Toy, new: &Toy) -> Vec<(u32, u8, u8)> {
 }
 
 /// The total of the nodes' net gains, by looking up each position.
-fn gains<const K: usize>(old: &Toy, new: &Toy) -> u64 {
+fn gains<const K: usize>(old: &Explicit, new: &Explicit) -> u64 {
     let mut balance = BTreeMap::<u8, i64>::new();
     for (position, count) in positions() {
         for node in owners::<K>(old, position) {
@@ -73,12 +73,12 @@ fn gains<const K: usize>(old: &Toy, new: &Toy) -> u64 {
 
 proptest! {
     #[test]
-    fn moves_are_the_positions_whose_owner_differs(old in Toy::any(), new in Toy::any()) {
+    fn moves_are_the_positions_whose_owner_differs(old in Explicit::any(), new in Explicit::any()) {
         prop_assert_eq!(planned(&old, &new), differences(&old, &new));
     }
 
     #[test]
-    fn moves_are_in_order_and_as_few_as_can_be(old in Toy::any(), new in Toy::any()) {
+    fn moves_are_in_order_and_as_few_as_can_be(old in Explicit::any(), new in Explicit::any()) {
         let plan = Plan::new(&old, &new);
         let moves: Vec<_> = plan.moves().collect();
         for pair in moves.windows(2) {
@@ -90,7 +90,7 @@ proptest! {
     }
 
     #[test]
-    fn sizes_are_exact(old in Toy::any(), new in Toy::any()) {
+    fn sizes_are_exact(old in Explicit::any(), new in Explicit::any()) {
         let plan = Plan::new(&old, &new);
         let differ = |position| old.owner(Key::at(position)) != new.owner(Key::at(position));
         let moved: u64 = positions().filter(|(position, _)| differ(*position)).map(|(_, count)| count).sum();
@@ -100,7 +100,7 @@ proptest! {
     }
 
     #[test]
-    fn copies_and_drops_lead_from_the_old_owners_to_the_new(old in Toy::any(), new in Toy::any()) {
+    fn copies_and_drops_lead_from_the_old_owners_to_the_new(old in Explicit::any(), new in Explicit::any()) {
         let plan = Plan::new(&old, &new).copies::<3>();
         let moves: Vec<_> = plan.moves().collect();
         let drops: Vec<_> = plan.drops().collect();
@@ -123,7 +123,7 @@ proptest! {
     }
 
     #[test]
-    fn one_copy_is_the_plain_plan(old in Toy::any(), new in Toy::any()) {
+    fn one_copy_is_the_plain_plan(old in Explicit::any(), new in Explicit::any()) {
         let plan = Plan::new(&old, &new);
         prop_assert!(plan.moves().eq(plan.copies::<1>().moves()));
         prop_assert!(plan.drops().eq(plan.moves().map(|moving| (moving.positions, moving.from))));
@@ -136,7 +136,7 @@ proptest! {
     ) {
         let nodes: Vec<u8> = nodes.into_iter().collect();
         let more: Vec<u8> = nodes.iter().copied().chain([newcomer]).collect();
-        let (small, large) = (Toy::ring(&nodes, 8), Toy::ring(&more, 8));
+        let (small, large) = (Explicit::ring(&nodes, 8), Explicit::ring(&more, 8));
 
         let joining = Plan::new(&small, &large);
         prop_assert!(joining.moves().all(|moving| moving.to == newcomer));
@@ -187,32 +187,32 @@ fn a_real_ring_moves_no_more_than_it_must() {
 }
 
 #[test]
-fn a_border_that_is_off_by_one_is_noticed() {
-    let old = Toy::new([(9, 1), (u32::MAX, 2)]);
-    let new = Toy::new([(19, 1), (u32::MAX, 2)]);
-    let wrong = Toy::new([(20, 1), (u32::MAX, 2)]);
+fn a_boundary_that_is_off_by_one_is_detected() {
+    let old = Explicit::new([(9, 1), (u32::MAX, 2)]);
+    let new = Explicit::new([(19, 1), (u32::MAX, 2)]);
+    let wrong = Explicit::new([(20, 1), (u32::MAX, 2)]);
     assert_eq!(planned(&old, &new), differences(&old, &new));
     assert_ne!(planned(&old, &wrong), differences(&old, &new));
 }
 
 #[test]
-fn moving_in_vain_shows_in_the_numbers() {
+fn needless_movement_shows_in_the_totals() {
     // Two nodes swap halves: everything moves, and no node gains anything.
-    let old = Toy::new([(u32::MAX / 2, 1), (u32::MAX, 2)]);
-    let new = Toy::new([(u32::MAX / 2, 2), (u32::MAX, 1)]);
+    let old = Explicit::new([(u32::MAX / 2, 1), (u32::MAX, 2)]);
+    let new = Explicit::new([(u32::MAX / 2, 2), (u32::MAX, 1)]);
     let plan = Plan::new(&old, &new);
     assert_eq!(plan.moved().to_string(), "100.00 %");
     assert_eq!(plan.least().to_string(), "0.00 %");
 }
 
 #[test]
-fn who_gives_its_place_up_is_the_source() {
+fn replaced_node_is_the_source() {
     // Node 4 replaces node 1. A write that only 1 and 2 acknowledged must still be on two nodes
     // afterwards.
-    let old = Toy {
+    let old = Explicit {
         pieces: vec![(u32::MAX, vec![3, 1, 2])],
     };
-    let new = Toy {
+    let new = Explicit {
         pieces: vec![(u32::MAX, vec![2, 4, 3])],
     };
     let plan = Plan::new(&old, &new).copies::<3>();
@@ -235,8 +235,8 @@ fn who_gives_its_place_up_is_the_source() {
 
 #[test]
 fn a_cluster_that_is_too_small_for_its_copies_drops_nothing_when_it_grows() {
-    let old = Toy::ring(&[1, 2], 4);
-    let new = Toy::ring(&[1, 2, 3], 4);
+    let old = Explicit::ring(&[1, 2], 4);
+    let new = Explicit::ring(&[1, 2, 3], 4);
     let plan = Plan::new(&old, &new).copies::<3>();
     assert!(plan.moves().all(|moving| moving.to == 3));
     assert_eq!(plan.moved().to_string(), "100.00 %");
@@ -246,9 +246,9 @@ fn a_cluster_that_is_too_small_for_its_copies_drops_nothing_when_it_grows() {
 #[test]
 fn copies_can_be_kept_apart() {
     // A node's zone is its tens digit.
-    let old = Toy::ring(&[11, 12, 21, 22], 16);
-    let new = Toy::ring(&[11, 12, 13, 21, 22], 16);
-    let apart = |ring: &&Toy, key: Key, slots: &mut [u8; 2]| {
+    let old = Explicit::ring(&[11, 12, 21, 22], 16);
+    let new = Explicit::ring(&[11, 12, 13, 21, 22], 16);
+    let apart = |ring: &&Explicit, key: Key, slots: &mut [u8; 2]| {
         let [owner, second] = slots;
         let mut offers = ring.offers(key);
         *second = offers
@@ -315,8 +315,8 @@ impl Ranged for Backwards {
 }
 
 #[test]
-fn a_piece_that_ends_before_it_begins_does_not_hold_the_plan() {
-    let all = Toy::new([(u32::MAX, 0)]);
+fn inverted_range_does_not_stall_the_plan() {
+    let all = Explicit::new([(u32::MAX, 0)]);
     let positions = Positions {
         first: u32::MAX - 4,
         last: u32::MAX,

@@ -20,7 +20,11 @@ fn weighted(nodes: &[(u64, u32)]) -> WeightedRendezvous<u64, Vec<Weighted<u64>>>
 }
 
 /// The chi-squared statistic against these shares, in standard deviations from its mean.
-fn surprise<P: Placement>(placement: &P, count: u64, weight: impl Fn(P::Node) -> u32) -> f64 {
+fn chi_squared_score<P: Placement>(
+    placement: &P,
+    count: u64,
+    weight: impl Fn(P::Node) -> u32,
+) -> f64 {
     let loads = loads(placement, count);
     let total: f64 = placement.nodes().map(|node| f64::from(weight(node))).sum();
     let sum: f64 = loads
@@ -33,7 +37,7 @@ fn surprise<P: Placement>(placement: &P, count: u64, weight: impl Fn(P::Node) ->
 }
 
 #[test]
-fn busiest_of_ten_is_no_busier_than_chance_makes_it() {
+fn busiest_of_ten_is_within_one_percent_of_the_mean() {
     assert!(peak(&equal(&[1u8, 2, 3, 4, 5, 6, 7, 8, 9, 10]), 1_000_000) < 1.01);
 }
 
@@ -52,8 +56,11 @@ fn identifiers_with_a_pattern_are_as_good_as_any() {
     ];
     for (which, pattern) in patterns.into_iter().enumerate() {
         let nodes: Vec<u64> = (0..8).map(pattern).collect();
-        let surprise = surprise(&equal(&nodes), 300_000, |_| 1);
-        assert!(surprise.abs() < 4.5, "pattern {which}: {surprise}");
+        let chi_squared_score = chi_squared_score(&equal(&nodes), 300_000, |_| 1);
+        assert!(
+            chi_squared_score.abs() < 4.5,
+            "pattern {which}: {chi_squared_score}"
+        );
     }
 }
 
@@ -79,12 +86,12 @@ fn second_bids_are_spread_over_all_others() {
 fn weights_are_shares() {
     let nodes = [(1, 1), (2, 2), (3, 10), (4, 1000)];
     let weight = |node| nodes[node as usize - 1].1;
-    let surprise = surprise(&weighted(&nodes), 2_000_000, weight);
-    assert!(surprise.abs() < 4.5, "{surprise}");
+    let chi_squared_score = chi_squared_score(&weighted(&nodes), 2_000_000, weight);
+    assert!(chi_squared_score.abs() < 4.5, "{chi_squared_score}");
 }
 
 #[test]
-fn largest_weights_leave_the_small_ones_nothing_that_could_be_seen() {
+fn maximum_weights_leave_a_weight_of_one_no_keys() {
     let nodes = weighted(&[(1, 1), (2, u32::MAX), (3, u32::MAX)]);
     let loads = loads(&nodes, 100_000);
     assert_eq!(loads[&1], 0);
@@ -92,7 +99,7 @@ fn largest_weights_leave_the_small_ones_nothing_that_could_be_seen() {
 }
 
 #[test]
-fn lists_that_are_no_set_are_refused() {
+fn invalid_node_lists_are_rejected() {
     assert_eq!(Rendezvous::new([0u8; 0]), Err(Refused::NoNodes));
     assert_eq!(Rendezvous::new([1u8, 2, 1]), Err(Refused::Duplicate(1)));
     let weights = |list: [(u8, u32); 2]| {
@@ -118,7 +125,7 @@ proptest! {
     }
 
     #[test]
-    fn only_keys_of_those_who_left_move(few in subsequence((0u32..20).collect::<Vec<_>>(), 1..20)) {
+    fn only_keys_of_removed_nodes_move(few in subsequence((0u32..20).collect::<Vec<_>>(), 1..20)) {
         let all: Vec<u32> = (0..20).collect();
         for (from, _) in moved(&equal(&all), &equal(&few), 1_000) {
             prop_assert!(!few.contains(&from));
@@ -139,7 +146,7 @@ proptest! {
     }
 
     #[test]
-    fn equal_weights_are_no_weights(nodes in subsequence((0u64..30).collect::<Vec<_>>(), 1..20), weight in 1..=u32::MAX) {
+    fn equal_weights_match_the_unweighted_placement(nodes in subsequence((0u64..30).collect::<Vec<_>>(), 1..20), weight in 1..=u32::MAX) {
         let same: Vec<_> = nodes.iter().map(|node| (*node, weight)).collect();
         prop_assert!(moved(&weighted(&same), &equal(&nodes), 500).is_empty());
     }

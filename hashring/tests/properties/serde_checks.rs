@@ -11,7 +11,7 @@ fn reread<T: DeserializeOwned>(value: &impl Serialize) -> Option<T> {
 }
 
 #[test]
-fn rendezvous_returns_unless_it_is_empty_or_has_a_node_twice() {
+fn rendezvous_round_trips_unless_empty_or_with_duplicates() {
     let nodes = Rendezvous::new([3_u8, 1, 2]).unwrap();
     assert_eq!(reread(&nodes), Some(nodes));
     assert_eq!(reread::<Rendezvous<u8, [u8; 3]>>(&[3_u8, 1, 3]), None);
@@ -19,7 +19,7 @@ fn rendezvous_returns_unless_it_is_empty_or_has_a_node_twice() {
 }
 
 #[test]
-fn weighted_rendezvous_returns_unless_a_weight_is_zero() {
+fn weighted_rendezvous_round_trips_unless_a_weight_is_zero() {
     type Pair = WeightedRendezvous<u8, [Weighted<u8>; 2]>;
     let nodes = |weight| [(1, 5), (2, weight)].map(|(node, weight)| Weighted { node, weight });
     let pair = Pair::new(nodes(1)).unwrap();
@@ -28,7 +28,7 @@ fn weighted_rendezvous_returns_unless_a_weight_is_zero() {
 }
 
 #[test]
-fn tables_return_unless_they_are_empty() {
+fn tables_round_trip_unless_empty() {
     let maglev = Maglev::stored([2_u8, 1, 1, 2]).unwrap();
     assert_eq!(reread(&maglev), Some(maglev));
     assert_eq!(reread::<Maglev<u8, [u8; 0]>>(&()), None);

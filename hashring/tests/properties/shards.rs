@@ -131,7 +131,7 @@ fn contains(shard: &Shard<u64, u8>, key: u64) -> bool {
 
 proptest! {
     #[test]
-    fn changes_do_what_they_do_to_a_tree(changes in changes()) {
+    fn changes_match_the_model(changes in changes()) {
         let mut shards = Shards::new(0);
         let mut model = Model(BTreeMap::from([(None, (0, 0))]));
         // The shard that a client saw for each key and generation.
@@ -148,7 +148,7 @@ proptest! {
                 prop_assert_eq!(&holders, &[&shards.shard(&key).cloned()]);
                 prop_assert_eq!(*shards.owner(&key), holders[0].owner);
                 let same = known.entry((key, holders[0].generation)).or_insert(*holders[0]);
-                prop_assert_eq!(&*same, holders[0], "an old map passes for a new one");
+                prop_assert_eq!(&*same, holders[0], "a generation was reused");
             }
         }
         prop_assert_eq!(Shards::restore(list(&shards)), Ok(shards));
@@ -157,7 +157,7 @@ proptest! {
     /// Boundaries and bounds are even, so that there is a key between any two of them, and one
     /// before.
     #[test]
-    fn a_scan_asks_whoever_has_a_key_of_the_range(changes in changes(), start: Option<(bool, u8)>, end: Option<(bool, u8)>) {
+    fn overlapping_returns_exactly_the_shards_of_the_range(changes in changes(), start: Option<(bool, u8)>, end: Option<(bool, u8)>) {
         let mut shards = Shards::new(0);
         let mut model = Model(BTreeMap::from([(None, (0, 0))]));
         for (change, _) in changes {
@@ -187,7 +187,7 @@ fn a_change_that_comes_twice_is_made_once() {
 }
 
 #[test]
-fn keys_may_be_asked_for_as_what_they_borrow_as() {
+fn lookups_take_borrowed_keys() {
     type Name = heapless::String<8>;
     let mut shards = Shards::<Name, [u16; 3], 3>::new([1, 2, 3]);
     shards.split(Name::try_from("m").unwrap(), 0).unwrap();

@@ -15,16 +15,16 @@ use hashring::{Key, Placement, Weighted};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-const SPECIMENS: &str = include_str!("../specimens/tables.txt");
+const FIXTURES: &str = include_str!("../specimens/tables.txt");
 const POINTS: NonZeroU16 = NonZeroU16::new(5).expect("not zero");
 
 /// The stored fixtures by name, in postcard, and the current encodings of the same tables.
-struct Shelf {
+struct Fixtures {
     stored: BTreeMap<&'static str, Vec<u8>>,
     made: Vec<String>,
 }
 
-impl Shelf {
+impl Fixtures {
     fn open() -> Self {
         let line = |line: &'static str| {
             let (name, digits) = line.split_once(": ").expect("a name");
@@ -32,7 +32,7 @@ impl Shelf {
             (name, (0..digits.len()).step_by(2).map(byte).collect())
         };
         Self {
-            stored: SPECIMENS.lines().map(line).collect(),
+            stored: FIXTURES.lines().map(line).collect(),
             made: Vec::new(),
         }
     }
@@ -69,8 +69,12 @@ impl Shelf {
             std::fs::write(path, self.made.join("\n") + "\n").expect("a file to write");
             return;
         }
-        assert!(self.stored.is_empty(), "not looked at: {:?}", self.stored);
-        assert_eq!(self.made.len(), SPECIMENS.lines().count());
+        assert!(
+            self.stored.is_empty(),
+            "unchecked fixtures: {:?}",
+            self.stored
+        );
+        assert_eq!(self.made.len(), FIXTURES.lines().count());
     }
 }
 
@@ -88,38 +92,38 @@ fn anchor() -> Anchor<u16, [Place<u16>; 8]> {
     nodes
 }
 
-fn saved<const N: usize, T: Copy>(pieces: impl Iterator<Item = T>) -> [T; N] {
-    let pieces: Vec<T> = pieces.collect();
-    *pieces.as_array().expect("so many pieces")
+fn saved<const N: usize, T: Copy>(entries: impl Iterator<Item = T>) -> [T; N] {
+    let entries: Vec<T> = entries.collect();
+    *entries.as_array().expect("N entries")
 }
 
 #[test]
 fn tables_that_the_first_release_saved_are_restored_and_go_on() {
-    let mut shelf = Shelf::open();
+    let mut fixtures = Fixtures::open();
     let nodes = anchor();
-    let pieces: [Saved<u16>; 8] = shelf.take("anchor", saved(nodes.saved()));
-    let applied = shelf.take("anchor applied", nodes.applied());
-    let mut nodes = Anchor::restore([Place::unused(0); 8], applied, &pieces).expect("whole");
-    shelf.take("anchor fingerprint", nodes.fingerprint());
-    shelf.compare("anchor owners", &nodes);
+    let entries: [Saved<u16>; 8] = fixtures.take("anchor", saved(nodes.saved()));
+    let applied = fixtures.take("anchor applied", nodes.applied());
+    let mut nodes = Anchor::restore([Place::unused(0); 8], applied, &entries).expect("whole");
+    fixtures.take("anchor fingerprint", nodes.fingerprint());
+    fixtures.compare("anchor owners", &nodes);
     let inserted = nodes.apply(13, anchor::Change::Insert(10));
     inserted.expect("there is a free place");
-    shelf.compare("anchor owners after the next change", &nodes);
+    fixtures.compare("anchor owners after the next change", &nodes);
 
     let members = [(10, 1), (20, 1), (500, 2)].map(|(node, weight)| Weighted::new(node, weight));
     let ring = Ring::new([Point::new(0, 0_u16); slots(20)], POINTS, members).expect("room");
-    let points: [Point<u16>; 20] = shelf.take("ring", saved(ring.points()));
+    let points: [Point<u16>; 20] = fixtures.take("ring", saved(ring.points()));
     let ring = Ring::stored(points, POINTS).expect("all points of these nodes");
     assert_eq!(
         [10, 20, 500, 30].map(|node| ring.weight(node)),
         [Some(1), Some(1), Some(2), None]
     );
-    shelf.compare("ring owners", &ring);
+    fixtures.compare("ring owners", &ring);
 
     let table = Partitions::placed([0; 16], &ring).expect("room");
-    let owners: [u16; 16] = shelf.take("partitions", saved(table.owners().iter().copied()));
+    let owners: [u16; 16] = fixtures.take("partitions", saved(table.owners().iter().copied()));
     let mut table = Partitions::stored(owners).expect("some partitions");
-    shelf.compare("partitions owners", &table);
+    fixtures.compare("partitions owners", &table);
     let before = table.assign(3, 30);
     assert_eq!(before, Some(owners[3]));
 
@@ -133,7 +137,7 @@ fn tables_that_the_first_release_saved_are_restored_and_go_on() {
         .assign(&1000, 500, generation)
         .expect("it is the latest");
     let list: [Shard<u64, u16>; 3] =
-        shelf.take("shards", saved(shards.iter().map(|it| it.cloned())));
+        fixtures.take("shards", saved(shards.iter().map(|it| it.cloned())));
     let mut restored = Shards::<u64, u16, 7>::restore(list).expect("whole");
     assert_eq!(restored, shards);
     let generation = restored.shard(&5).generation;
@@ -143,27 +147,31 @@ fn tables_that_the_first_release_saved_are_restored_and_go_on() {
         moved: 5,
         opened: 1 << 32,
     };
-    shelf.take("progress of a migration", progress);
-    shelf.close();
+    fixtures.take("progress of a migration", progress);
+    fixtures.close();
 }
 
 #[test]
 fn a_damaged_table_is_refused() {
-    let shelf = Shelf::open();
+    let fixtures = Fixtures::open();
     let read = |bytes: &[u8]| postcard::from_bytes::<[Saved<u16>; 8]>(bytes);
     let restore = |saved: &[Saved<u16>]| Anchor::restore([Place::unused(0); 8], 12, saved).err();
-    let stored = &shelf.stored["anchor"];
+    let stored = &fixtures.stored["anchor"];
     let whole = read(stored).expect("a whole value");
     assert_eq!(restore(&whole), None);
     let mut twice = whole;
     twice[1] = twice[0];
     let refused = restore(&twice);
-    assert_eq!(refused, Some(NotRestored::Damaged), "a place is free once");
+    assert_eq!(
+        refused,
+        Some(NotRestored::Damaged),
+        "a bucket is freed twice"
+    );
     let mut twice = whole;
     twice[7] = twice[6];
     assert_eq!(restore(&twice), Some(NotRestored::Damaged));
     assert!(read(&stored[..stored.len() - 1]).is_err());
     let mut unknown = stored.clone();
     unknown[0] = 7;
-    assert!(read(&unknown).is_err(), "there is no such piece");
+    assert!(read(&unknown).is_err(), "an unknown variant");
 }

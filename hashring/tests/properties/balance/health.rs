@@ -127,12 +127,12 @@ fn failures_of_requests_sent_before_an_ejection_count_once() {
 }
 
 #[test]
-fn somebody_is_asked_when_all_are_ejected() {
+fn ejected_nodes_are_used_when_no_other_is_left() {
     let mut balance = balance(RoundRobin, Caution::default(), &[1, 1, 1]);
     balance.suspend(2).expect("it is there");
     for _ in 0..100 {
         let request = pick(&mut balance, Duration::ZERO);
-        assert_ne!(request.node(), 2, "suspended is suspended");
+        assert_ne!(request.node(), 2, "a suspended node stays closed");
         balance.end(request, Duration::ZERO, Outcome::Failed);
     }
     balance.suspend(0).expect("it is there");

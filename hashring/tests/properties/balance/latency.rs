@@ -43,7 +43,7 @@ fn one_is_slow(idle: Duration) -> (Latencies, Duration) {
 }
 
 #[test]
-fn slow_node_is_left_at_once_and_tried_again_by_one_request() {
+fn slow_node_is_avoided_at_once_and_probed_by_one_request() {
     let (mut balance, now) = one_is_slow(Duration::ZERO);
     let nodes: Vec<u8> = (0..20).map(|_| pick(&mut balance, now).node()).collect();
     assert_eq!(count(&nodes, 0), 0);
@@ -54,7 +54,7 @@ fn slow_node_is_left_at_once_and_tried_again_by_one_request() {
     let nodes: Vec<u8> = (0..20)
         .map(|_| pick(&mut balance, now + millis(10_000)).node())
         .collect();
-    assert_eq!(count(&nodes, 0), 1, "a try, not a flood");
+    assert_eq!(count(&nodes, 0), 1, "one probe, not a flood");
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn new_node_is_tried_and_not_flooded() {
 }
 
 #[test]
-fn node_that_becomes_slow_is_left() {
+fn node_that_becomes_slow_is_avoided() {
     let scenario = Scenario {
         gap_micros: 2_000,
         ..Scenario::ten().with_first(Server::BecomesSlow(20))

@@ -115,7 +115,7 @@ proptest! {
     /// The paper's limit: the node's share of all requests, including the new one, plus the excess,
     /// rounded up.
     #[test]
-    fn bounded_load_is_never_exceeded_and_somebody_has_room(
+    fn load_bound_is_never_exceeded_and_some_node_has_room(
         weights in prop::collection::vec(1u32..9, 1..10),
         excess in 0u16..200,
         events in events(),
@@ -141,7 +141,7 @@ proptest! {
                 _ => {
                     let all = balance.nodes().iter().zip(&open).filter(|(_, open)| **open);
                     let (in_flight, sum) = all.fold((1, 0), |(m, w), (node, _)| (m + node.in_flight(), w + node.weight()));
-                    let request = balance.pick(Duration::ZERO, Key::number(number)).expect("somebody has room");
+                    let request = balance.pick(Duration::ZERO, Key::number(number)).expect("some node has room");
                     let node = balance.nodes()[usize::from(request.node())];
                     prop_assert!(open[usize::from(request.node())]);
                     let share = u64::from(in_flight * node.weight() * (100 + u32::from(excess)));

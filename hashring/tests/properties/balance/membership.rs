@@ -24,7 +24,7 @@ fn request_of_a_node_that_left_and_came_back_does_not_count() {
 }
 
 #[test]
-fn turn_goes_on_when_nodes_come_and_go() {
+fn rotation_continues_across_membership_changes() {
     let mut balance = balance(RoundRobin, Caution::NONE, &[1; 6]);
     assert_eq!(picks(&mut balance, Duration::ZERO, 3), [0, 1, 2]);
     balance.remove(1).expect("it is there");
@@ -35,7 +35,7 @@ fn turn_goes_on_when_nodes_come_and_go() {
 }
 
 #[test]
-fn time_may_run_back_and_may_end() {
+fn time_may_go_back_or_reach_its_maximum() {
     let mut balance = balance(Least::new(InFlight), Caution::default(), &[1, 1]);
     balance.suspend(1).expect("it is there");
     let request = pick(&mut balance, Duration::MAX);
@@ -114,7 +114,7 @@ fn refused_changes_change_nothing() {
 }
 
 /// Replays the events, and checks the counts of requests in flight against a model.
-fn live<P: Policy<u8>>(policy: P, events: &[(u8, u8, u64)]) {
+fn check_counts<P: Policy<u8>>(policy: P, events: &[(u8, u8, u64)]) {
     let mut balance: Balance<P> = balance(policy, Caution::default(), &[]);
     let mut in_flight = BTreeMap::new();
     let mut sent = Vec::new();
@@ -146,7 +146,7 @@ fn live<P: Policy<u8>>(policy: P, events: &[(u8, u8, u64)]) {
                 assert_eq!(
                     request.is_some(),
                     !in_flight.is_empty(),
-                    "somebody is there"
+                    "a node is available"
                 );
                 if let Some(request) = request {
                     in_flight
@@ -176,12 +176,12 @@ proptest! {
         seed: u64,
     ) {
         let latency = PeakLatency::new(millis(100));
-        live(RoundRobin, &events);
-        live(SmoothRoundRobin::default(), &events);
-        live(Least::new(InFlight), &events);
-        live(Least::new(latency), &events);
-        live(TwoChoices::new(InFlight, seed), &events);
-        live(TwoChoices::new(latency, seed), &events);
-        live(BoundedLoad::new(Highest((0..8).collect()), 25), &events);
+        check_counts(RoundRobin, &events);
+        check_counts(SmoothRoundRobin::default(), &events);
+        check_counts(Least::new(InFlight), &events);
+        check_counts(Least::new(latency), &events);
+        check_counts(TwoChoices::new(InFlight, seed), &events);
+        check_counts(TwoChoices::new(latency, seed), &events);
+        check_counts(BoundedLoad::new(Highest((0..8).collect()), 25), &events);
     }
 }

@@ -95,9 +95,9 @@ struct Job {
 }
 
 /// The simulation's only source of randomness.
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, count: u64) -> u64 {
         self.0 += 1;
         hash::mix64(hash::mix64(self.0)) % count
@@ -116,13 +116,13 @@ pub(super) fn run<P: Policy<u8>>(policy: impl Fn(u64) -> P, scenario: &Scenario)
         .collect();
     let mut queues: Vec<VecDeque<Job>> = scenario.servers.iter().map(|_| VecDeque::new()).collect();
     let mut ends: BinaryHeap<Reverse<(u64, usize)>> = BinaryHeap::new();
-    let mut dice = Dice(0);
+    let mut rng = Rng(0);
     let mut report = Report::default();
     let mut seen = BTreeMap::new();
     let mut now = 0;
     for number in 0..scenario.requests {
         let is_late = number >= scenario.requests / 2;
-        now += dice.below(2 * scenario.gap_micros + 1);
+        now += rng.below(2 * scenario.gap_micros + 1);
         while let Some(Reverse((end, node))) =
             ends.peek().copied().filter(|Reverse((end, _))| *end <= now)
         {
@@ -140,12 +140,12 @@ pub(super) fn run<P: Policy<u8>>(policy: impl Fn(u64) -> P, scenario: &Scenario)
                 false => report.latencies.push(end - job.came),
             }
             if !queue.is_empty() {
-                let time = service(scenario.servers[node], is_late, &mut dice);
+                let time = service(scenario.servers[node], is_late, &mut rng);
                 ends.push(Reverse((end + time, node)));
             }
         }
-        let key = dice.key();
-        let balancer = dice.below(scenario.balancers as u64) as usize;
+        let key = rng.key();
+        let balancer = rng.below(scenario.balancers as u64) as usize;
         let request = balancers[balancer]
             .pick(Duration::from_micros(now), key)
             .expect("a node is open");
@@ -158,7 +158,7 @@ pub(super) fn run<P: Policy<u8>>(policy: impl Fn(u64) -> P, scenario: &Scenario)
             .entry(request.node())
             .or_default() += 1;
         if queues[node].is_empty() {
-            let time = service(scenario.servers[node], is_late, &mut dice);
+            let time = service(scenario.servers[node], is_late, &mut rng);
             ends.push(Reverse((now + time, node)));
         }
         queues[node].push_back(Job {
@@ -172,8 +172,8 @@ pub(super) fn run<P: Policy<u8>>(policy: impl Fn(u64) -> P, scenario: &Scenario)
 }
 
 /// A service time, uniform between 0.5 and 1.5 times the mean.
-fn service(server: Server, is_late: bool, dice: &mut Dice) -> u64 {
-    let usual = SERVICE_MICROS / 2 + dice.below(SERVICE_MICROS);
+fn service(server: Server, is_late: bool, rng: &mut Rng) -> u64 {
+    let usual = SERVICE_MICROS / 2 + rng.below(SERVICE_MICROS);
     match server {
         Server::Healthy => usual,
         Server::Slow(times) => usual * times,

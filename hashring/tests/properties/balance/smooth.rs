@@ -15,28 +15,28 @@ fn smooth(weights: &[u32]) -> Balance<SmoothRoundRobin> {
 /// Adds each weight, takes the highest, subtracts the sum.
 struct Textbook {
     weights: Vec<i64>,
-    owed: Vec<i64>,
+    credit: Vec<i64>,
 }
 
 impl Textbook {
     fn new(weights: &[u32]) -> Self {
         Self {
             weights: weights.iter().map(|weight| i64::from(*weight)).collect(),
-            owed: vec![0; weights.len()],
+            credit: vec![0; weights.len()],
         }
     }
 
     fn pick(&mut self) -> u8 {
-        for (owed, weight) in self.owed.iter_mut().zip(&self.weights) {
-            *owed += weight;
+        for (credit, weight) in self.credit.iter_mut().zip(&self.weights) {
+            *credit += weight;
         }
-        let most = *self.owed.iter().max().expect("there are nodes");
+        let most = *self.credit.iter().max().expect("there are nodes");
         let first = self
-            .owed
+            .credit
             .iter()
-            .position(|owed| *owed == most)
+            .position(|credit| *credit == most)
             .expect("it is there");
-        self.owed[first] -= self.weights.iter().sum::<i64>();
+        self.credit[first] -= self.weights.iter().sum::<i64>();
         first as u8
     }
 }
@@ -49,7 +49,7 @@ fn run_max(picks: &[u8]) -> usize {
         .unwrap_or(0)
 }
 
-fn owed(balance: &Balance<SmoothRoundRobin>) -> i64 {
+fn credit(balance: &Balance<SmoothRoundRobin>) -> i64 {
     balance.nodes().iter().map(|node| node.note).sum()
 }
 
@@ -73,7 +73,7 @@ fn weights_change_in_mid_cycle_without_burst() {
     }
     textbook.weights = vec![1, 1];
     let burst: Vec<u8> = (0..2000).map(|_| textbook.pick()).collect();
-    assert!(run_max(&burst) >= 999, "the trap is one");
+    assert!(run_max(&burst) >= 999, "the textbook algorithm bursts");
     assert!(run_max(&picks(&mut balance, Duration::ZERO, 2000)) <= 2);
 }
 
@@ -129,7 +129,7 @@ proptest! {
         let mut balance = smooth(&weights);
         for (node, weight, count) in changes {
             picks(&mut balance, Duration::ZERO, 1 + count);
-            prop_assert_eq!(owed(&balance), 0);
+            prop_assert_eq!(credit(&balance), 0);
             // A weight below 300 stands for a removal.
             let is_last = balance.nodes().len() == 1;
             let _ = match weight {

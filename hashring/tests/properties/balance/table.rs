@@ -47,7 +47,7 @@ fn line<P: Policy<u8>>(name: &str, policy: impl Fn(u64) -> P) -> String {
 }
 
 #[test]
-fn documentation_says_what_the_simulation_says() {
+fn documented_table_matches_the_simulation() {
     let nodes = Highest((0..10).collect());
     let latency = PeakLatency::new(millis(1000));
     let table = [

@@ -8,7 +8,9 @@ use hashring::migration::{Migration, Pace, Progress};
 use hashring::plan::{Move, Plan};
 use hashring::{Placement, hash};
 
-use super::placements::{KEYS, Kept, RANGE, any_kept, flat, key, roll, shuffle};
+use super::placements::{
+    KEYS, RANGE, Replicated, flat, key, random_below, random_placement, shuffle,
+};
 
 /// The planted bugs, each of which breaks one rule of the guarantee.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -26,7 +28,7 @@ pub(crate) enum Fault {
 
 /// Counters that show which cases a run has reached.
 #[derive(Default, Debug)]
-pub(crate) struct Seen {
+pub(crate) struct Coverage {
     pub(crate) reads_of_two: u32,
     pub(crate) migrations: u32,
     pub(crate) failures: u32,
@@ -42,7 +44,7 @@ struct Cell {
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum What {
+enum Operation {
     Write(Cell),
     Read { at_least: u64, found: Cell },
 }
@@ -51,7 +53,7 @@ enum What {
 #[derive(Clone, Debug)]
 struct Request {
     key: u32,
-    what: What,
+    what: Operation,
     sets: Vec<Vec<u8>>,
     /// The nodes that it has not reached yet.
     nodes: Vec<u8>,
@@ -78,7 +80,7 @@ struct Copier {
 
 /// A store with `K` copies of each key and majority quorums.
 pub(crate) struct Cluster<const K: usize> {
-    dice: u64,
+    rng: u64,
     fault: Fault,
     now: Duration,
     nodes: BTreeMap<(u8, u32), Cell>,
@@ -89,13 +91,13 @@ pub(crate) struct Cluster<const K: usize> {
     version: u64,
     routers: Vec<View>,
     requests: Vec<Request>,
-    plans: Vec<Plan<Kept<K>, Kept<K>, K>>,
-    machine: Migration<Kept<K>, Kept<K>, 3, K>,
+    plans: Vec<Plan<Replicated<K>, Replicated<K>, K>>,
+    machine: Migration<Replicated<K>, Replicated<K>, 3, K>,
     saved: Progress,
     copiers: Vec<Copier>,
     /// Writes of abandoned copiers, which may still arrive.
     late: Vec<(u8, u32, Cell)>,
-    pub(crate) seen: Seen,
+    pub(crate) seen: Coverage,
 }
 
 fn pace() -> Pace {
@@ -108,13 +110,13 @@ fn pace() -> Pace {
 
 impl<const K: usize> Cluster<K> {
     /// The size of the write and read quorums.
-    const ENOUGH: usize = K / 2 + 1;
+    const QUORUM: usize = K / 2 + 1;
 
     pub(crate) fn new(seed: u64, routers: usize, fault: Fault) -> Self {
-        let mut dice = hash::mix64(seed);
-        let plan = Plan::new(any_kept(&mut dice), any_kept(&mut dice)).copies();
+        let mut rng = hash::mix64(seed);
+        let plan = Plan::new(random_placement(&mut rng), random_placement(&mut rng)).copies();
         Self {
-            dice,
+            rng,
             fault,
             now: Duration::ZERO,
             nodes: BTreeMap::new(),
@@ -128,14 +130,14 @@ impl<const K: usize> Cluster<K> {
             saved: Progress::default(),
             copiers: Vec::new(),
             late: Vec::new(),
-            seen: Seen::default(),
+            seen: Coverage::default(),
         }
     }
 
     /// Runs random steps. An error is a read that missed an acknowledged write.
     pub(crate) fn run(&mut self, steps: u32) -> Result<(), String> {
         for _ in 0..steps {
-            match roll(&mut self.dice, 40) {
+            match random_below(&mut self.rng, 40) {
                 0..8 => self.begin_request(),
                 8..20 => self.deliver()?,
                 20 => self.give_up(),
@@ -145,7 +147,7 @@ impl<const K: usize> Cluster<K> {
                 30..37 => self.copy(),
                 37 => self.late_copy(),
                 38 => self.fail(),
-                _ => match roll(&mut self.dice, 20) {
+                _ => match random_below(&mut self.rng, 20) {
                     0 => self.restart(),
                     1 => self.change_plans(),
                     _ => self.finish()?,
@@ -170,12 +172,15 @@ impl<const K: usize> Cluster<K> {
                 return Ok(());
             }
         }
-        Err(format!("it does not come to an end: {:?}", self.machine))
+        Err(format!(
+            "the migration does not complete: {:?}",
+            self.machine
+        ))
     }
 
     /// Checks that every quorum of the owners has the acknowledged writes. A newer write that every
     /// quorum has counts as having happened, although it was never acknowledged.
-    fn compare(&mut self, owners: &Kept<K>) -> Result<(), String> {
+    fn compare(&mut self, owners: &Replicated<K>) -> Result<(), String> {
         for (number, acknowledged) in (0..).zip(&mut self.acknowledged) {
             let owners = owners.holders::<K>(key(number));
             let cells = owners.nodes().iter().map(|owner| {
@@ -185,7 +190,7 @@ impl<const K: usize> Cluster<K> {
             let mut cells: Vec<Cell> = cells.collect();
             cells.sort_unstable();
             // The worst quorum consists of the oldest copies.
-            let found = cells[Self::ENOUGH - 1];
+            let found = cells[Self::QUORUM - 1];
             let is_back = found.version != 0 && found.version <= self.forgotten[number as usize];
             if found < *acknowledged || is_back {
                 return Err(format!("key {number}: {found:?}, not {acknowledged:?}"));
@@ -221,30 +226,31 @@ impl<const K: usize> Cluster<K> {
         if self.requests.len() >= 8 {
             return;
         }
-        let router = roll(&mut self.dice, self.routers.len() as u64) as usize;
+        let router = random_below(&mut self.rng, self.routers.len() as u64) as usize;
         let routed = self.routers[router];
-        let number = roll(&mut self.dice, u64::from(KEYS)) as u32;
+        let number = random_below(&mut self.rng, u64::from(KEYS)) as u32;
         let route = routed
             .progress
             .holders(&self.plans[routed.migration], key(number));
         let sets = route.nodes().map(|holders| holders.nodes().to_vec());
         let mut sets: Vec<Vec<u8>> = sets.collect();
-        let what = match roll(&mut self.dice, 5) {
-            0..3 => What::Read {
+        let what = match random_below(&mut self.rng, 5) {
+            0..3 => Operation::Read {
                 at_least: self.acknowledged[number as usize].version,
                 found: Cell::default(),
             },
             kind => {
                 self.version += 1;
                 let value = (kind == 3).then_some(self.version);
-                What::Write(Cell {
+                Operation::Write(Cell {
                     version: self.version,
                     value,
                 })
             }
         };
         match (self.fault, what) {
-            (Fault::WriteOldOnly, What::Write(_)) | (Fault::ReadOldOnly, What::Read { .. }) => {
+            (Fault::WriteOldOnly, Operation::Write(_))
+            | (Fault::ReadOldOnly, Operation::Read { .. }) => {
                 sets.truncate(1);
             }
             _ => {}
@@ -257,7 +263,7 @@ impl<const K: usize> Cluster<K> {
         }
         // This bug needs the nodes in this order; see `deliver`.
         if self.fault != Fault::ReadNewThenOld {
-            shuffle(&mut self.dice, &mut nodes);
+            shuffle(&mut self.rng, &mut nodes);
         }
         self.requests.push(Request {
             key: number,
@@ -274,7 +280,7 @@ impl<const K: usize> Cluster<K> {
         if self.requests.is_empty() {
             return Ok(());
         }
-        let index = roll(&mut self.dice, self.requests.len() as u64) as usize;
+        let index = random_below(&mut self.rng, self.requests.len() as u64) as usize;
         let request = &mut self.requests[index];
         let Some(node) = request.nodes.pop() else {
             // The key has too few holders for a quorum.
@@ -284,9 +290,9 @@ impl<const K: usize> Cluster<K> {
         request.answered.push(node);
         let cell = self.nodes.entry((node, request.key)).or_default();
         match &mut request.what {
-            What::Write(new) if *new > *cell => *cell = *new,
-            What::Write(_) => {}
-            What::Read { found, .. } => {
+            Operation::Write(new) if *new > *cell => *cell = *new,
+            Operation::Write(_) => {}
+            Operation::Read { found, .. } => {
                 if *cell > *found {
                     *found = *cell;
                 }
@@ -300,7 +306,7 @@ impl<const K: usize> Cluster<K> {
                 .filter(|node| request.answered.contains(node))
                 .count()
         };
-        if request.sets.iter().any(|set| answered(set) < Self::ENOUGH) {
+        if request.sets.iter().any(|set| answered(set) < Self::QUORUM) {
             return Ok(());
         }
         let Request {
@@ -310,12 +316,13 @@ impl<const K: usize> Cluster<K> {
             sets,
             ..
         } = self.requests.swap_remove(index);
-        self.seen.reads_of_two += u32::from(matches!(what, What::Read { .. }) && sets.len() > 1);
+        self.seen.reads_of_two +=
+            u32::from(matches!(what, Operation::Read { .. }) && sets.len() > 1);
         let acknowledged = &mut self.acknowledged[key as usize];
         match what {
-            What::Write(cell) if cell > *acknowledged => *acknowledged = cell,
-            What::Write(_) => {}
-            What::Read { at_least, found } => {
+            Operation::Write(cell) if cell > *acknowledged => *acknowledged = cell,
+            Operation::Write(_) => {}
+            Operation::Read { at_least, found } => {
                 let is_back = found.version != 0 && found.version <= self.forgotten[key as usize];
                 if found.version < at_least || is_back {
                     return Err(format!(
@@ -340,7 +347,7 @@ impl<const K: usize> Cluster<K> {
     }
 
     fn tell_a_router(&mut self) {
-        let router = roll(&mut self.dice, self.routers.len() as u64) as usize;
+        let router = random_below(&mut self.rng, self.routers.len() as u64) as usize;
         self.routers[router] = self.view();
     }
 
@@ -369,7 +376,7 @@ impl<const K: usize> Cluster<K> {
                 keys: keys.collect(),
                 carried: None,
             });
-            assert!(self.copiers.len() <= 3, "too many pieces on their way");
+            assert!(self.copiers.len() <= 3, "too many chunks in flight");
         }
     }
 
@@ -377,11 +384,11 @@ impl<const K: usize> Cluster<K> {
     fn sources(&mut self, piece: Move<u8>) -> Vec<u8> {
         let plan = &self.plans[self.plans.len() - 1];
         let all: Vec<u8> = plan.sources(piece).collect();
-        let is_dead = all.len() > Self::ENOUGH && roll(&mut self.dice, 3) == 0;
+        let is_dead = all.len() > Self::QUORUM && random_below(&mut self.rng, 3) == 0;
         match self.fault {
             Fault::CopyFromAnother => vec![all[all.len() - 1]],
-            _ if is_dead => all[1..=Self::ENOUGH].to_vec(),
-            _ if all.len() < K => all[..Self::ENOUGH].to_vec(),
+            _ if is_dead => all[1..=Self::QUORUM].to_vec(),
+            _ if all.len() < K => all[..Self::QUORUM].to_vec(),
             _ => vec![piece.from],
         }
     }
@@ -391,7 +398,7 @@ impl<const K: usize> Cluster<K> {
         if self.copiers.is_empty() {
             return;
         }
-        let index = roll(&mut self.dice, self.copiers.len() as u64) as usize;
+        let index = random_below(&mut self.rng, self.copiers.len() as u64) as usize;
         if !self.all_follow(self.copiers[index].told) && self.fault != Fault::CopyBeforeAllKnow {
             return;
         }
@@ -467,8 +474,8 @@ impl<const K: usize> Cluster<K> {
         self.begin(flat(&midway));
     }
 
-    fn begin(&mut self, old: Kept<K>) {
-        let plan = Plan::new(old, any_kept(&mut self.dice)).copies();
+    fn begin(&mut self, old: Replicated<K>) {
+        let plan = Plan::new(old, random_placement(&mut self.rng)).copies();
         self.plans.push(plan.clone());
         self.machine = Migration::new(plan, pace());
         self.saved = Progress::default();
@@ -483,7 +490,7 @@ impl<const K: usize> Cluster<K> {
             return Ok(());
         }
         self.seen.migrations += 1;
-        let new: Kept<K> = flat(&self.machine.clone().stop());
+        let new: Replicated<K> = flat(&self.machine.clone().stop());
         self.compare(&new)?;
         if self.fault != Fault::ForgetBeforeDropping {
             self.nodes.retain(|(node, number), _| {

@@ -5,17 +5,17 @@ use hashring::plan::{Chosen, Move, Plan, Positions};
 use hashring::{Key, Placement};
 
 use super::cluster::Fault;
-use super::{does_harm, no_acknowledged_write_is_lost, pace, seconds};
-use crate::plan::explicit::Toy;
+use super::{assert_caught, no_acknowledged_write_is_lost, pace, seconds};
+use crate::plan::explicit::Explicit;
 
 /// 150 positions go from the nodes 1, 2 and 3 to 4, 2 and 5. All others stay with 1, 2 and 3.
-fn plan() -> Plan<Toy, Toy, 3> {
+fn plan() -> Plan<Explicit, Explicit, 3> {
     let stays = || vec![1, 2, 3];
     let pieces = vec![(999, stays()), (1149, vec![4, 2, 5]), (u32::MAX, stays())];
-    let old = Toy {
+    let old = Explicit {
         pieces: vec![(u32::MAX, stays())],
     };
-    Plan::new(old, Toy { pieces }).copies()
+    Plan::new(old, Explicit { pieces }).copies()
 }
 
 fn copy(first: u32, last: u32, from: u8, to: u8) -> Move<u8> {
@@ -27,13 +27,16 @@ fn copy(first: u32, last: u32, from: u8, to: u8) -> Move<u8> {
     }
 }
 
-fn nodes<const K: usize>(migration: &Migration<Toy, Toy, 2, K>, position: u32) -> Vec<Vec<u8>> {
+fn nodes<const K: usize>(
+    migration: &Migration<Explicit, Explicit, 2, K>,
+    position: u32,
+) -> Vec<Vec<u8>> {
     let route = migration.holders(Key::at(position));
     route.nodes().map(|set| set.nodes().to_vec()).collect()
 }
 
 #[test]
-fn every_copy_that_changes_its_node_is_a_piece() {
+fn every_replica_that_moves_is_a_chunk() {
     let mut migration = Migration::<_, _, 2, 3>::new(plan(), pace());
     let mut pieces = Vec::new();
     while migration.poll_timeout().is_some() {
@@ -73,7 +76,7 @@ fn positions_have_moved_when_all_their_copies_have() {
 }
 
 #[test]
-fn one_piece_at_a_time_is_enough_for_several_copies() {
+fn one_chunk_at_a_time_is_enough_for_several_copies() {
     let mut migration = Migration::<_, _, 1, 3>::new(plan(), pace());
     for _ in 0..4 {
         let piece = migration.poll_piece(seconds(0)).expect("a copy");
@@ -103,7 +106,7 @@ fn a_restart_begins_with_the_first_copy() {
 fn positions_that_only_lose_a_copy_do_not_end_the_migration() {
     let pieces = |first, second| {
         let pieces = vec![(99, first), (199, second), (u32::MAX, vec![1, 2])];
-        super::placements::kept::<3>(Toy { pieces })
+        super::placements::replicated::<3>(Explicit { pieces })
     };
     let old = pieces(vec![1, 2, 3], vec![1, 2]);
     let new = pieces(vec![1, 2], vec![1, 3]);
@@ -115,7 +118,7 @@ fn positions_that_only_lose_a_copy_do_not_end_the_migration() {
 }
 
 #[test]
-fn a_migration_of_copies_that_was_stopped_is_where_to_go_on() {
+fn stopped_migration_of_replicas_has_the_right_holders() {
     let mut migration = Migration::<_, _, 2, 3>::new(plan(), pace());
     for _ in 0..2 {
         let piece = migration.poll_piece(seconds(0)).expect("a copy");
@@ -133,8 +136,8 @@ fn a_migration_of_copies_that_was_stopped_is_where_to_go_on() {
 
 /// Otherwise the next plan would assume that a new node already has the data.
 #[test]
-fn who_has_no_copy_yet_is_no_holder_where_nodes_are_few() {
-    let all = |nodes| Toy {
+fn new_node_of_a_small_cluster_is_no_holder_before_its_copy() {
+    let all = |nodes| Explicit {
         pieces: vec![(u32::MAX, nodes)],
     };
     let plan = Plan::new(all(vec![1, 2]), all(vec![1, 2, 3])).copies::<3>();
@@ -149,9 +152,9 @@ fn who_has_no_copy_yet_is_no_holder_where_nodes_are_few() {
 #[test]
 fn where_a_rule_finds_no_other_zone_there_are_fewer_copies() {
     // A node's zone is its tens digit.
-    let old = Toy::ring(&[11, 12], 16);
-    let new = Toy::ring(&[11, 12, 21], 16);
-    let apart = |ring: &&Toy, key: Key, slots: &mut [u8; 2]| {
+    let old = Explicit::ring(&[11, 12], 16);
+    let new = Explicit::ring(&[11, 12, 21], 16);
+    let apart = |ring: &&Explicit, key: Key, slots: &mut [u8; 2]| {
         let [owner, second] = slots;
         let mut offers = ring.offers(key);
         *second = offers
@@ -182,6 +185,6 @@ fn every_rule_for_copies_is_needed() {
         Fault::CopyFromAnother,
         Fault::ForgetBeforeDropping,
     ] {
-        does_harm::<3>(fault);
+        assert_caught::<3>(fault);
     }
 }

@@ -3,7 +3,7 @@
 use hashring::plan::Chosen;
 use hashring::{Key, Ranged, hash};
 
-use crate::plan::explicit::Toy;
+use crate::plan::explicit::Explicit;
 
 /// Each key is in the middle of one of `KEYS` equal ranges.
 pub(super) const KEYS: u32 = 12;
@@ -11,13 +11,13 @@ pub(super) const RANGE: u32 = u32::MAX / KEYS + 1;
 
 /// A placement whose holders are exactly the nodes that its table lists, even if they are fewer
 /// than `K`.
-pub(super) type Kept<const K: usize> = Chosen<Toy, fn(&Toy, Key, &mut [u8; K]), K>;
+pub(super) type Replicated<const K: usize> = Chosen<Explicit, fn(&Explicit, Key, &mut [u8; K]), K>;
 
 pub(super) fn key(number: u32) -> Key {
     Key::at(number * RANGE + RANGE / 2)
 }
 
-pub(super) fn kept<const K: usize>(toy: Toy) -> Kept<K> {
+pub(super) fn replicated<const K: usize>(toy: Explicit) -> Replicated<K> {
     Chosen::new(toy, |toy, key, slots| {
         let offers = &toy.piece(key.position()).1;
         slots
@@ -28,7 +28,7 @@ pub(super) fn kept<const K: usize>(toy: Toy) -> Kept<K> {
 }
 
 /// The same holders as a plain table.
-pub(super) fn flat<const K: usize>(placement: &impl Ranged<Node = u8>) -> Kept<K> {
+pub(super) fn flat<const K: usize>(placement: &impl Ranged<Node = u8>) -> Replicated<K> {
     let mut pieces = Vec::new();
     let mut next = Some(0);
     while let Some(position) = next {
@@ -37,33 +37,33 @@ pub(super) fn flat<const K: usize>(placement: &impl Ranged<Node = u8>) -> Kept<K
         pieces.push((end, holders.nodes().to_vec()));
         next = end.checked_add(1);
     }
-    kept(Toy { pieces })
+    replicated(Explicit { pieces })
 }
 
-pub(super) fn roll(dice: &mut u64, sides: u64) -> u64 {
-    *dice = dice.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    hash::mix64(*dice) % sides
+pub(super) fn random_below(rng: &mut u64, sides: u64) -> u64 {
+    *rng = rng.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    hash::mix64(*rng) % sides
 }
 
-pub(super) fn shuffle(dice: &mut u64, nodes: &mut [u8]) {
+pub(super) fn shuffle(rng: &mut u64, nodes: &mut [u8]) {
     for place in 1..nodes.len() {
-        nodes.swap(place, roll(dice, place as u64 + 1) as usize);
+        nodes.swap(place, random_below(rng, place as u64 + 1) as usize);
     }
 }
 
 /// Each range has `K` holders, or fewer, but enough for a quorum.
-pub(super) fn any_kept<const K: usize>(dice: &mut u64) -> Kept<K> {
+pub(super) fn random_placement<const K: usize>(rng: &mut u64) -> Replicated<K> {
     let pieces = (1..=KEYS).map(|end| {
         let mut nodes: Vec<u8> = (0..4 + K as u8 / 2).collect();
-        shuffle(dice, &mut nodes);
-        nodes.truncate(K - roll(dice, (K - K / 2) as u64) as usize);
+        shuffle(rng, &mut nodes);
+        nodes.truncate(K - random_below(rng, (K - K / 2) as u64) as usize);
         let end = match end {
             KEYS => u32::MAX,
             _ => end * RANGE - 1,
         };
         (end, nodes)
     });
-    kept(Toy {
+    replicated(Explicit {
         pieces: pieces.collect(),
     })
 }

@@ -9,11 +9,11 @@ use proptest::prelude::*;
 /// The last position of each range and its offers, starting with the owner. The last range ends at
 /// `u32::MAX`.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct Toy {
+pub(crate) struct Explicit {
     pub(crate) pieces: Vec<(u32, Vec<u8>)>,
 }
 
-impl Toy {
+impl Explicit {
     /// Each range belongs to one node.
     pub(crate) fn new(pieces: impl IntoIterator<Item = (u32, u8)>) -> Self {
         let pieces = pieces.into_iter().map(|(end, node)| (end, vec![node]));
@@ -64,7 +64,7 @@ impl Toy {
     }
 }
 
-impl Placement for Toy {
+impl Placement for Explicit {
     type Node = u8;
     type Basis = basis::Members;
 
@@ -87,7 +87,7 @@ impl Placement for Toy {
     }
 }
 
-impl Ranged for Toy {
+impl Ranged for Explicit {
     fn piece_end(&self, position: u32) -> u32 {
         self.piece(position).0
     }

@@ -85,8 +85,8 @@ proptest! {
         let mut model: BTreeSet<_> = start.iter().copied().collect();
         let mut table = table(start.len() + spare, &start).expect("there is room");
         check(&table, &model)?;
-        for (comes, point) in changes {
-            if comes {
+        for (is_insert, point) in changes {
+            if is_insert {
                 let expected = model.len() < table.len_max() && model.insert(point);
                 prop_assert_eq!(table.insert(point), expected);
             } else {
@@ -114,8 +114,8 @@ proptest! {
             check(&table, &model)?;
         }
         for point in &points {
-            let comes = model.len() < table.len_max() && model.insert(*point);
-            prop_assert_eq!(table.insert(*point), comes);
+            let is_insert = model.len() < table.len_max() && model.insert(*point);
+            prop_assert_eq!(table.insert(*point), is_insert);
             check(&table, &model)?;
         }
     }
@@ -162,7 +162,7 @@ fn full_table_with_all_points_at_one_end_still_answers() {
 }
 
 #[test]
-fn check_notices_a_point_that_is_lost_or_is_somebody_elses() {
+fn check_detects_a_lost_or_misassigned_point() {
     let points = [Point::new(10, 1), Point::new(20, 2), Point::new(30, 1)];
     let table = table(7, &points).expect("there is room");
     let mut model = BTreeSet::from(points);

@@ -35,15 +35,15 @@ proptest! {
         };
         let mut model = start;
         let mut changed = ring(7, slot_count, weighted(&model)).expect("there is room");
-        for (comes, node, weight) in changes {
+        for (is_insert, node, weight) in changes {
             let before = changed.clone();
             let needed = before.point_count() + 7 * weight as usize + 1;
-            let result = if comes {
+            let result = if is_insert {
                 changed.insert(Weighted::new(node, weight))
             } else {
                 changed.remove(node)
             };
-            let expected = match (comes, model.contains_key(&node)) {
+            let expected = match (is_insert, model.contains_key(&node)) {
                 (true, _) if weight == 0 => Err(Refused::ZeroWeight(node)),
                 (true, true) => Err(Refused::Duplicate(node)),
                 (true, false) if needed > slot_count => Err(Refused::NoRoom { needed }),
@@ -56,7 +56,7 @@ proptest! {
                 prop_assert!(before == changed);
                 continue;
             }
-            if comes {
+            if is_insert {
                 model.insert(node, weight);
             } else {
                 model.remove(&node);
@@ -101,7 +101,7 @@ fn shares(ring: &Ring<u32, Slots<u32>>) -> BTreeMap<u32, f64> {
 }
 
 /// The 90th percentile of the peak load over `sets` sets of nodes.
-fn usual_peak(nodes: u32, points: u16, sets: u32) -> f64 {
+fn p90_peak(nodes: u32, points: u16, sets: u32) -> f64 {
     let peak = |set: u32| {
         let nodes = set * nodes..(set + 1) * nodes;
         let slot_count = slots(nodes.len() * usize::from(points));
@@ -116,12 +116,12 @@ fn usual_peak(nodes: u32, points: u16, sets: u32) -> f64 {
 #[test]
 fn table_of_points_is_true() {
     for (nodes, points, with_160) in [(3, 320, 1.12), (10, 640, 1.18), (100, 1024, 1.25)] {
-        let peak = usual_peak(nodes, points, 20);
+        let peak = p90_peak(nodes, points, 20);
         assert!(peak < 1.10, "{nodes} nodes: {peak}");
-        let peak = usual_peak(nodes, 160, 20);
+        let peak = p90_peak(nodes, 160, 20);
         assert!((peak - with_160).abs() < 0.04, "{nodes} nodes: {peak}");
     }
-    let peak = usual_peak(1000, 1536, 1);
+    let peak = p90_peak(1000, 1536, 1);
     assert!(peak < 1.10, "1000 nodes: {peak}");
     assert_eq!(size_of::<Point<u32>>() * slots(10 * 640), 102_408);
 }
@@ -151,7 +151,7 @@ fn only_keys_of_the_node_that_comes_or_goes_move() {
 }
 
 #[test]
-fn node_and_number_of_a_point_are_not_run_together() {
+fn node_and_replica_numbers_are_not_concatenated() {
     // Concatenating "1" + "11" and "11" + "1" gives the same label. Here such points do not
     // collide.
     let ring = ring(200, slots(40_000), 0..200_u32).expect("there is room");
@@ -166,7 +166,7 @@ fn node_and_number_of_a_point_are_not_run_together() {
 }
 
 #[test]
-fn offers_are_the_points_once_round_from_the_key() {
+fn offers_are_all_points_clockwise_from_the_key() {
     let ring = ring(5, slots(50), 0..10_u32).expect("there is room");
     for key in keys(1000) {
         let offers: Vec<_> = ring.offers(key).collect();
@@ -216,7 +216,7 @@ fn nodes_that_make_no_ring_are_refused() {
 }
 
 #[test]
-fn ring_of_points_that_were_worked_out_before_answers_the_same() {
+fn ring_from_precomputed_points_gives_the_same_owners() {
     let built = ring(30, 500, [1, 7, 9, 200_u8]).expect("there is room");
     let points: Vec<_> = built.points().collect();
     let thirty = NonZeroU16::new(30).expect("it is not 0");
@@ -284,7 +284,7 @@ fn mix32(number: u32) -> u32 {
 }
 
 #[test]
-fn identifiers_chosen_by_an_enemy_lose_no_point() {
+fn adversarial_identifiers_lose_no_point() {
     // The first point of each node is at the same position.
     let chosen = |inner: u32| {
         let outer = 12345 ^ mix32(inner);
