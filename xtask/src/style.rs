@@ -4,6 +4,7 @@
 //! accepts it, and the reader learns the reason.
 
 mod foreign_source;
+mod length;
 mod no_panic;
 mod secrets;
 mod vocabulary;
@@ -18,8 +19,6 @@ use crate::source;
 use crate::tools::Context;
 use crate::workspace;
 
-const FILE_LINES_MAX: usize = 500;
-const README_LINES_MAX: usize = 150;
 const BIBLIOGRAPHY: &str = "docs/papers.md";
 
 /// What a core crate must state at its root.
@@ -94,7 +93,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
 fn check(files: &[File]) -> Vec<String> {
     let mut findings = Vec::new();
     for file in files {
-        length(file, &mut findings);
+        length::check(file, &mut findings);
         machine_paths(file, &mut findings);
     }
     core_attributes(files, &mut findings);
@@ -125,18 +124,6 @@ fn forgotten_tests(files: &[File], findings: &mut Vec<String>) {
         if !is_alone && !all.contains(&format!("mod {name};")) {
             findings.push(format!("{}: no test program has it", file.path));
         }
-    }
-}
-
-fn length(file: &File, findings: &mut Vec<String>) {
-    let lines = file.text.lines().count();
-    let lines_max = match file.path.as_str() {
-        "README.md" => README_LINES_MAX,
-        path if path.ends_with(".rs") => FILE_LINES_MAX,
-        _ => return,
-    };
-    if lines > lines_max {
-        findings.push(format!("{}: {lines} lines, at most {lines_max}", file.path));
     }
 }
 
@@ -300,7 +287,7 @@ mod tests {
     }
 
     /// The findings of the good repository plus one file.
-    fn with(path: &str, text: &str) -> Vec<String> {
+    pub(super) fn with(path: &str, text: &str) -> Vec<String> {
         let mut files = good();
         files.retain(|file| file.path != path);
         files.push(file(path, text));
@@ -310,23 +297,6 @@ mod tests {
     #[test]
     fn good_repository_has_no_findings() {
         assert_eq!(check(&good()), [""; 0]);
-    }
-
-    #[test]
-    fn long_file_is_found() {
-        assert_eq!(with("bench/src/a.rs", &"\n".repeat(500)), [""; 0]);
-        assert_eq!(
-            with("bench/src/a.rs", &"\n".repeat(501)),
-            ["bench/src/a.rs: 501 lines, at most 500"]
-        );
-    }
-
-    #[test]
-    fn long_readme_is_found() {
-        assert_eq!(
-            with("README.md", &"\n".repeat(151)),
-            ["README.md: 151 lines, at most 150"]
-        );
     }
 
     #[test]
