@@ -1,4 +1,4 @@
-//! Fair weather: packets arrive in order, writes end, timers end in time. Whatever has to come comes, or a law is broken.
+//! The recovery phase. Faults stop, and the liveness condition must then hold within a bound.
 
 use crate::clock::Moment;
 use crate::decision::{Decision, Which};
@@ -8,13 +8,13 @@ use crate::process::Process;
 use crate::random::{Random, Stream};
 use crate::world::{WAKES_MAX, World};
 
-/// For so many times their patience the members may take.
+/// The number of timeouts within which the cluster must recover.
 const PATIENCES: u64 = 200;
-/// Parts of a patience, in each of which everything that is under way comes to its end.
+/// Rounds per timeout. Each round delivers all packets and completes all writes.
 const PARTS: u64 = 8;
 
 impl<P: Process, J: Judge<P>> World<P, J> {
-    /// Goes on without faults until all is well, and accuses the members if that does not come.
+    /// Runs without faults until the liveness condition holds, or reports a violation of `ends`.
     pub fn settle(&mut self) {
         for me in 0..self.hosts.len() {
             self.perform(Decision::Start(me));
@@ -43,7 +43,8 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         self.court.must(ENDS.name, false, words);
     }
 
-    /// What is under way comes to its end. Who comes first is drawn: whoever always comes last may wait for ever.
+    /// Delivers all packets and completes all writes. The first packet is chosen at random, because
+    /// a node that always comes last could starve.
     fn bring_all(&mut self, chance: &mut Random) {
         let mut packets = self.packets.in_order();
         let first = chance.index(packets.len());
@@ -61,7 +62,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         }
     }
 
-    /// Time passes, and timers end.
+    /// Advances time and fires the timers that become due.
     fn pass_by(&mut self, micros: u64) {
         let until = Moment::from_micros(self.now.as_micros() + micros);
         for _ in 0..WAKES_MAX {
@@ -76,7 +77,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             self.perform(Decision::Wake(me));
         }
         for me in 0..self.hosts.len() {
-            // Without time any timer may end now.
+            // In a timeless run, any timer may fire now.
             if self.deadline(me).is_none() {
                 self.perform(Decision::Wake(me));
             }

@@ -1,8 +1,9 @@
 //! Ready-made checkers for any protocol: a linearizable register workload, and agreement.
 //!
-//! [`Clients`] read, write and swap the values of a few registers. They ask any member, ask another one when nobody answers, miss
-//! some answers, and give up. Nobody looks into the members: one order of all operations has to explain what clients were told.
-//! [`Decisions`] looks whether everybody who tells of a decision tells the same.
+//! [`Clients`] read, write and compare-and-swap a few registers. They send to any node, retry at
+//! another after a timeout, miss some responses, and give up. The check is black-box: the history
+//! that the clients saw must be linearizable. [`Decisions`] checks that all nodes report the same
+//! decision for each slot.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -17,92 +18,91 @@ use crate::print::Print;
 use crate::process::Process;
 use crate::random::Random;
 
-/// Steps of the search for an order.
+/// The step budget of the linearizability check.
 const STEPS_MAX: u64 = 4 * search::STEPS_MAX;
-/// Changes without an answer: each doubles the orders that the search may have to try.
+/// The limit on writes with an unknown outcome. Each doubles the orders that may have to be tried.
 const UNKNOWN_MAX: usize = 12;
-/// So many operations begin on end, then clients pause for so many patiences of the members: where several want something at the
-/// same time, members get into each other's way.
+/// Operations start in bursts of `CROWD`, every `PAUSE` timeouts, so that they contend.
 const CROWD: usize = 8;
 const PAUSE: u64 = 5;
-/// Patiences after which a client asks another member.
+/// Timeouts after which a client retries at another node.
 const WAIT: u64 = 4;
-/// One answer in so many gets lost.
+/// One response in this many is lost.
 const MISSED: u32 = 16;
 
-/// What must not happen, unlike other cases: the search for an order took too many steps.
+/// A coverage counter that should stay at zero: the linearizability check ran out of steps.
 pub const UNDECIDED: &str = "histories without a verdict";
 
-/// What a client wants to do to a register, whose first value is 0.
+/// An operation on a register, whose initial value is 0.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Want {
-    /// Tell the value.
+    /// Reads the value.
     Read,
-    /// Replace the value. No other operation writes this one, unless it is 0: then there is none any more.
+    /// Writes a value that is unique to this operation, or 0 to delete.
     Write(u32),
-    /// Replace the first value by the second, if it is there.
+    /// Compare-and-swap: writes the second value if the register holds the first.
     Swap(u32, u32),
 }
 
-/// What a member is asked.
+/// A client request.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Request {
-    /// The number of the operation: the same when it is asked again.
+    /// The operation's id, which a retry keeps.
     pub number: u32,
     /// The register.
     pub key: u32,
-    /// What shall happen to it.
+    /// The operation.
     pub want: Want,
 }
 
-/// What a member says.
+/// A node's response to a [`Request`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Answer {
-    /// It has happened, and this value was there afterwards.
+    /// The operation took effect, and left this value in the register.
     Done(u32),
-    /// It has happened or not, and will not happen any more.
+    /// The outcome is unknown, but the operation will not take effect later.
     Unknown,
-    /// Ask another member: here it has not happened, or may happen again.
+    /// Retry at another node: the operation did not take effect here, or is safe to repeat.
     Elsewhere,
 }
 
-/// Wishes, among them those of clients.
+/// A [`Process::Wish`] type that can carry a client [`Request`].
 pub trait Asks {
-    /// That of a client.
+    /// Wraps a client request.
     fn ask(request: Request) -> Self;
-    /// What a client asks, if it is one.
+    /// The client request, if this is one.
     fn asked(&self) -> Option<Request>;
 }
 
-/// Facts, among them answers and decisions.
+/// A [`Process::Fact`] type that can carry responses and decisions.
 pub trait Tells {
-    /// Which operation it answers, and how, if it does.
+    /// The operation's id and its response, if this is a response.
     fn answer(&self) -> Option<(u32, Answer)>;
-    /// Whose decision it tells, if it tells one: an object, and a place there. Facts about one place are equal.
+    /// The object and slot, if this reports a decision. Facts about the same slot must be equal.
     fn place(&self) -> Option<(u64, u64)>;
 }
 
-/// What the clients of a group are like.
+/// The parameters of the client workload.
 #[derive(Clone, Copy, Debug)]
 pub struct Habits {
-    /// A request may be asked again, because it takes effect once.
+    /// Whether retries are safe, because a request takes effect at most once.
     pub is_repeatable: bool,
     /// How many registers there are.
     pub keys: u32,
-    /// Operations in all.
+    /// The total number of operations.
     pub operations_max: usize,
-    /// Operations that are open at once.
+    /// The limit on concurrent operations.
     pub open_max: usize,
-    /// While there are faults, a client waits for so many patiences of the members, and then gives up.
+    /// The number of node timeouts after which a client gives up, while faults last.
     pub patience: u64,
-    /// Of a thousand writes, so many write 0.
+    /// The share of writes that write 0, in thousandths.
     pub deletions: u64,
 }
 
 impl Habits {
-    /// Any.
+    /// Draws a random workload.
     pub fn draw(chance: &mut Random, is_repeatable: bool) -> Self {
-        // Deletions are all alike, so the search has more orders to try.
+        // Deletions all write the same value, so the checker has more orders to try.
         let (deletions, operations_max) = match chance.chance(500) {
             true => (300, 20 + chance.index(30)),
             false => (0, 20 + chance.index(100)),
@@ -119,7 +119,7 @@ impl Habits {
 }
 
 impl Want {
-    /// The value after it, if this one was there.
+    /// The register's value after this operation, given the value before.
     pub const fn apply(self, found: u32) -> u32 {
         match self {
             Want::Write(value) => value,
@@ -129,25 +129,25 @@ impl Want {
     }
 }
 
-/// How an operation stands.
+/// The progress of an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
-    /// Somebody may answer.
+    /// Waiting for a response.
     Asked,
-    /// It is to be asked again.
+    /// Waiting to be retried.
     Again,
-    /// Nobody will tell what has become of it, or nobody waits for that any more.
+    /// No response will come, or the client has given up.
     Lost,
-    /// This value was there afterwards, and when that was told.
+    /// The resulting value, and the logical time of the response.
     Done(u32, u64),
 }
 
-/// An operation.
+/// A client operation.
 #[derive(Clone, Debug)]
 struct Errand {
     request: Request,
     stage: Stage,
-    /// Whom it was asked of last, how often again, and when it was first and last, in microseconds.
+    /// The node of the latest attempt. `first` and `last` are the attempts' times in microseconds.
     member: usize,
     repeats: u32,
     first: u64,
@@ -167,7 +167,7 @@ impl Errand {
         matches!(self.stage, Stage::Lost | Stage::Done(..))
     }
 
-    /// What it did, or without an answer what it wanted to do.
+    /// The operation as the checker sees it: its effect, or without a response its intent.
     fn operation(&self) -> Operation {
         let want = self.request.want;
         let value = self.value().unwrap_or(match want {
@@ -182,7 +182,7 @@ impl Errand {
                     from: from.into(),
                     to: to.into(),
                 },
-                // Who is told what was there has read it.
+                // A failed swap returns the current value, so it counts as a read.
                 Want::Read | Want::Swap(..) => Action::Read(value.into()),
             },
             call: self.call,
@@ -194,13 +194,13 @@ impl Errand {
     }
 }
 
-/// Speaks for clients, and judges by what they are told.
+/// A register workload, and the linearizability check of its history.
 #[derive(Clone, Debug, Default)]
 pub struct Clients {
     errands: Vec<Errand>,
-    /// Calls and answers so far, whose order is all that counts.
+    /// A logical clock that counts calls and responses.
     clock: u64,
-    /// Operations that began after the storm.
+    /// The number of operations started in the recovery phase.
     probes: usize,
 }
 
@@ -210,7 +210,7 @@ impl Clients {
         numbers.max().unwrap_or(0)
     }
 
-    /// What a client wants now.
+    /// Draws a new request.
     fn begin(&self, habits: &Habits, chance: &mut Random) -> Request {
         let (number, key) = (self.next(), chance.below(habits.keys.into()) as u32);
         let of_key = |errand: &&Errand| errand.request.key == key;
@@ -229,7 +229,8 @@ impl Clients {
         Request { number, key, want }
     }
 
-    /// After the storm each register is written once more, and then read at each member, one after the other.
+    /// The next request of the recovery phase, which writes each register and then reads it at
+    /// every node in turn.
     fn probe(&self, keys: u32, members: usize) -> Option<(usize, Request)> {
         let (key, step) = (self.probes / (members + 1), self.probes % (members + 1));
         let (number, key) = (self.next(), key as u32);
@@ -253,7 +254,8 @@ impl Clients {
                 }
                 return;
             }
-            // It may happen twice, as it does where a story was changed, and nobody knows which answer belongs to what.
+            // An edited trace can repeat a request that is not repeatable. It may then take effect
+            // twice, and responses cannot be matched to attempts.
             stage = Stage::Lost;
             if errand.stage == Stage::Asked {
                 errand.stage = stage;
@@ -285,7 +287,7 @@ impl Clients {
         let Some(errand) = self.errands.iter_mut().rev().find(is_meant) else {
             return;
         };
-        // The same ones in a story.
+        // This uses no RNG, so that a replay misses the same responses.
         let is_missed = !is_calm && (number + errand.repeats) % MISSED == 1;
         errand.stage = match answer {
             Answer::Done(value) if !is_missed => {
@@ -298,7 +300,7 @@ impl Clients {
         };
     }
 
-    /// Whoever has waited for so long waits no more, unless it has just asked again.
+    /// Abandons operations older than `patience` microseconds, unless they were just retried.
     fn give_up(&mut self, now: u64, patience: u64) {
         let is_late = |errand: &&mut Errand| now > errand.first + patience && now > errand.last;
         for errand in self.errands.iter_mut().filter(is_late) {
@@ -386,7 +388,7 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
                 may_begin.then(|| self.begin(habits, chance))?
             }
         };
-        // Most ask somebody who leads, or has led.
+        // Most requests go to a node that believes it is the leader.
         let leaders = || group.members().filter(|(_, member, _)| member.is_leader());
         let leader = leaders().nth(chance.index(leaders().count()));
         let leader = leader.filter(|_| chance.chance(700));
@@ -430,7 +432,7 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
     }
 }
 
-/// Who first told of each decision, and what.
+/// An agreement checker. It keeps the first report of each decision, and the reporting node.
 #[derive(Clone, Debug)]
 pub struct Decisions<F>(BTreeMap<(u64, u64), (usize, F)>);
 

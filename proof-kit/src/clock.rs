@@ -5,15 +5,15 @@ use core::fmt;
 
 use clocks::{Duration, Instant};
 
-/// A moment of true time, in microseconds since the world began.
+/// A point in true time, in microseconds since the simulation began.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Moment(u64);
 
 impl Moment {
-    /// The end of time.
+    /// The latest possible moment.
     pub const MAX: Self = Moment(u64::MAX);
 
-    /// The moment so many microseconds after the beginning.
+    /// The moment `micros` after the start.
     pub const fn from_micros(micros: u64) -> Self {
         Moment(micros)
     }
@@ -48,7 +48,7 @@ const MILLION: i64 = 1_000_000;
 pub struct HostClock {
     offset_micros: i64,
     rate_ppm: i64,
-    /// What it shows while it stands still.
+    /// The reading while the clock is stopped.
     stopped_at: Option<i64>,
 }
 
@@ -62,7 +62,7 @@ impl HostClock {
         }
     }
 
-    /// What it shows.
+    /// The clock's reading at true time `now`.
     #[inline]
     pub fn show(&self, now: Moment) -> Instant {
         let shown = self.stopped_at.unwrap_or_else(|| self.shown(now));
@@ -79,8 +79,8 @@ impl HostClock {
         self.offset_micros.saturating_add(drifted)
     }
 
-    /// The first moment at which it shows `deadline` or more, if it runs; a clock that stands
-    /// still shows it never or already.
+    /// The first moment at which a running clock reads at least `deadline`. A stopped clock has
+    /// either reached the deadline already or never will.
     pub fn when(&self, deadline: Instant) -> Moment {
         let shown = i64::try_from(deadline.as_micros()).unwrap_or(i64::MAX / 4);
         let drifted = shown.saturating_sub(self.offset_micros).max(0);
@@ -107,7 +107,7 @@ impl HostClock {
         }
     }
 
-    /// It runs at another rate from now on; what it shows does not jump.
+    /// Changes the rate without a jump in the reading.
     pub fn set_rate(&mut self, now: Moment, rate_ppm: i64) {
         let before = self.shown(now);
         self.rate_ppm = rate_ppm.clamp(-MILLION / 2, MILLION);
@@ -115,17 +115,17 @@ impl HostClock {
         self.offset_micros = self.offset_micros.saturating_sub(jump);
     }
 
-    /// Whether it does not stand still.
+    /// Whether the clock is running.
     pub fn is_running(&self) -> bool {
         self.stopped_at.is_none()
     }
 
-    /// It stands still.
+    /// Stops the clock.
     pub fn stop(&mut self, now: Moment) {
         self.stopped_at.get_or_insert(self.shown(now));
     }
 
-    /// It goes on: from where it stood, or with the time that it should show.
+    /// Resumes the clock from where it stopped, or with `catches_up` as if it had never stopped.
     pub fn go_on(&mut self, now: Moment, catches_up: bool) {
         let behind = self
             .stopped_at

@@ -7,21 +7,22 @@ use crate::process::Process;
 use crate::storm::{self, Options};
 use crate::story::{Lines, Story, go_on};
 
-/// Crash points of a history that are tried, evenly spread: with other seeds there are others.
+/// The limit on crash points per run. They are evenly spaced, at an offset that depends on the
+/// seed.
 const POINTS_MAX: usize = 200;
-/// What is played of the history after a crash. Then the faults are over, and all must get well.
+/// The number of events replayed after the crash, before the recovery phase begins.
 const LINES_MAX: usize = 300;
 
-/// Something that went wrong, and the story of it.
+/// An invariant violation and its trace.
 #[derive(Clone, Debug)]
 pub struct Finding<W> {
-    /// Which law was broken, and how.
+    /// The violation.
     pub breach: Breach,
-    /// What was decided.
+    /// The trace that leads to it.
     pub story: Story<W>,
 }
 
-/// Tries the crash points of the history of a seed. Gives how many were tried, or what went wrong.
+/// Tests the crash points of a seed's run. Returns their number, or the first violation.
 pub fn everywhere<P: Process, J: Judge<P>>(
     seed: u64,
     fault: Fault,
@@ -33,14 +34,14 @@ pub fn everywhere<P: Process, J: Judge<P>>(
     };
     let history = storm::run::<P, J>(seed, options);
     let (Some(story), None) = (history.story, &history.breach) else {
-        // That is for the storms to report.
+        // The simulation check reports runs that fail without an extra crash.
         return Ok(0);
     };
     let begin = || story.begin::<P, J>(story.group::<P>());
     let (Ok(mut scout), Ok(mut world)) = (begin(), begin()) else {
         return Ok(0);
     };
-    // Before which line who can crash, and how many of the writes under way are done then.
+    // Each point is a line of the trace, a node, and the number of pending writes that survive.
     let mut points = Vec::new();
     for (place, (at, decision)) in story.lines.iter().enumerate() {
         for (me, host) in scout.hosts.iter().enumerate() {

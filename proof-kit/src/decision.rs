@@ -9,59 +9,59 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::injection::{Injection, hex};
 use crate::media::Fate;
 
-/// Which packet.
+/// Identifies a packet in flight.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Which {
-    /// The one at this place, as the world counts them.
+    /// The packet in this slot of the simulated network.
     Place(u32),
-    /// The oldest on this link with these words; if there is none, the newest of its kind, which is the first word. So a story goes
-    /// on where a line was taken out of it.
+    /// The oldest packet on this link with this description, or else the newest of the same kind
+    /// (its first word). The fallback lets a trace continue after lines were removed.
     Named {
         /// Its sender.
         from: usize,
         /// Its receiver.
         to: usize,
-        /// The packet in words.
+        /// Its description, from [`Process::words`](crate::Process::words).
         words: String,
     },
 }
 
-/// A set of members, a bit each.
+/// A set of nodes, as a bit mask.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Members(pub u64);
 
-/// One thing that happens.
+/// One event of a simulation.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Decision<W> {
-    /// A packet arrives; true: and stays on its way, to arrive again.
+    /// A packet arrives. If the flag is true, a duplicate stays in flight.
     Deliver(Which, bool),
     /// A packet is lost.
     Lose(Which),
-    /// A timer ends.
+    /// A node's timer fires.
     Wake(usize),
-    /// The driver leaves what there is to do, until it is told to serve.
+    /// The node's driver stops polling it until the next `Serve`.
     Idle(usize),
-    /// The driver does what there is to do.
+    /// The node's driver resumes, and does all pending work.
     Serve(usize),
-    /// The driver does one thing of this kind.
+    /// The node's driver does one task of this kind.
     ServeOnce(usize, u8),
-    /// The oldest write to a file ends.
+    /// The oldest pending write to a file completes.
     Written(usize, u8, Fate),
-    /// A host crashes; so many of the writes under way are done, the oldest first.
+    /// A node crashes. The given number of its oldest pending writes survive.
     Crash(usize, usize),
-    /// A host comes back.
+    /// A node restarts.
     Start(usize),
-    /// Somebody wants something of a member.
+    /// A client or an operator sends a request to a node.
     Ask(usize, W),
-    /// A packet arrives that its sender never sent: sender, receiver and bytes.
+    /// A forged packet arrives: claimed sender, receiver and bytes.
     Lie(usize, usize, Vec<u8>),
-    /// Nothing passes from the first members to the others any more.
+    /// Cuts the links from the first set of nodes to the second.
     Cut(Members, Members),
-    /// It does again.
+    /// Heals the links from the first set of nodes to the second.
     Mend(Members, Members),
-    /// A clock gains so many millionths from now on.
+    /// Sets the drift of a node's clock, in ppm.
     Rate(usize, i64),
-    /// The storm is over, and all links are whole. What is cut after that stays so.
+    /// Begins the recovery phase and heals all links. Links that are cut later stay cut.
     Calm,
 }
 
@@ -102,7 +102,7 @@ impl Members {
         Members(1 << member)
     }
 
-    /// The first so many.
+    /// The members `0..count`.
     pub const fn first(count: usize) -> Self {
         Members(if count >= 64 {
             u64::MAX
@@ -111,12 +111,12 @@ impl Members {
         })
     }
 
-    /// Whether this one belongs to them.
+    /// Whether the set contains `member`.
     pub const fn contains(self, member: usize) -> bool {
         member < 64 && self.0 >> member & 1 == 1
     }
 
-    /// Their numbers.
+    /// The members, in ascending order.
     pub fn iter(self) -> impl Iterator<Item = usize> {
         (0..64).filter(move |member| self.contains(*member))
     }
@@ -141,7 +141,7 @@ impl FromStr for Members {
     }
 }
 
-/// The number of a member.
+/// Parses a node id.
 fn number(word: &str) -> Result<usize, String> {
     let number = word.trim().parse().ok().filter(|number| *number < 64);
     number.ok_or_else(|| format!("`{word}` is not a member: they are numbered from 0"))
@@ -156,7 +156,7 @@ impl fmt::Display for Which {
     }
 }
 
-/// A line of a story.
+/// Formats the event as a line of a trace.
 impl<W: Serialize> fmt::Display for Decision<W> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some((node, injection)) = self.injection() {
@@ -296,7 +296,7 @@ impl<W: DeserializeOwned> FromStr for Decision<W> {
 const VERBS: &str = "deliver, repeat, lose, wake, idle, serve, serve-once, written, crash, start, ask, lie, cut, mend, clock, calm, \
     start-late, wipe, back-up, restore, hang, resume, damage, duplicate, swap, foreign, clock-jump and overload";
 
-/// The first word, and what stands behind it.
+/// Splits a line into its first word and the rest.
 pub(crate) fn first_word(line: &str) -> (&str, &str) {
     let line = line.trim();
     let (word, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
@@ -308,7 +308,7 @@ fn link(words: &str) -> Result<(&str, &str), String> {
     link.ok_or_else(|| format!("`{words}` names no link: it is written FROM>TO"))
 }
 
-/// Bytes as two digits each.
+/// Parses hexadecimal bytes.
 fn bytes(word: &str) -> Result<Vec<u8>, String> {
     let digit = |digit: u8| char::from(digit).to_digit(16);
     let byte = |pair: &[u8]| match *pair {

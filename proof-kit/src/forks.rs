@@ -1,12 +1,12 @@
 //! Novelty-guided simulation: runs that reach a new situation are forked.
 //!
-//! Uniform chance spends nearly all its time in states that it knows. Here a world that reaches a
-//! situation nobody has seen is copied, and half of the runs start from such copies, with fresh
-//! chance: rare chains are found one link at a time (splitting). What counts as a situation is a
-//! few bits for each member.
+//! A uniformly random simulation spends most of its time in states that it has seen. Here a run
+//! that reaches a new situation is copied, and half of all runs continue such a copy with a new
+//! seed. Rare chains of events are thus found one step at a time (splitting). A situation is an
+//! abstraction of the state, with a few bits per node.
 //!
-//! A run is named by its path: the seed of its world, then for each fork after how many steps
-//! which seed went on. So every finding replays, as with a plain seed.
+//! A run is identified by its path: the initial seed, then a step count and a new seed for each
+//! fork. A path replays just as a seed does.
 
 use core::fmt;
 use core::str::FromStr;
@@ -17,49 +17,49 @@ use crate::random::{Random, Stream};
 use crate::search::space::fold;
 use crate::storm::{Options, Storm};
 
-/// A world that runs by chance, and can go on from a copy with other chance.
+/// A random simulation that can be copied and reseeded.
 pub trait Fork {
-    /// How it is run.
+    /// The options of a run.
     type Options: Copy;
-    /// What goes wrong in it.
+    /// The error of a failed run.
     type Violation;
 
-    /// A world that waits for a seed.
+    /// An uninitialised simulation, for `reset` or `copy_from`.
     fn blank() -> Self;
-    /// It becomes the world of a seed.
+    /// Starts the run of a seed.
     fn reset(&mut self, seed: u64, options: Self::Options) -> Result<(), Self::Violation>;
-    /// It becomes a copy of another one.
+    /// Overwrites this simulation with a copy of `other`.
     fn copy_from(&mut self, other: &Self);
-    /// It goes on with other chance.
+    /// Continues with a new RNG seed.
     fn reseed(&mut self, seed: u64);
-    /// The next thing happens; says whether it was the last one.
+    /// Performs the next event, and returns whether the run has ended.
     fn step(&mut self) -> Result<bool, Self::Violation>;
-    /// Whether its faults are over.
+    /// Whether the recovery phase has begun.
     fn is_over_the_storm(&self) -> bool;
-    /// A few bits of each member: worlds in the same situation are alike.
+    /// A hash of a few bits per node. Runs with the same value count as similar.
     fn situation(&self) -> u64;
-    /// How much has happened.
+    /// The number of events so far.
     fn events(&self) -> u64;
 }
 
-/// Copies that are kept.
+/// The number of copies that are kept.
 const POOL: usize = 48;
 
-/// A run makes at most one copy in so many steps.
+/// The minimum number of steps between two copies of a run.
 const COPY_EVERY: u64 = 200;
 
-/// A run that started from a copy ends when so many steps brought nothing new.
+/// A forked run ends after this many steps without a new situation.
 const STALE: u64 = 150;
 
-/// Forks on a path; a longer one begins anew.
+/// The limit on forks in a path. A run at the limit is not copied again.
 const FORKS_MAX: usize = 24;
 
-/// How a world came to be.
+/// The seeds and fork points that reproduce a run.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Path {
-    /// The seed of the world.
+    /// The initial seed.
     pub seed: u64,
-    /// After how many steps which seed went on.
+    /// For each fork, the steps since the previous one, and the new seed.
     pub forks: Vec<(u64, u64)>,
 }
 
@@ -73,7 +73,7 @@ impl fmt::Display for Path {
     }
 }
 
-/// A path is a seed, then `steps:seed` for each fork, apart by commas.
+/// A parse error. A path is a seed and then `steps:seed` for each fork, separated by commas.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NoPath;
 
@@ -103,42 +103,42 @@ impl FromStr for Path {
     }
 }
 
-/// A world that was kept, and how to make it again.
+/// A saved simulation, and the path that reproduces it.
 struct Copied<W> {
     world: W,
     path: Path,
 }
 
-/// What a search found.
+/// The results of an [`Explorer`].
 #[derive(Clone, Debug)]
 pub struct Explored<V> {
-    /// How much has happened.
+    /// The number of events simulated.
     pub events: u64,
-    /// Runs.
+    /// The number of runs.
     pub runs: u64,
-    /// Situations seen, and pairs of one and the next.
+    /// The numbers of distinct situations, and of transitions between them.
     pub novelty: (u64, u64),
-    /// What went wrong, and on which path.
+    /// The violation, if any, and its path.
     pub finding: Option<(Path, V)>,
 }
 
-/// A search.
+/// A novelty-guided search.
 pub struct Explorer<W: Fork> {
     options: W::Options,
-    /// Whether it forks; without, it is the uniform search that one compares with.
+    /// Whether to fork. Without forks, this is the uniform baseline for comparisons.
     forks: bool,
     random: Random,
     next_seed: u64,
     world: W,
     novelty: Novelty,
     pool: Vec<Copied<W>>,
-    /// The copy that gives way next.
+    /// The copy to evict next.
     oldest: usize,
     explored: Explored<W::Violation>,
 }
 
 impl<W: Fork> Explorer<W> {
-    /// A search that has seen nothing; worlds take their seeds from `first` on.
+    /// Creates a search whose fresh runs use the seeds from `first` on.
     pub fn new(first: u64, options: W::Options, forks: bool) -> Self {
         Explorer {
             options,
@@ -163,7 +163,7 @@ impl<W: Fork> Explorer<W> {
         &self.explored
     }
 
-    /// One more run; says whether all was well.
+    /// Performs one run, and returns whether it passed.
     pub fn run(&mut self) -> bool {
         let is_fork = self.forks && !self.pool.is_empty() && self.random.chance(500);
         let mut path = if is_fork {
@@ -181,7 +181,7 @@ impl<W: Fork> Explorer<W> {
         self.explored.runs += 1;
         let before = self.world.events();
         let ended = begun.and_then(|()| self.go(&mut path, is_fork));
-        // A copy brings its past along.
+        // A copy's count includes the events before the fork.
         self.explored.events += self.world.events() - if is_fork { before } else { 0 };
         self.explored.novelty = self.novelty.seen();
         match ended {
@@ -193,14 +193,14 @@ impl<W: Fork> Explorer<W> {
         }
     }
 
-    /// Becomes a copy of some kept world, with other chance.
+    /// Continues a random saved copy with a new seed.
     fn fork(&mut self) -> Path {
         let place = self.random.index(self.pool.len());
         let copied = &self.pool[place];
         self.world.copy_from(&copied.world);
         let mut path = copied.path.clone();
         let seed = self.random.next_u64() >> 32;
-        // The steps since the latest fork stand in the path already.
+        // The path already has this fork's step count.
         if let Some(last) = path.forks.last_mut() {
             last.1 = seed;
         }
@@ -229,7 +229,7 @@ impl<W: Fork> Explorer<W> {
         Ok(())
     }
 
-    /// Keeps a copy of the world, in place of the oldest one.
+    /// Saves a copy of the run, evicting the oldest if the pool is full.
     fn keep(&mut self, path: &Path, steps: u64) {
         let place = if self.pool.len() < POOL {
             self.pool.push(Copied {
@@ -246,16 +246,16 @@ impl<W: Fork> Explorer<W> {
         copied.path.seed = path.seed;
         copied.path.forks.clear();
         copied.path.forks.extend_from_slice(&path.forks);
-        // The seed is drawn when somebody goes on from here.
+        // The seed is drawn when a run continues from this copy.
         copied.path.forks.push((steps, 0));
     }
 }
 
-/// Runs a path again: what it ends with.
+/// Replays a path to its end.
 ///
 /// # Errors
 ///
-/// What went wrong.
+/// The violation that the run ends with.
 pub fn replay<W: Fork>(path: &Path, options: W::Options) -> Result<(), W::Violation> {
     let mut world = W::blank();
     world.reset(path.seed, options)?;
@@ -306,7 +306,7 @@ impl<P: Process, J: Judge<P>> Fork for Storm<P, J> {
         self.world.group().is_calm()
     }
 
-    /// What each member is, whether it is down or writes, and who comes from whom does not matter.
+    /// Hashes each node's shape, and whether it is down or writing, regardless of node ids.
     fn situation(&self) -> u64 {
         let mut codes: Vec<u64> = (self.world.hosts.iter())
             .map(|host| {
@@ -330,7 +330,7 @@ impl<P: Process, J: Judge<P>> Fork for Storm<P, J> {
 
 const BITS: u32 = 22;
 
-/// Which situations, and which pairs of one and the next, were seen.
+/// Bitmaps of the situations and transitions seen so far.
 #[derive(Clone, Debug)]
 struct Novelty {
     situations: Vec<u64>,
@@ -352,7 +352,7 @@ impl Default for Novelty {
 }
 
 impl Novelty {
-    /// A world is in this situation; says whether that is new, or new after the one before.
+    /// Records a situation, and returns whether it or the transition to it is new.
     fn visit(&mut self, situation: u64) -> bool {
         if situation == self.last {
             return false;
@@ -366,7 +366,7 @@ impl Novelty {
         is_new || is_new_pair
     }
 
-    /// How many situations and pairs were seen; two that share a bit of the map count as one.
+    /// The numbers of situations and transitions seen. Hash collisions count once.
     fn seen(&self) -> (u64, u64) {
         self.seen
     }

@@ -13,11 +13,11 @@ use crate::panics;
 use crate::process::Process;
 use crate::story::{Story, go_on};
 
-/// Members of a group whose graphs are tried, at most: five have a million.
+/// The largest cluster that is tested. Five nodes have a million link graphs.
 pub const MEMBERS_MAX: usize = 4;
 
-/// Tries all link graphs on the group of a seed. Gives how many there are, or what went wrong; none if there are too many,
-/// or if the checker takes no account of links.
+/// Tests every link graph of a seed's cluster. Returns their number, or the first violation. The
+/// number is 0 if the cluster is too large or the checker ignores links.
 pub fn every<P: Process, J: Judge<P>>(seed: u64) -> Result<u64, Box<Finding<P::Wish>>> {
     let blank = Story::new(seed);
     let group = blank.group::<P>();

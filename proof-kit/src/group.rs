@@ -1,4 +1,4 @@
-//! What judges see of a world: the members, and what happens to them.
+//! The checkers' view of a simulated cluster: its nodes and their events.
 
 use std::cell::Cell;
 
@@ -13,20 +13,20 @@ use crate::law::Fault;
 use crate::media::Disk;
 use crate::process::Process;
 
-/// The members, as a judge sees them.
+/// A checker's read-only view of the cluster.
 #[derive(Debug)]
 pub struct Group<'w, P: Process> {
     pub(crate) hosts: &'w [Host<P>],
-    /// Where each member stands among them.
+    /// Each node's index in `hosts`.
     pub(crate) places: &'w [u32],
     pub(crate) now: Moment,
     pub(crate) cut: &'w [Members],
     pub(crate) is_calm: bool,
-    /// Whether anybody has looked at a member.
+    /// Whether a checker has inspected a node.
     pub(crate) has_looked: Cell<bool>,
-    /// Whether anybody has asked which links work.
+    /// Whether a checker has asked which links work.
     pub(crate) has_asked_links: Cell<bool>,
-    /// What the group is like.
+    /// The cluster's parameters.
     pub plan: &'w P::Plan,
 }
 
@@ -36,7 +36,7 @@ impl<'w, P: Process> Group<'w, P> {
         self.hosts.get(*self.places.get(me)? as usize)
     }
 
-    /// How many there are, those that are down included.
+    /// The number of nodes, including those that are down.
     pub fn len(&self) -> usize {
         self.places.len()
     }
@@ -46,7 +46,7 @@ impl<'w, P: Process> Group<'w, P> {
         self.places.is_empty()
     }
 
-    /// Everybody who is up, with what the own clock shows.
+    /// The nodes that are up, each with its id and its clock's reading.
     pub fn members(&self) -> impl Iterator<Item = (usize, &'w P, Instant)> {
         (0..self.places.len()).filter_map(|me| {
             let host = self.host(me)?;
@@ -54,7 +54,7 @@ impl<'w, P: Process> Group<'w, P> {
         })
     }
 
-    /// How many lead, or have what only one may have, as pictures [show](Process::show) it.
+    /// The number of leaders or lock holders, according to [`Process::show`].
     pub fn leaders(&self) -> usize {
         let states = self
             .members()
@@ -72,7 +72,7 @@ impl<'w, P: Process> Group<'w, P> {
         self.host(me).map(|host| &host.disk)
     }
 
-    /// True time since the beginning, which nobody else knows. In a search it stands still.
+    /// True time since the start, which nodes cannot see. It does not advance in model checking.
     pub fn now(&self) -> Duration {
         Duration::from_micros(self.now.as_micros())
     }
@@ -95,30 +95,31 @@ impl<'w, P: Process> Group<'w, P> {
         host.is_some_and(|host| host.is_hung || host.twin.is_some() || host.has_halted())
     }
 
-    /// Whether the storm is over.
+    /// Whether the recovery phase has begun.
     pub fn is_calm(&self) -> bool {
         self.is_calm
     }
 }
 
-/// What a judge is told.
+/// An event that checkers observe.
 #[derive(Debug)]
 pub enum Event<'a, P: Process> {
     /// A member started.
     Started(usize),
     /// A member crashed.
     Crashed(usize),
-    /// Somebody wants something of a member.
+    /// A node gets a request.
     Asked(usize, &'a P::Wish),
-    /// A member, or its disk, tells something.
+    /// A node reports a fact, or one follows from its disk.
     Told(usize, &'a P::Fact),
     /// A member sends a packet to another one.
     Sent(usize, usize, &'a [u8]),
-    /// A member has done what was to be done.
+    /// A node has finished a step.
     Served(usize),
 }
 
-/// The cut links, as judges know them: that links stay cut on purpose is for them to notice.
+/// The cut links that checkers are told about. Those of [`Fault::StaysCut`] are hidden, because the
+/// checkers must detect that fault.
 pub(crate) fn known(cut: &[Members], is_calm: bool, fault: Fault) -> &[Members] {
     match fault {
         Fault::StaysCut if is_calm => &[],

@@ -33,7 +33,7 @@ pub enum Hazard {
     /// [`Out::keep`](crate::Out::keep) is not affected.
     HungDisk,
     /// A node restarts with a flipped bit in one record. [`Disk::damaged`](crate::Disk::damaged)
-    /// stands for the checksum that would show it.
+    /// models the checksum that would detect it.
     DamagedRecord,
     /// A second process runs under a node's id, from a blank disk or from a copy. Packets reach
     /// one of the two. One of them is removed when the faults stop.
@@ -160,7 +160,7 @@ pub fn check<P: Process, J: Judge<P>>(seeds: u64) -> Result<Vec<Verdict>, String
 }
 
 /// Verifies the declared response to one hazard. By default it takes 1,000 seeds. An overload run
-/// is long and has little chance in it, so it takes one seed in 50.
+/// is long and barely random, so it takes one seed in 50.
 ///
 /// # Errors
 ///

@@ -1,4 +1,5 @@
-//! A member with its disk, its clock and its driver: whatever happens to it happens here, in storms and in a search.
+//! A node with its disk, clock and driver. Simulation and model checking both step nodes through
+//! it.
 
 use clocks::{Duration, Instant};
 
@@ -9,28 +10,28 @@ use crate::media::{Disk, Fate, Write};
 use crate::print::Print;
 use crate::process::{Input, Out, Process, Seat};
 
-/// Things that a member does on end; one that does more never rests.
+/// The limit on tasks in one step, which catches a node that never becomes idle.
 const THINGS_MAX: u32 = 100_000;
 
-/// What a host looks at to know the time.
+/// A host's clock.
 #[derive(Clone, Debug)]
 pub(crate) enum Watch {
-    /// A clock that may be wrong.
+    /// A running clock, which may drift.
     Runs(HostClock),
-    /// It shows this until a search moves it on, at a rate that is wrong by so many millionths. At the end of time whatever is
-    /// waited for is due.
+    /// A clock that only the model checker advances: its reading, and its drift in ppm. At
+    /// `Instant::MAX`, every timer is due.
     Stands(Instant, i64),
 }
 
-/// When drivers do what there is to do.
+/// When a node's driver does the pending work.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Driver {
-    /// At once, and writes take time.
+    /// Immediately, and writes complete later.
     #[default]
     Slow,
-    /// At once, and writes take none.
+    /// Immediately, and writes complete at once.
     Swift,
-    /// One thing at a time, whenever they are told to.
+    /// One task at a time, each as a separate event.
     Lazy,
 }
 
@@ -42,7 +43,7 @@ impl Driver {
     ];
 }
 
-/// What holds for all hosts of a world.
+/// Settings that all hosts of a cluster share.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Habit {
     pub(crate) fault: Fault,
@@ -54,16 +55,16 @@ pub(crate) struct Host<P> {
     /// None while it is down.
     pub(crate) process: Option<P>,
     pub(crate) disk: Disk,
-    /// What is being written, the oldest first.
+    /// Pending writes, oldest first.
     pub(crate) writing: Vec<Write>,
     pub(crate) watch: Watch,
     pub(crate) starts: u32,
     writes: u32,
-    /// Its driver leaves for later what there is to do.
+    /// Whether its driver is postponing pending work.
     pub(crate) is_idle: bool,
     /// The hazard that has struck it.
     pub(crate) hazard: Option<Hazard>,
-    /// None of its writes ends.
+    /// Whether its disk hangs, so that no write completes.
     pub(crate) is_hung: bool,
     pub(crate) backup: Option<Disk>,
     /// The other process with its id, which does not run at the moment.
@@ -81,7 +82,7 @@ impl Watch {
         }
     }
 
-    /// So much true time passes on a clock that a search moves on.
+    /// Advances a model checker's clock by `micros` of true time.
     pub(crate) fn pass(&mut self, micros: u64) {
         if let Watch::Stands(shown, rate) = self {
             let own = micros.saturating_mul(speed(*rate)) / MILLION;
@@ -89,8 +90,8 @@ impl Watch {
         }
     }
 
-    /// How much true time passes until it has gone on by so much, and shows whole microseconds: so nothing is rounded, and a
-    /// clock that runs shows the same.
+    /// The true time until the clock has advanced by `own` and reads whole microseconds. Nothing is
+    /// rounded, so a running clock gives the same readings in a replay.
     pub(crate) fn takes(&self, own: u64) -> u64 {
         let rate = match self {
             Watch::Runs(_) => 0,
@@ -105,7 +106,7 @@ impl Watch {
 
 const MILLION: u64 = 1_000_000;
 
-/// What a clock shows after a second, in microseconds.
+/// The microseconds that a clock with this drift counts per true second.
 fn speed(rate: i64) -> u64 {
     MILLION.saturating_add_signed(rate).max(1)
 }
@@ -134,7 +135,7 @@ impl<P: Process> Host<P> {
         self.process.as_ref().is_some_and(P::has_halted)
     }
 
-    /// Prints what a search has to tell apart.
+    /// Adds the host's state to a fingerprint.
     pub(crate) fn print(&self, print: &mut Print<'_>) {
         print.value(&self.process.is_some());
         P::print_disk(&self.disk, print);
@@ -154,13 +155,14 @@ impl<P: Process> Host<P> {
         }
     }
 
-    /// What a member is told when it has started: the time. Where timers end at any moment, they do so later.
+    /// A node's first input, which is the time. A timeless run has none, because it would fire
+    /// every timer.
     pub(crate) fn greeting<'a>(&self) -> Option<Input<'a, P::Wish>> {
         let is_timeless = matches!(self.watch, Watch::Stands(shown, _) if shown == Instant::MAX);
         (!is_timeless).then_some(Input::Time)
     }
 
-    /// Begins, or comes back with what its disk holds; false: it is up.
+    /// Starts or restarts the node from its disk. Returns false if it is already up.
     pub(crate) fn start(
         &mut self,
         (me, members): (usize, usize),
@@ -191,7 +193,8 @@ impl<P: Process> Host<P> {
         true
     }
 
-    /// Something happens to the member, and its driver does what comes of it; false: it is down.
+    /// Gives the node an input, and lets its driver do the resulting work. Returns false if the
+    /// node is down.
     pub(crate) fn tend(
         &mut self,
         now: Moment,
@@ -239,7 +242,7 @@ impl<P: Process> Host<P> {
         true
     }
 
-    /// The driver does one thing of this kind.
+    /// Lets the driver do one task of this kind.
     pub(crate) fn serve_once(&mut self, chore: u8, now: Moment, out: &mut Out<P::Fact>) -> bool {
         let now = self.watch.show(now);
         let Some(process) = &mut self.process else {
@@ -252,7 +255,8 @@ impl<P: Process> Host<P> {
         did
     }
 
-    /// The oldest write to a file ends. Says what the member is told, if there was one; who was told early is not told again.
+    /// Completes the oldest pending write to a file, if there is one. The inner value is the result
+    /// for the node, or `None` if the write was already reported early.
     pub(crate) fn end_write(&mut self, file: u8, fate: Fate, fault: Fault) -> Option<Option<bool>> {
         let place = self.writing.iter().position(|write| write.file == file);
         let place = place.filter(|_| !self.is_hung)?;
@@ -265,7 +269,7 @@ impl<P: Process> Host<P> {
         Some((fault != Fault::ReportsEarly).then_some(fate == Fate::Stored))
     }
 
-    /// What it knows is lost. So many of the writes under way are done, the oldest first.
+    /// Drops the node's volatile state. The oldest `kept` pending writes survive.
     pub(crate) fn crash(&mut self, kept: usize) -> bool {
         if self.process.take().is_none() {
             return false;

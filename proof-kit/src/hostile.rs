@@ -15,14 +15,14 @@ use crate::random::{Random, Stream};
 use crate::storm::{Options, Storm};
 use crate::story::{Lines, go_on};
 
-/// Lies and other things that happen to the member.
+/// The number of events in an episode.
 pub const STEPS: u64 = 200;
-/// Packets that the liars have heard, at most.
+/// The limit on packets recorded for mutation and replay.
 const HEARD_MAX: usize = 1_000;
-/// Bytes that matter: limits, and what is next to them.
+/// Boundary values for mutated bytes.
 const BYTES: [u8; 6] = [0, 1, 0x7f, 0x80, 0xfe, 0xff];
 
-/// An episode: in the middle of a sound history a member is left alone with liars.
+/// Runs one episode: partway through a normal run, all peers of one node turn Byzantine.
 pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::Wish>>> {
     let options = Options {
         keeps_story: true,
@@ -70,7 +70,8 @@ struct Liars {
 }
 
 impl Liars {
-    /// What follows from this time on. Clients want what they would have wanted later in the history.
+    /// Generates the episode's events from time `at`. Client requests come from the rest of the
+    /// original run.
     fn lie<P: Process>(
         &self,
         mut at: u64,
@@ -85,7 +86,7 @@ impl Liars {
                 _ => None,
             });
         let others = (0..self.members).filter(|other| *other != me);
-        // Who lies is nobody's concern: judges see the honest member alone.
+        // Crash the Byzantine nodes, so that checkers see only the honest one.
         let mut lies: Vec<Decision<P::Wish>> =
             others.map(|other| Decision::Crash(other, 0)).collect();
         lies.push(Decision::Start(me));
@@ -135,7 +136,7 @@ impl Liars {
     }
 }
 
-/// Hears what members say to each other.
+/// A checker that only records the packets sent.
 #[derive(Clone, Default)]
 struct Ear(Vec<(usize, usize, Vec<u8>)>);
 

@@ -10,13 +10,13 @@ use crate::random::Random;
 #[doc(alias("Invariant", "Property"))]
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Law {
-    /// One word.
+    /// Its name, in one word.
     pub name: &'static str,
-    /// One sentence.
+    /// What must hold, in one sentence.
     pub says: &'static str,
-    /// A fault that it notices when it judges alone.
+    /// An injected fault that it must detect without the other invariants.
     pub seeded: Fault,
-    /// It holds for an honest member whatever others say.
+    /// Whether it is local: an honest node keeps it whatever its peers send.
     pub is_own: bool,
 }
 
@@ -40,7 +40,7 @@ pub const fn own_law(name: &'static str, says: &'static str, seeded: Fault) -> L
     }
 }
 
-/// After the storm all is well again.
+/// Liveness: the cluster recovers once the faults stop.
 pub const ENDS: Law = law(
     "ends",
     "once the faults stop, the cluster makes progress",
@@ -52,7 +52,7 @@ pub const FAIR: Law = law(
     "under overload every client is answered, none more than twice as often as another",
     Fault::None,
 );
-/// Nobody panics.
+/// No node or checker panics.
 pub const NO_PANIC: Law = own_law("no-panic", "nothing panics, whatever arrives", Fault::None);
 
 /// The invariants of a checker, and those that hold for every protocol.
@@ -63,7 +63,7 @@ pub fn laws<P: Process, J: Judge<P>>() -> Vec<Law> {
     laws
 }
 
-/// Laws as a table, for documents and for the terminal.
+/// Formats invariants as a Markdown table.
 pub fn table(laws: &[Law]) -> String {
     let head =
         "| invariant | what must hold | injected fault that it detects alone |\n|---|---|---|\n";
@@ -81,29 +81,29 @@ pub fn table(laws: &[Law]) -> String {
 #[doc(alias = "InjectedFault")]
 #[derive(Clone, Copy, Debug, Default)]
 pub enum Fault {
-    /// Nothing: whatever is noticed is the fault of the members.
+    /// No injected fault, so any violation is a bug in the protocol.
     #[default]
     None,
-    /// Who crashes comes back with a blank disk.
+    /// A crashed node restarts with an empty disk.
     Forgets,
-    /// Writes are reported when they begin.
+    /// Writes are acknowledged before they are durable.
     ReportsEarly,
-    /// One write in five is reported and not stored.
+    /// One write in five is acknowledged but not stored.
     LosesWrites,
-    /// Clocks run at other rates than was declared.
+    /// Clocks drift beyond the declared bound.
     ClocksRunAway,
-    /// Links that are cut when the storm ends stay so.
+    /// Cut links stay cut in the recovery phase.
     StaysCut,
-    /// One packet in ten is said to come from its receiver.
+    /// One packet in ten names its receiver as the sender.
     MixesUp,
-    /// Packets arrive changed, or not at all if this says false. It has a name.
+    /// A named function modifies each packet, and drops it by returning false.
     Bends(&'static str, fn(&mut Vec<u8>) -> bool),
-    /// The members do something wrong: [`Seat::fault`](crate::Seat::fault) tells them.
+    /// A bug planted in the protocol, which nodes read from [`Seat::fault`](crate::Seat::fault).
     Own(&'static str),
 }
 
 impl Fault {
-    /// One word.
+    /// Its name in traces and reports.
     pub const fn name(self) -> &'static str {
         match self {
             Fault::None => "none",
@@ -118,7 +118,7 @@ impl Fault {
     }
 }
 
-/// No two faults have one name.
+/// Names are unique, so faults are compared by name.
 impl PartialEq for Fault {
     fn eq(&self, other: &Self) -> bool {
         self.name() == other.name()
@@ -131,10 +131,11 @@ impl Eq for Fault {}
 /// checkers is a checker.
 #[doc(alias("Checker", "Oracle"))]
 pub trait Judge<P: Process>: Clone + Default {
-    /// What it judges by.
+    /// The invariants that it checks.
     fn laws() -> Vec<Law>;
 
-    /// What has to happen in a thousand storms, each reported with [`Court::meet`]: a law that never meets its case proves nothing.
+    /// The coverage counters ([`Court::meet`]) that must be non-zero after 1,000 runs. An invariant
+    /// whose case never arises proves nothing.
     fn cases() -> &'static [&'static str] {
         &[]
     }
@@ -165,12 +166,12 @@ pub trait Judge<P: Process>: Clone + Default {
         Vec::new()
     }
 
-    /// The history is over: what can only be told now.
+    /// Runs the checks that need the complete history, at the end of a run.
     fn close(&mut self, group: &Group<'_, P>, court: &mut Court) {
         let _ = (group, court);
     }
 
-    /// Prints what it remembers.
+    /// Adds the checker's state to a fingerprint.
     fn print(&self, print: &mut Print<'_>);
 }
 
@@ -223,7 +224,7 @@ impl<P: Process, A: Judge<P>, B: Judge<P>> Judge<P> for (A, B) {
 #[doc(alias = "Violation")]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Breach {
-    /// Its name.
+    /// The invariant's name.
     pub law: &'static str,
     /// The facts that contradict each other.
     pub what: String,
@@ -239,17 +240,17 @@ impl core::fmt::Display for Breach {
 #[doc(alias = "Violations")]
 #[derive(Clone, Debug, Default)]
 pub struct Court {
-    /// Only these laws count; all if there are none.
+    /// The invariants to enforce. If this is empty, all are enforced.
     pub only: Vec<&'static str>,
-    /// How often a law was looked at.
+    /// The number of invariant checks.
     pub looks: u64,
-    /// The first one that was broken.
+    /// The first violation.
     pub breach: Option<Breach>,
     pub(crate) met: Vec<(&'static str, u64)>,
 }
 
 impl Court {
-    /// The law with this name holds or not; the words are asked for only if not.
+    /// Records a violation of the invariant `law` unless `holds`. Only then is `what` called.
     #[inline]
     pub fn must(&mut self, law: &'static str, holds: bool, what: impl FnOnce() -> String) {
         self.looks += 1;
@@ -265,7 +266,7 @@ impl Court {
         }
     }
 
-    /// This has happened so many times more.
+    /// Adds `times` to a coverage counter.
     pub fn meet(&mut self, case: &'static str, times: u64) {
         match self.met.iter_mut().find(|(known, _)| *known == case) {
             Some((_, count)) => *count += times,
@@ -273,7 +274,7 @@ impl Court {
         }
     }
 
-    /// What has happened, and how often.
+    /// The coverage counters.
     pub fn met(&self) -> &[(&'static str, u64)] {
         &self.met
     }

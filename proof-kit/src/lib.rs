@@ -126,12 +126,13 @@ pub use {clap, clocks, serde};
 
 use serde::{Serialize, de::DeserializeOwned};
 
-/// The bytes of a value.
+/// Serialises a value with postcard.
 pub fn write(what: &impl Serialize) -> Vec<u8> {
     postcard::to_stdvec(what).expect("a value that postcard can write")
 }
 
-/// Reads what [`write()`], [`Out::say`] or [`Out::store`] wrote; nothing else, and nothing with more behind it.
+/// Decodes what [`write()`], [`Out::say`] or [`Out::store`] wrote. Returns `None` for invalid or
+/// trailing bytes.
 pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     match postcard::take_from_bytes(bytes) {
         Ok((value, [])) => Some(value),
@@ -139,7 +140,7 @@ pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     }
 }
 
-/// A packet in words, as [`Process::words`] gives them, if members send values of one type.
+/// Implements [`Process::words`] for nodes whose packets are all values of type `T`.
 pub fn words<T: DeserializeOwned + std::fmt::Debug>(packet: &[u8]) -> String {
     read::<T>(packet).map_or_else(|| "nonsense".into(), |value| format!("{value:?}"))
 }

@@ -1,22 +1,21 @@
 //! A linearizability checker, `[Herlihy90]`: do the clients' results agree with one order of all
 //! operations, in which each takes effect between its call and its return?
 //!
-//! *Problem.* An oracle that knows the log can compare indexes, and does so in large worlds
-//! (the oracles of the simulator do). But it trusts that answers belong to indexes, and knows nothing of a
-//! history without one. *Idea that fails.* Trying every order takes forever from some ten
-//! operations on ([`brute`]). *Idea that works* ([`search`]). Go through the orders depth first,
-//! as `[Wing93]`, never continue twice from the same set of operations and the same value, as
-//! `[Lowe17]`, and do so for each register alone, because a history is linearizable exactly if
-//! it is so for each object (locality, `[Herlihy90 §3.1]`).
+//! A checker that sees the log can compare indexes, as the simulator's oracles do in large runs.
+//! But it must trust that responses match indexes, and it needs a log. Trying every order
+//! ([`brute`]) is infeasible from about ten operations. [`search`] tries orders depth first
+//! (`[Wing93]`), and never continues twice from the same set of operations and value (`[Lowe17]`).
+//! It checks each register separately, because a history is linearizable exactly if it is so for
+//! each object (locality, `[Herlihy90 §3.1]`).
 //!
 //! An operation without an end has an unknown outcome: its client stopped waiting. It may have
 //! taken effect at any time since its call, once, or never.
 //!
-//! Whatever is no register is one object as a whole, with a state and [deeds](Deed) of its own ([`search::explain`]): keys that
-//! change together, for example.
+//! [`search::explain`] checks any other object, such as keys that change together, against a
+//! [sequential specification](Deed).
 //!
-//! *Bounds.* The time is exponential in how many operations overlap, so the search takes a number
-//! of steps and may end undecided.
+//! The time is exponential in the number of overlapping operations, so the search has a step budget
+//! and may end undecided.
 
 pub mod brute;
 pub mod random;
@@ -28,20 +27,20 @@ use std::hash::Hash;
 /// An operation on an object of any kind, with the result that its client saw.
 #[doc(alias = "SequentialSpec")]
 pub trait Deed {
-    /// All that the object holds. It begins with the default.
+    /// The object's state, which starts as the default.
     type State: Clone + Eq + Hash + Default;
 
-    /// The state after this, if an object in this state can do it and answer so.
+    /// The next state, or `None` if this operation and its result are impossible in `state`.
     fn apply(&self, state: &Self::State) -> Option<Self::State>;
 
-    /// Whether it changes nothing in any state.
+    /// Whether the operation is read-only.
     fn is_idle(&self) -> bool;
 }
 
-/// A deed and its time.
+/// An operation with the times of its call and return.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Timed<D> {
-    /// What was done, as far as its client knows; without an end, what it wanted to be done.
+    /// The operation as its client saw it, or as intended if there was no response.
     pub deed: D,
     /// When it was called.
     pub call: u64,
@@ -56,19 +55,19 @@ pub enum Action {
     Write(u64),
     /// Read this value.
     Read(u64),
-    /// Found `from`, and wrote `to` in its place.
+    /// A successful compare-and-swap.
     Swap {
         /// The value that was there.
         from: u64,
         /// The value that is there now.
         to: u64,
     },
-    /// Wanted to replace this value and found another, so changed nothing.
+    /// A compare-and-swap that expected this value, found another and changed nothing.
     SwapFailed(u64),
 }
 
 impl Action {
-    /// The value after this, if it can happen to a register with this value.
+    /// The next value, or `None` if this action is impossible on a register that holds `value`.
     pub const fn apply(self, value: u64) -> Option<u64> {
         match self {
             Action::Write(written) => Some(written),
@@ -97,7 +96,7 @@ impl Deed for Action {
 pub struct Operation {
     /// The register.
     pub key: u32,
-    /// What it did, as far as its client knows; without an end, what it wanted to do.
+    /// The action as its client saw it, or as intended if there was no response.
     pub action: Action,
     /// When it was called.
     pub call: u64,
@@ -112,16 +111,16 @@ impl Operation {
     }
 }
 
-/// What became of a check.
+/// The result of a linearizability check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
-    /// There is an order.
+    /// A valid order exists.
     Linearizable,
-    /// There is none for the operations on this register.
+    /// No valid order exists for the operations on one register.
     Contradiction {
-        /// Which register.
+        /// The register.
         key: u32,
     },
-    /// The steps were used up.
+    /// The step budget ran out.
     Undecided,
 }

@@ -1,4 +1,5 @@
-//! What survives a crash: a few files of records. A record is there as a whole or not at all, as checksums make it.
+//! Simulated storage: a few files of records. Records are written atomically, as they would be with
+//! checksums.
 
 use clocks::Instant;
 use serde::de::DeserializeOwned;
@@ -6,7 +7,7 @@ use serde::de::DeserializeOwned;
 use crate::print::Print;
 use crate::read;
 
-/// Files by their number, each with its records in order.
+/// A node's durable state: numbered files, each a sequence of records.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Disk(Vec<(u8, Vec<u8>)>, Option<Damage>);
 
@@ -18,11 +19,11 @@ struct Damage {
     index: usize,
 }
 
-/// Something that is being stored.
+/// A pending write.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Write {
     pub(crate) file: u8,
-    /// In place of all that the file holds.
+    /// Whether it replaces the file's contents instead of appending.
     pub(crate) is_anew: bool,
     pub(crate) record: Vec<u8>,
 }
@@ -95,14 +96,14 @@ impl Disk {
     }
 }
 
-/// What becomes of a write.
+/// The outcome of a write.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Fate {
     /// It is stored.
     Stored,
-    /// It failed, and the file is as it was.
+    /// It failed, and the file is unchanged.
     Failed,
-    /// It is said to have failed, and is there all the same.
+    /// It is reported as failed, but was stored.
     FailedYetStored,
 }
 

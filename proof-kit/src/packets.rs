@@ -1,4 +1,4 @@
-//! Packets on their way.
+//! The packets in flight.
 
 use crate::decision::Which;
 use crate::process::Process;
@@ -7,18 +7,18 @@ use crate::process::Process;
 struct Packet {
     from: usize,
     to: usize,
-    /// Counts all that were ever sent; 0 at a place that is free.
+    /// Its sequence number among all packets sent, or 0 in a free slot.
     number: u64,
     bytes: Vec<u8>,
 }
 
-/// Each has a place, which is free again when it has arrived.
+/// A slab of packets. A slot is reused once its packet has arrived.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Packets {
     places: Vec<Packet>,
     free: Vec<u32>,
     sent: u64,
-    /// Those for which nobody has decided yet when they arrive.
+    /// The slots of packets whose arrival is not scheduled yet.
     pub(crate) fresh: Vec<u32>,
     /// If set: sender, receiver and bytes of every packet that was added.
     pub(crate) capture: Option<Vec<(usize, usize, Vec<u8>)>>,
@@ -50,7 +50,7 @@ impl Packets {
         (packet.number > 0).then_some((packet.from, packet.to, packet.number, bytes))
     }
 
-    /// The packet will arrive once more.
+    /// Puts a packet back in flight, as a duplicate.
     pub(crate) fn put_back(&mut self, place: u32, bytes: Vec<u8>) {
         if let Some(packet) = self.places.get_mut(place as usize) {
             packet.bytes = bytes;
@@ -81,7 +81,8 @@ impl Packets {
         })
     }
 
-    /// The oldest packet on a link with these words, or else the newest of the same kind: those before it may be lost for good.
+    /// The oldest packet on a link with this description, or else the newest of the same kind,
+    /// because older ones may be meant as lost.
     pub(crate) fn find<P: Process>(&self, from: usize, to: usize, words: &str) -> Option<u32> {
         let packets = self.places.iter().enumerate();
         let on_link = packets
@@ -100,7 +101,7 @@ impl Packets {
         fitting.min().map(|(.., place)| place)
     }
 
-    /// Everything that is on its way, the oldest first.
+    /// The slots of all packets in flight, oldest first.
     pub(crate) fn in_order(&self) -> Vec<u32> {
         let packets = (0..).zip(&self.places);
         let packets = packets.filter(|(_, packet)| packet.number > 0);
@@ -112,7 +113,7 @@ impl Packets {
     }
 }
 
-/// The first word.
+/// A packet's kind, which is the first word of its description.
 pub(crate) fn kind(words: &str) -> &str {
     let end =
         words.find(|letter: char| !letter.is_alphanumeric() && letter != '-' && letter != '_');

@@ -3,7 +3,7 @@
 use std::panic::{set_hook, take_hook};
 use std::process::exit;
 
-/// From now on the program ends quietly when nobody reads any more what it prints. Without this `println!` panics.
+/// Makes the program exit quietly when its stdout is closed, where `println!` would panic.
 pub fn end_with_reader() {
     let usual = take_hook();
     set_hook(Box::new(move |panic| {

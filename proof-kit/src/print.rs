@@ -1,4 +1,4 @@
-//! Prints: numbers that are the same for situations that go on in the same way.
+//! Fingerprints: hashes that are equal for states with the same future behaviour.
 
 use std::hash::{Hash, Hasher};
 
@@ -11,7 +11,7 @@ use crate::search::space::{fold, mix};
 #[derive(Debug)]
 pub struct Print<'a> {
     now: Instant,
-    /// The number that each member has after a renaming.
+    /// The permutation of node ids, for symmetry reduction.
     names: &'a [u8],
     words: Words,
 }
@@ -29,24 +29,24 @@ impl<'a> Print<'a> {
         self.words.finish()
     }
 
-    /// Anything that stays what it is.
+    /// Adds a value that depends on neither the time nor node ids.
     pub fn value(&mut self, value: &(impl Hash + ?Sized)) {
         value.hash(&mut self.words);
     }
 
-    /// A moment that is waited for: it counts by how far it lies ahead.
+    /// Adds a deadline, as the time remaining until it.
     pub fn time(&mut self, at: Instant) {
         let ahead = at.saturating_since(self.now);
         self.words.write_u64(ahead.as_micros());
     }
 
-    /// A moment that is looked back at, for so long.
+    /// Adds a past instant, as the time since then, capped at `longest`.
     pub fn since(&mut self, at: Instant, longest: Duration) {
         let past = self.now.saturating_since(at).min(longest);
         self.words.write_u64(past.as_micros());
     }
 
-    /// The number of a member: members that are alike may change places.
+    /// Adds a node id, which symmetry reduction may permute.
     pub fn member(&mut self, member: usize) {
         let name = self.names.get(member);
         self.words
@@ -54,7 +54,7 @@ impl<'a> Print<'a> {
     }
 }
 
-/// Folds words, not bytes.
+/// A hasher that works on 64-bit words.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Words(pub(crate) u64);
 

@@ -1,4 +1,4 @@
-//! What a member of a group is, for whoever plays with it.
+//! The interface between the harness and a node under test.
 
 use core::fmt::Debug;
 
@@ -11,16 +11,17 @@ use crate::media::{Disk, Write};
 use crate::print::Print;
 use crate::random::Random;
 
-/// What happens to a member.
+/// An input to a node.
 #[derive(Clone, Copy, Debug)]
 pub enum Input<'a, W> {
     /// Time has passed.
     Time,
-    /// A packet arrived, from this member as far as anybody knows.
+    /// A packet arrived, with its claimed sender.
     Packet(usize, &'a [u8]),
-    /// A client or an operator wants something.
+    /// A request from a client or an operator.
     Wish(&'a W),
-    /// The oldest write to this file has ended; false: nobody knows what the file holds of it.
+    /// The oldest pending write to this file completed. If the flag is false it failed, and may or
+    /// may not be stored.
     Written(u8, bool),
 }
 
@@ -28,37 +29,37 @@ pub enum Input<'a, W> {
 #[doc(alias = "Context")]
 #[derive(Clone, Copy, Debug)]
 pub struct Seat<'a, L> {
-    /// Its number, from 0.
+    /// The node's id, counted from 0.
     pub me: usize,
-    /// How many there are.
+    /// The number of nodes.
     pub members: usize,
-    /// What the group is like.
+    /// The cluster's parameters.
     pub plan: &'a L,
-    /// What survived; blank at the first start.
+    /// Its durable state, which is empty at the first start.
     pub disk: &'a Disk,
-    /// Another one at each start.
+    /// An RNG seed that differs at each start.
     pub seed: u64,
-    /// What its clock shows.
+    /// Its clock's reading.
     pub now: Instant,
-    /// What it shall do wrong, see [`Fault::Own`](crate::Fault::Own); empty: nothing.
+    /// The planted bug to enable ([`Fault::Own`](crate::Fault::Own)), or an empty string.
     pub fault: &'static str,
 }
 
 /// A node under test, with its driver. The harness owns the time, the disks and the network.
 #[doc(alias("Node", "Actor"))]
 pub trait Process: Clone {
-    /// What a group is like, beside its weather.
+    /// The parameters of a cluster, apart from the fault rates.
     type Plan: Clone + Debug;
     /// A request of a client or an operator.
     #[doc(alias = "Request")]
     type Wish: Clone + Debug + Serialize + DeserializeOwned;
-    /// What it tells the laws, beside what it sends and stores.
+    /// What a node reports to the checkers, apart from its packets and writes.
     type Fact: Clone + PartialEq + Debug;
 
-    /// What a member can do wrong on purpose, beside what its laws have to notice: see [`Seat::fault`].
+    /// The names of planted bugs beyond those that the invariants name; see [`Seat::fault`].
     const FAULTS: &'static [&'static str] = &[];
 
-    /// Draws a group: how many members, and what they are like.
+    /// Draws the size and the parameters of a cluster.
     fn plan(chance: &mut Random) -> (usize, Self::Plan);
 
     /// The approximate retry timeout of a node. Delays and fault rates are drawn relative to it.
@@ -68,35 +69,35 @@ pub trait Process: Clone {
         Duration::from_millis(100)
     }
 
-    /// By how many millionths clocks may run fast or slow.
+    /// The maximum clock drift in either direction, in ppm.
     fn drift(plan: &Self::Plan) -> i64 {
         let _ = plan;
         50_000
     }
 
-    /// Begins, or comes back with what its disk holds.
+    /// Starts the node, or restarts it from its disk.
     fn start(seat: Seat<'_, Self::Plan>) -> Self;
 
-    /// Something happens to it.
+    /// Handles an input.
     fn handle(&mut self, now: Instant, input: Input<'_, Self::Wish>, out: &mut Out<Self::Fact>);
 
-    /// Does one thing that there is to do, and says whether there was any. A slow driver comes late with it. Members that do
-    /// everything in [`handle`](Process::handle) need none.
+    /// Does one pending task, and returns whether there was one. The harness may delay this call. A
+    /// node that does everything in [`handle`](Process::handle) need not implement it.
     fn serve(&mut self, now: Instant, out: &mut Out<Self::Fact>) -> bool {
         let _ = (now, out);
         false
     }
 
-    /// Kinds of things that there are to do, for lazy drivers: they choose among them.
+    /// The number of task kinds among which a lazy driver chooses.
     const CHORES: u8 = 1;
 
-    /// Does one thing of this kind, and says whether there was any.
+    /// Does one task of this kind, and returns whether there was one.
     fn do_chore(&mut self, chore: u8, now: Instant, out: &mut Out<Self::Fact>) -> bool {
         let _ = chore;
         self.serve(now, out)
     }
 
-    /// When it wants to be woken.
+    /// The deadline of its next timer.
     fn poll_timeout(&self) -> Option<Instant>;
 
     /// Adds all state that can affect behaviour to the fingerprint. The model checker treats nodes
@@ -108,22 +109,23 @@ pub trait Process: Clone {
     #[doc(alias = "describe")]
     fn words(packet: &[u8]) -> String;
 
-    /// Prints a packet, for members that may change places and whose numbers stand in packets.
+    /// Adds a packet to a fingerprint. Override it for symmetry reduction if packets contain node
+    /// ids.
     fn print_packet(packet: &[u8], print: &mut Print<'_>) {
         print.value(packet);
     }
 
-    /// Prints what a disk holds, for members to whom different records can mean the same.
+    /// Adds a disk to a fingerprint. Override it if different records can mean the same state.
     fn print_disk(disk: &Disk, print: &mut Print<'_>) {
         print.value(disk);
     }
 
-    /// Whether more depends on it than on others: faults strike it more often.
+    /// Whether it is a leader. Faults target leaders more often.
     fn is_leader(&self) -> bool {
         false
     }
 
-    /// Whether it has given up, as one does whose disk has failed: then it is started again with what its disk holds.
+    /// Whether it has stopped, for example after a failed write. The harness then restarts it.
     fn has_stopped(&self) -> bool {
         false
     }
@@ -159,43 +161,44 @@ pub trait Process: Clone {
         false
     }
 
-    /// What a picture shows of it now, if anything.
+    /// Its current state for diagrams, if any.
     fn show(&self, now: Instant) -> Option<State> {
         let _ = now;
         self.is_leader().then(|| State::leads("leader", ("", 0)))
     }
 
-    /// What it is, in a few bits: a storm is copied, and runs on in many ways, where a group is in a situation that is new.
+    /// A few bits that summarise its state. [`forks`](crate::forks) copies a run when their
+    /// combination is new.
     fn shape(&self) -> u64 {
         u64::from(self.is_leader())
     }
 
-    /// What follows from what its disk holds and from what it sends, whatever it says itself.
+    /// Derives facts from the node's disk and packets, independently of what the node reports.
     fn testify(&self, disk: &Disk, sent: &[(usize, Vec<u8>)], facts: &mut Vec<Self::Fact>) {
         let _ = (disk, sent, facts);
     }
 
-    /// Whether a search goes no further here.
+    /// Whether this state is outside the model's bounds, so that the model checker prunes it.
     fn is_beyond(&self, plan: &Self::Plan) -> bool {
         let _ = plan;
         false
     }
 
-    /// A packet as nobody sends it, for hostile input. Packets that were sent, bent and late, come anyway.
+    /// Invents a packet for Byzantine tests, which also mutate and replay real packets.
     fn invent(chance: &mut Random) -> Option<Vec<u8>> {
         let _ = chance;
         None
     }
 }
 
-/// What comes of an input.
+/// A node's output: packets, writes and facts.
 #[derive(Clone, Debug)]
 pub struct Out<F> {
     pub(crate) packets: Vec<(usize, Vec<u8>)>,
     pub(crate) writes: Vec<Write>,
     pub(crate) kept: Vec<Write>,
     pub(crate) facts: Vec<F>,
-    /// Buffers that were used before.
+    /// Buffers for reuse.
     pub(crate) spare: Vec<Vec<u8>>,
 }
 
@@ -225,27 +228,27 @@ impl<F> Out<F> {
         self.packets.push((to, bytes));
     }
 
-    /// Begins to store a value in place of all that the file holds; [`Disk::last`] reads it. It is there when
-    /// [`Input::Written`] says so.
+    /// Starts a write that replaces the file with a value, which [`Disk::last`] reads. It is
+    /// durable once [`Input::Written`] reports success.
     pub fn store(&mut self, file: u8, what: &impl Serialize) {
         let record = self.encode(what);
         self.write(file, true, record);
     }
 
-    /// Begins to store a record in place of all that the file holds.
+    /// Starts a write that replaces the file with one record.
     pub fn replace(&mut self, file: u8, record: &[u8]) {
         let record = self.copy(record);
         self.write(file, true, record);
     }
 
-    /// Begins to store a record behind those that the file holds.
+    /// Starts a write that appends a record to the file.
     pub fn append(&mut self, file: u8, record: &[u8]) {
         let record = self.copy(record);
         self.write(file, false, record);
     }
 
-    /// Stores a value in place of all that the file holds, and waits until it is there: for members whose application has a
-    /// disk that is not what is examined.
+    /// Replaces the file with a value, synchronously. Use it for application storage that is not
+    /// under test.
     pub fn keep(&mut self, file: u8, what: &impl Serialize) {
         let record = self.encode(what);
         self.kept.push(Write {

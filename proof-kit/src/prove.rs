@@ -1,4 +1,4 @@
-//! A program for one protocol: all that the kit can do with it, in words.
+//! The subcommands that run the kit's checks and tools on a protocol.
 
 mod models;
 mod program;
@@ -22,7 +22,7 @@ use crate::search::small::Bounds;
 use crate::storm::{self, Options, Schedule, Storm};
 use crate::{graphs, hostile};
 
-/// Seeds within which a law has to notice its fault.
+/// The number of seeds within which an invariant must detect its injected fault.
 const NOTICED_WITHIN: u64 = 10_000;
 
 /// A model-checking configuration: its name, its cluster and its bounds.
@@ -110,7 +110,7 @@ pub enum Format {
     Shiviz,
 }
 
-/// Which seeds.
+/// A range of seeds, with an optional time limit.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct Seeds {
     /// The number of seeds. Each subcommand has a default that takes seconds.
@@ -134,7 +134,7 @@ impl Seeds {
         }
     }
 
-    /// So many seeds, or fewer if the time runs out.
+    /// Yields `count` seeds, or fewer if the time runs out.
     pub(crate) fn take(&self, count: u64) -> impl Iterator<Item = u64> {
         let (began, limit) = (Instant::now(), self.seconds.map(Duration::from_secs));
         let seeds = (self.first..=u64::MAX).take(count as usize);
@@ -142,11 +142,11 @@ impl Seeds {
     }
 }
 
-/// Does what one word says; gives what there is to say about it.
+/// Runs one subcommand, and returns its report.
 ///
 /// # Errors
 ///
-/// What went wrong, in words.
+/// The report of the failure.
 pub fn run<P: Process, J: Judge<P>>(
     word: &Word,
     small: &[SmallWorld<P>],
@@ -199,7 +199,7 @@ pub fn run<P: Process, J: Judge<P>>(
     said.map(|words| format!("{words}, {} ms", began.elapsed().as_millis()))
 }
 
-/// Tries one seed after the other; gives how many there were, and the sum of what they give.
+/// Runs `try_seed` on each seed. Returns the number of seeds and the sum of the results.
 fn each<W: serde::Serialize + Clone>(
     seeds: &Seeds,
     usual: u64,
@@ -277,7 +277,7 @@ fn faults<P: Process, J: Judge<P>>() -> Result<String, String> {
     Ok(words + "each invariant detects its injected fault on its own")
 }
 
-/// The first seed with which a law notices its fault when it judges alone.
+/// The first seed with which an invariant, enforced alone, detects its injected fault.
 pub fn noticed<P: Process, J: Judge<P>>(law: &crate::Law, seeds: u64) -> Option<u64> {
     let options = Options {
         fault: law.seeded,

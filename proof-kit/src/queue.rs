@@ -1,17 +1,17 @@
-//! What is due, and when; of things at the same time the one that was put in first.
+//! The event queue, ordered by time and then by insertion.
 //!
-//! A sorted list: a world has a few dozen things ahead of it, and to shift half of them costs less than the levels of a heap,
-//! whose branches nothing can foresee.
+//! It is a sorted vector. A run has a few dozen pending events, and shifting half of them is
+//! cheaper than a heap's unpredictable branches.
 
 use crate::clock::Moment;
 
-/// Bits for the order of what is due at the same time.
+/// The low bits of a key, which order events with the same time.
 const NUMBER_BITS: u32 = 20;
 
-/// The time and behind it a running number; and what is due.
+/// Each entry is a key (the time, then a sequence number) and an event.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
-    /// What is due first stands last.
+    /// Sorted in descending order, so the next event is last.
     entries: Vec<(u64, u32)>,
     count: u64,
 }

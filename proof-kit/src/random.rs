@@ -3,7 +3,7 @@
 
 use clocks::{Duration, Jitter};
 
-/// Which part of the world draws.
+/// The part of a simulation that draws the numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stream {
     /// The options of the seed.
@@ -40,8 +40,8 @@ impl Random {
 
     /// A number in `0..bound`; zero if `bound` is.
     ///
-    /// Scaled, not rejected: for the bounds of a simulation the bias is far below what anybody
-    /// could measure, and every draw costs the same.
+    /// It scales instead of rejecting. The bias is negligible for the bounds of a simulation, and
+    /// every draw costs the same.
     #[inline]
     pub fn below(&mut self, bound: u64) -> u64 {
         ((u128::from(self.0.next_u64()) * u128::from(bound)) >> 64) as u64

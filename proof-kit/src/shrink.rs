@@ -1,4 +1,4 @@
-//! The shortest story in which the same law is broken.
+//! Shrinks a counterexample to a short trace that violates the same invariant.
 
 use crate::clock::Moment;
 use crate::decision::Decision;
@@ -8,12 +8,13 @@ use crate::process::Process;
 use crate::story::{Story, go_on};
 use crate::world::WAKES_MAX;
 
-/// Up to so many lines are tried at every place, not only one block behind the other.
+/// Blocks of up to this many lines are tried at every offset, and larger ones only end to end.
 const NEAR: usize = 8;
 
 impl<W: Clone> Story<W> {
-    /// The same with as few lines as can be, so that the same law is broken: lines go in blocks, then a few at a time, until none can
-    /// go. Then packets arrive once, and waits get short and round.
+    /// Returns a shorter trace that violates the same invariant. It removes ever smaller blocks of
+    /// lines until none can go, then removes duplicate deliveries, and shortens and rounds the
+    /// delays.
     pub fn shrink<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         group: &(usize, P::Plan),
@@ -28,7 +29,7 @@ impl<W: Clone> Story<W> {
         has_time: &dyn Fn() -> bool,
     ) -> Result<Self, String> {
         let law = self.expected::<P, J>()?;
-        // First with timers that end when they are due, then to the letter.
+        // First try waiting until each timer is due, then the exact times.
         let breaks = |story: &Self| {
             let mut ways = [true, false].into_iter();
             ways.find_map(|is_patient| story.retell::<P, J>(group, law?, is_patient))
@@ -67,7 +68,7 @@ impl<W: Clone> Story<W> {
         (wakes >= WAKES_MAX as usize).then_some(story)
     }
 
-    /// Leaves out blocks of so many lines; says whether any could go.
+    /// Tries to remove blocks of `size` lines, and returns whether any was removed.
     fn leave_out(
         &mut self,
         size: usize,
@@ -88,7 +89,7 @@ impl<W: Clone> Story<W> {
         self.lines.len() < before
     }
 
-    /// Packets arrive once, and waits get short and round.
+    /// Removes duplicate deliveries, and shortens and rounds the delays.
     fn simplify(&mut self, breaks: &impl Fn(&Self) -> Option<Self>, has_time: &dyn Fn() -> bool) {
         for place in (0..self.lines.len()).take_while(|_| has_time()) {
             let mut once = self.clone();
@@ -119,8 +120,9 @@ impl<W: Clone> Story<W> {
         at(place).saturating_sub(place.checked_sub(1).map_or(0, at))
     }
 
-    /// What happens, if the law is broken: up to there, with the packets that are meant by their words. Some were called otherwise
-    /// before lines went. Timers that would be woken too early are waited for, if this is patient.
+    /// Replays the trace and, if it violates the invariant, returns it up to that point. Packet
+    /// descriptions are refreshed, because removing lines can change them. Optionally, a timer that
+    /// would fire early is delayed until it is due.
     fn retell<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         group: &(usize, P::Plan),

@@ -18,7 +18,7 @@ use crate::story::Story;
 use crate::weather::Weather;
 use crate::world::{CUT, World};
 
-/// What is due: its kind stands above these bits, and in them which packet or member.
+/// A queued event has its kind above this many bits, and its packet slot or node id in them.
 const KIND: u32 = 28;
 const ARRIVE: u32 = 0;
 const WRITTEN: u32 = 1;
@@ -31,7 +31,7 @@ const STRIKE: u32 = 7;
 const WANT: u32 = 8;
 const HAZARD: u32 = 9;
 
-/// What has to happen in a thousand storms, beside what the judges want to see.
+/// The harness's own coverage counters, which 1,000 runs should all reach.
 pub const CASES: [&str; 10] = [
     "late packets",
     "packets lost",
@@ -45,14 +45,14 @@ pub const CASES: [&str; 10] = [
     "members cut off",
 ];
 
-/// How a storm is played.
+/// The options of a simulation run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
-    /// What is broken on purpose.
+    /// The injected fault.
     pub fault: Fault,
-    /// The only law that counts, if any.
+    /// The only invariant to enforce, if any.
     pub only: Option<&'static str>,
-    /// Keeps what was decided.
+    /// Whether to record the trace.
     pub keeps_story: bool,
 }
 
@@ -67,18 +67,18 @@ pub(crate) enum Schedule {
     Hazard(Hazard),
 }
 
-/// What came of a seed.
+/// The result of a simulation run.
 #[derive(Clone, Debug)]
 pub struct History<W> {
-    /// Which law was broken, and how.
+    /// The violation, if any.
     pub breach: Option<Breach>,
-    /// Things that happened.
+    /// The number of events.
     pub events: u64,
-    /// Of these, those after the storm.
+    /// The number of events in the recovery phase.
     pub calm_events: u64,
-    /// What was seen.
+    /// The check and coverage counters.
     pub court: Court,
-    /// What was decided, if that was kept.
+    /// The trace, if it was recorded.
     pub story: Option<Story<W>>,
 }
 
@@ -94,9 +94,9 @@ pub struct Storm<P: Process, J> {
     queue: Queue,
     /// When each member is woken next.
     wakes: Vec<Moment>,
-    /// Writes of each member whose end is due.
+    /// For each node, the number of writes whose completion is scheduled.
     writes: Vec<usize>,
-    /// Until when links of each member are cut.
+    /// When each node's cut links heal.
     cut_until: Vec<Moment>,
     /// Until when each node gets no input at all.
     paused_until: Vec<Moment>,
@@ -107,9 +107,9 @@ pub struct Storm<P: Process, J> {
     /// Steps since the latest event.
     idle_steps: u32,
     pub(crate) events: u64,
-    /// How many there were when the storm ended.
+    /// The event count when the recovery phase began.
     calm_since: u64,
-    /// It will not end well, though that may not count.
+    /// The run has given up on liveness, even if that invariant is not enforced.
     is_stuck: bool,
 }
 
@@ -130,7 +130,7 @@ impl<P: Process, J: Clone> Clone for Storm<P, J> {
     }
 }
 
-/// The history of a seed, whatever becomes of it.
+/// Simulates one seed. A panic is reported as a violation.
 pub fn run<P: Process, J: Judge<P>>(seed: u64, options: Options) -> History<P::Wish> {
     run_with::<P, J>(Schedule::Usual, seed, options)
 }
@@ -177,7 +177,7 @@ impl Schedule {
 }
 
 impl<P: Process, J: Judge<P>> Storm<P, J> {
-    /// The group of a seed, before anything has happened.
+    /// Sets up the run of a seed.
     pub fn new(seed: u64, options: Options) -> Self {
         Self::with(Schedule::Usual, seed, options)
     }
@@ -245,7 +245,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         storm
     }
 
-    /// From the beginning to the end.
+    /// Runs the simulation to its end.
     pub fn play(mut self) -> History<P::Wish> {
         self.finish();
         self.into_history()
@@ -279,7 +279,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         }
     }
 
-    /// What was decided, if that was kept.
+    /// The trace, if it was recorded.
     pub(crate) fn into_story(self) -> Option<Story<P::Wish>> {
         let lines = self.world.story?;
         Some(Story {
@@ -288,13 +288,13 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         })
     }
 
-    /// Whether a law was broken, or all is well after the storm, or never will be.
+    /// Whether an invariant was violated, the cluster has recovered, or the run has given up.
     pub fn is_over(&self) -> bool {
         let has_ended = self.is_stuck || self.world.court.breach.is_some();
         has_ended || self.world.is_calm && self.world.is_well()
     }
 
-    /// The next thing happens.
+    /// Performs the next event.
     pub fn step(&mut self) {
         let too_long = self.is_too_long();
         let Some((at, due)) = self.queue.pop().filter(|_| !too_long) else {
@@ -364,7 +364,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         self.world.court.meet(case, 1);
     }
 
-    /// Decides when that will happen which follows from what has happened.
+    /// Schedules the consequences of the latest event: deliveries, write completions and timers.
     fn foresee(&mut self) {
         while let Some(place) = self.world.packets.fresh.pop() {
             let mut delay = 1 + self.chance.below(self.weather.delay_max);
@@ -446,14 +446,14 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         }
         self.wakes[me] = Moment::MAX;
         let is_due = self.world.deadline(me) == Some(self.world.now);
-        // It may have put the time off since.
+        // The node may have postponed its deadline, so look at it again.
         self.world.stirred.0 |= 1 << me;
         is_due && self.perform(Decision::Wake(me))
     }
 
     fn want(&mut self) -> bool {
         let wish = self.wish();
-        // Where nobody wants anything it is enough to ask now and then.
+        // Poll the workload less often while it has no requests.
         let pause = self.weather.pause * if wish.is_some() { 1 } else { 4 };
         let next = 1 + self.chance.below(pause);
         self.after(next, WANT, 0);
@@ -469,7 +469,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         (!is_paused).then_some(Decision::Ask(me, wish))
     }
 
-    /// The storm is over: links are whole, everybody comes back, and all that was begun has to end.
+    /// Begins the recovery phase: heals all links and restarts all nodes.
     fn clear_up(&mut self) {
         let members = self.world.hosts.len();
         self.weather.clear_up();

@@ -11,8 +11,9 @@
 //! start 0
 //! ```
 //!
-//! A number with a plus says how many milliseconds have passed since the line before. Lines that begin with `#` are remarks.
-//! The output of a failed check is a trace too: what stands before its `seed` line is skipped.
+//! A number with a plus sign is the milliseconds since the previous line. Lines that begin with `#`
+//! are comments. The output of a failed check parses as a trace too: everything before its `seed`
+//! line is skipped.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -30,26 +31,26 @@ use crate::process::Process;
 use crate::random::{Random, Stream};
 use crate::world::World;
 
-/// What was decided, and when.
+/// The events of a trace, with their times.
 pub type Lines<W> = Vec<(Moment, Decision<W>)>;
 
 /// A trace or counterexample: a seed and its decisions.
 #[doc(alias("Trace", "Counterexample"))]
 #[derive(Clone, PartialEq, Debug)]
 pub struct Story<W> {
-    /// By which the members start, and by which the group was drawn, unless it is that of a small world.
+    /// The seed of the nodes' RNGs. It also draws the cluster, unless the trace names a model.
     pub seed: u64,
     /// The name of the model-checking configuration or of the [`Hazard`] under which it was found.
     pub world: Option<String>,
-    /// What is broken on purpose, by its name.
+    /// The name of the injected fault.
     pub fault: String,
-    /// The law that is broken at the end, if any.
+    /// The invariant that the trace violates, if any.
     pub expect: Option<String>,
-    /// Timers end at any moment: a search found it.
+    /// Whether timers may fire at any moment, as in model checking.
     pub is_timeless: bool,
-    /// When drivers do what there is to do.
+    /// When drivers do the pending work.
     pub driver: Driver,
-    /// What was decided.
+    /// The events.
     pub lines: Lines<W>,
 }
 
@@ -149,10 +150,10 @@ fn report_lines(lines: &[&str]) -> usize {
     seed.map_or(0, |seed| failed + seed)
 }
 
-/// 100 days, in microseconds: clocks go no further.
+/// The longest trace that the clocks support: 100 days, in microseconds.
 const LONGEST: u64 = 100 * 24 * 60 * 60 * 1_000_000;
 
-/// Milliseconds with up to three places behind the point.
+/// Parses milliseconds with up to three decimals into microseconds.
 fn micros(millis: &str) -> Result<u64, String> {
     let wrong = || format!("`+{millis}`: a time is written in milliseconds, as +12.5");
     let (whole, rest) = millis.split_once('.').unwrap_or((millis, ""));
@@ -163,7 +164,7 @@ fn micros(millis: &str) -> Result<u64, String> {
     Some(micros).filter(|_| is_short).ok_or_else(wrong)
 }
 
-/// The fault with this name, among those that everybody has and those that the laws know.
+/// Looks up a fault by name, among those of the harness, the invariants and the protocol.
 pub fn fault<P: Process, J: Judge<P>>(name: &str) -> Result<Fault, String> {
     const COMMON: [Fault; 7] = [
         Fault::None,
@@ -180,7 +181,7 @@ pub fn fault<P: Process, J: Judge<P>>(name: &str) -> Result<Fault, String> {
     named("fault", name, faults.map(|fault| (fault.name(), fault)))
 }
 
-/// What has this name among what is known; or else an error that says what is.
+/// Looks up a name, ignoring case. The error lists the valid names.
 fn named<T>(
     kind: &str,
     name: &str,
@@ -198,7 +199,7 @@ fn named<T>(
 }
 
 impl<W> Story<W> {
-    /// A story in which nothing happens yet.
+    /// An empty trace.
     pub fn new(seed: u64) -> Self {
         Story {
             seed,
@@ -213,7 +214,7 @@ impl<W> Story<W> {
 }
 
 impl<W: Clone> Story<W> {
-    /// The group that the seed draws.
+    /// The size and parameters of the cluster that the seed draws.
     pub fn group<P: Process<Wish = W>>(&self) -> (usize, P::Plan) {
         let mut chance = Random::new(self.seed, Stream::Swarm);
         match self.world.as_deref().and_then(Hazard::named) {
@@ -222,7 +223,7 @@ impl<W: Clone> Story<W> {
         }
     }
 
-    /// The law that shall be broken, if any.
+    /// The invariant that the trace expects to violate, if any.
     pub fn expected<P: Process<Wish = W>, J: Judge<P>>(
         &self,
     ) -> Result<Option<&'static str>, String> {
@@ -236,7 +237,7 @@ impl<W: Clone> Story<W> {
         expect.map(|name| named("law", name, known())).transpose()
     }
 
-    /// The world before the first line.
+    /// The simulated cluster before the first event.
     pub fn begin<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         (members, plan): (usize, P::Plan),
@@ -256,7 +257,7 @@ impl<W: Clone> Story<W> {
         Ok(world)
     }
 
-    /// Plays it; gives the law that was broken.
+    /// Replays the trace, and returns the violation, if any.
     pub fn play<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         group: (usize, P::Plan),
@@ -268,7 +269,8 @@ impl<W: Clone> Story<W> {
     }
 }
 
-/// What comes of these lines in a world, until a law is broken. If they end a storm, all must get well after them.
+/// Performs events until the first violation. If they begin the recovery phase, the cluster must
+/// then recover.
 pub(crate) fn go_on<P: Process, J: Judge<P>>(
     mut world: World<P, J>,
     lines: &[(Moment, Decision<P::Wish>)],

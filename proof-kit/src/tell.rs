@@ -11,7 +11,7 @@ use crate::process::Process;
 use crate::storm::{Options, Storm};
 use crate::world::World;
 
-/// Tells the storm of a seed, as far as it comes.
+/// Simulates a seed, and passes each line of the live trace to `say`.
 pub fn tell<P: Process, J: Judge<P>>(seed: u64, options: Options, say: fn(&str)) {
     let options = Options {
         keeps_story: true,
@@ -21,7 +21,7 @@ pub fn tell<P: Process, J: Judge<P>>(seed: u64, options: Options, say: fn(&str))
         let mut storm = Storm::<P, J>::new(seed, options);
         let (members, plan) = (storm.world.hosts.len(), storm.world.plan.clone());
         say(&format!("{plan:#?}"));
-        // The same happens there, and somebody listens.
+        // A second cluster repeats the events, with a checker that records the facts.
         let mut other = World::<P, Listener>::new(members, plan, seed, options.fault);
         while !storm.is_over() {
             storm.step();
@@ -35,7 +35,7 @@ pub fn tell<P: Process, J: Judge<P>>(seed: u64, options: Options, say: fn(&str))
             }
         }
     });
-    // Whoever plays it hears of a panic.
+    // A normal run of the seed reports the panic.
     let _ = catch_unwind(play);
 }
 

@@ -1,6 +1,7 @@
-//! What kind of storm a seed makes: which faults there are at all, and how hard each strikes, `[Groce12]`.
+//! The fault profile of a run. Each seed enables a random subset of the faults, with random rates
+//! (swarm testing, `[Groce12]`).
 //!
-//! The patience of the members is known first, and every other time is drawn relative to it.
+//! All times are drawn relative to the nodes' timeout.
 
 use clocks::Duration;
 
@@ -17,22 +18,22 @@ pub(crate) struct Weather {
     pub(crate) write_max: u64,
     pub(crate) loss: u64,
     pub(crate) repeats: u64,
-    /// Packets that come when nobody expects them any more.
+    /// The share of packets with a very long delay.
     pub(crate) late: u64,
-    /// How much later they come, at most.
+    /// Their maximum extra delay.
     pub(crate) late_max: u64,
     pub(crate) failures: u64,
-    /// How often a host crashes while it writes.
+    /// The share of writes during which the host crashes.
     pub(crate) breaks: u64,
-    /// How often a driver leaves what there is to do for later.
+    /// The share of steps after which a driver postpones its work.
     pub(crate) idleness: u64,
-    /// Clocks are wrong by so many millionths at most.
+    /// The maximum clock drift, in ppm.
     pub(crate) drift: i64,
-    /// From one fault to the next.
+    /// The mean time between faults.
     pub(crate) calm_spell: u64,
-    /// Of the faults, so many are crashes; the others cut links.
+    /// The share of faults that are crashes. The others cut links.
     pub(crate) crashes: u64,
-    /// From one wish to the next.
+    /// The maximum time between client requests.
     pub(crate) pause: u64,
     /// Events that are followed by an immediate restart.
     pub(crate) bounces: u64,
@@ -119,7 +120,7 @@ impl Weather {
         self.calm_spell = 2 * self.storm;
     }
 
-    /// Clocks that are far more wrong than was declared, and nothing else that could hide it.
+    /// Turns off the faults that could hide excessive clock drift.
     fn run_away(&mut self) {
         (self.loss, self.breaks, self.crashes) = (0, 0, 0);
         self.delay_max = self.delay_max.min(self.patience / 8);
@@ -127,7 +128,7 @@ impl Weather {
         self.calm_spell = 10 * self.patience;
     }
 
-    /// Nothing is lost any more, and whatever is asked is answered before anybody loses patience.
+    /// Stops the faults, and makes packets and writes fast enough that no request times out.
     pub(crate) fn clear_up(&mut self) {
         (self.loss, self.repeats, self.late, self.failures) = (0, 0, 0, 0);
         (self.breaks, self.idleness) = (0, 0);

@@ -1,4 +1,4 @@
-//! Hosts, packets and time; and [`World::perform`], the one function by which anything happens.
+//! The simulated cluster: hosts, network and time. Every event goes through [`World::perform`].
 
 mod inject;
 
@@ -16,19 +16,19 @@ use crate::packets::Packets;
 use crate::process::{Input, Out, Process};
 use crate::search::space::mix;
 
-/// A case: a packet was sent where nothing passes.
+/// The coverage counter for packets sent into a cut link.
 pub(crate) const CUT: &str = "packets into a cut link";
 
 /// Times that a node may be woken at one moment.
 pub(crate) const WAKES_MAX: u32 = 1_000;
 
-/// Members of a world, at most.
+/// The maximum number of nodes in a simulation.
 const MEMBERS_MAX: usize = 64;
 
-/// What clocks show at the beginning at least, in microseconds.
+/// The minimum initial reading of a clock, in microseconds.
 pub(crate) const CLOCKS_BEGIN: u64 = 1 << 40;
 
-/// In a world each host stands at its own place.
+/// The identity mapping for `Group::places`: in a simulation, node `n` is host `n`.
 const PLACES: [u32; MEMBERS_MAX] = {
     let mut places = [0; MEMBERS_MAX];
     let mut place = 0;
@@ -52,14 +52,14 @@ pub struct World<P: Process, J> {
     pub(crate) packets: Packets,
     pub(crate) cut: Vec<Members>,
     pub(crate) is_calm: bool,
-    /// Who judges.
+    /// The invariant checker.
     pub judge: J,
-    /// What was seen.
+    /// The violation and the coverage counters.
     pub court: Court,
     out: Out<P::Fact>,
-    /// Members to whom something has happened since somebody looked here.
+    /// The nodes that have changed since the scheduler last cleared this set.
     pub(crate) stirred: Members,
-    /// What was decided and when, if somebody wants to know.
+    /// The trace, if it is being recorded.
     pub(crate) story: Option<Vec<(Moment, Decision<P::Wish>)>>,
 }
 
@@ -80,7 +80,7 @@ impl<P: Process, J: Clone> Clone for World<P, J> {
 }
 
 impl<P: Process, J: Judge<P>> World<P, J> {
-    /// A group whose members have just started.
+    /// Creates a cluster and starts its nodes.
     pub fn new(members: usize, plan: P::Plan, seed: u64, fault: Fault) -> Self {
         let habit = Habit {
             fault,
@@ -89,7 +89,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         Self::with(members, plan, seed, habit, false)
     }
 
-    /// Without time each timer may end at any moment, because all clocks stand at the end of time.
+    /// With `is_timeless`, all clocks read `Instant::MAX`, so any timer may fire at any moment.
     pub(crate) fn with(
         members: usize,
         plan: P::Plan,
@@ -98,7 +98,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         is_timeless: bool,
     ) -> Self {
         let watch = |me: usize| {
-            // As in a search, no clock is so near its beginning that a time before now could not be told.
+            // As in model checking, clocks start far from zero, so that earlier instants exist.
             let offset = CLOCKS_BEGIN + mix(seed ^ me as u64) % 1_000_000_000;
             let offset = Duration::from_micros(offset);
             match is_timeless {
@@ -131,7 +131,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         world
     }
 
-    /// The members.
+    /// The checkers' view of the cluster.
     pub fn group(&self) -> Group<'_, P> {
         Group {
             hosts: &self.hosts,
@@ -145,12 +145,12 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         }
     }
 
-    /// Time goes on to this moment, if it is not past.
+    /// Advances time to `to`, unless that is in the past.
     pub(crate) fn pass(&mut self, to: Moment) {
         self.now = self.now.max(to);
     }
 
-    /// Lets it happen now; false: it fits nothing here, and nothing has happened.
+    /// Performs an event now. Returns false if it does not apply, and then nothing has changed.
     pub fn perform(&mut self, decision: Decision<P::Wish>) -> bool {
         let told = self.story.is_some().then(|| self.named(decision.clone()));
         // It is recorded first, so that the trace of a panic ends with its cause.
@@ -229,7 +229,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         true
     }
 
-    /// The same with packets by their words, as a story tells it.
+    /// Replaces a packet's slot with its description, for the trace.
     fn named(&self, decision: Decision<P::Wish>) -> Decision<P::Wish> {
         let name = |which: Which| match which {
             Which::Place(place) => self.packets.name::<P>(place).unwrap_or(which),
@@ -292,8 +292,9 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         did
     }
 
-    /// The same for the same start, whatever was taken out of the story. A search has no seed, and members that are alike are
-    /// the same there: it counts who has come back.
+    /// The seed for a node's next start, which is stable when lines are removed from a trace. Model
+    /// checking has no seed and needs symmetric nodes to be equal, so it uses the cluster's restart
+    /// count.
     fn seed_of_start(&self, me: usize) -> u64 {
         let starts = self.hosts[me].starts;
         if self.seed > 0 {
@@ -351,7 +352,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         did
     }
 
-    /// Something happens to a member, and what comes of it goes where it belongs.
+    /// Steps a node, and passes its output to the checker and the network.
     pub(crate) fn tend(&mut self, me: usize, input: Option<Input<'_, P::Wish>>) -> bool {
         let (now, habit) = (self.now, self.habit);
         let host = self.hosts.get_mut(me);
@@ -400,7 +401,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         self.check_hazard(me);
     }
 
-    /// The members, and who looks at them.
+    /// Borrows the view, the checker and the violations at the same time.
     #[inline]
     fn parts(&mut self) -> (Group<'_, P>, &mut J, &mut Court) {
         let group = Group {
@@ -422,7 +423,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         judge.look(&group, event, court);
     }
 
-    /// Whether all that has to come has come.
+    /// Whether all nodes are up and the liveness condition holds.
     pub fn is_well(&self) -> bool {
         self.hosts.iter().all(|host| host.process.is_some()) && self.judge.is_well(&self.group())
     }
@@ -434,7 +435,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         process.as_ref().is_some_and(P::has_stopped)
     }
 
-    /// The history is over.
+    /// Runs the checker's end-of-run checks.
     pub fn close(&mut self) {
         let (group, judge, court) = self.parts();
         judge.close(&group, court);

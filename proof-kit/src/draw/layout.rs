@@ -1,4 +1,4 @@
-//! Where everything of a picture stands, so that words do not stand on words.
+//! Positions the elements of an SVG diagram so that labels do not overlap.
 
 use super::svg::{LEGEND_WIDTH, LOG_MAX, colours, standing};
 use super::text::said;
@@ -15,7 +15,7 @@ fn overlap(one: Area, other: Area) -> i32 {
     side(0) * side(1)
 }
 
-/// A line of words.
+/// A line of text.
 #[derive(Clone, Debug)]
 pub(super) struct Line {
     pub(super) x: i32,
@@ -26,7 +26,7 @@ pub(super) struct Line {
     pub(super) is_centred: bool,
 }
 
-/// An arrow that does not arrive, for all receivers on one side.
+/// The arrow of a lost packet, shared by all its receivers on one side of the sender.
 #[derive(Clone, Debug)]
 pub(super) struct Lost {
     pub(super) pen: Pen,
@@ -37,7 +37,7 @@ pub(super) struct Lost {
     receivers: Vec<String>,
 }
 
-/// Where everything stands.
+/// The positions of a diagram's elements.
 #[derive(Debug, Default)]
 pub(super) struct Layout {
     pub(super) width: i32,
@@ -45,29 +45,28 @@ pub(super) struct Layout {
     /// Where the lanes begin and end.
     pub(super) top: i32,
     pub(super) bottom: i32,
-    /// Per lane its x.
+    /// The x coordinate of each lane.
     pub(super) lanes: Vec<i32>,
-    /// Per row the y at which it begins: where arrows arrive.
+    /// The y coordinate at which each row begins, and arrows arrive.
     pub(super) rows: Vec<i32>,
-    /// Per row the y at which arrows leave, below what is said of it.
+    /// The y coordinate at which arrows leave each row, below its text.
     pub(super) outs: Vec<i32>,
-    /// What is lost, drawn once for all receivers on one side.
     pub(super) lost: Vec<Lost>,
     pub(super) lines: Vec<Line>,
     pub(super) logs: Vec<(i32, i32, Log)>,
-    /// The contradiction, in lines.
+    /// The violation's text, wrapped into lines.
     pub(super) ending: Vec<String>,
     pub(super) ending_height: i32,
     taken: Vec<Area>,
 }
 
-/// Pixels of a row beside what is said of it.
+/// The height of a row without its text, in pixels.
 const ROW: i32 = 25;
-/// Pixels of a line of words.
+/// The height of a line of text, in pixels.
 const LINE: i32 = 15;
-/// Pixels of a letter, about.
+/// The approximate width of a character, in pixels.
 const LETTER: i32 = 7;
-/// Pixels of a letter of the title, about.
+/// The same for the title.
 const TITLE_LETTER: i32 = 10;
 /// Characters in a line of a label or a note.
 const LETTERS: usize = 36;
@@ -96,13 +95,13 @@ impl Layout {
         layout
     }
 
-    /// Rows that do not follow from each other stand at the same height.
+    /// The vertical level of each row. Causally independent rows can share a level.
     fn levels(diagram: &Diagram) -> Vec<usize> {
         let mut levels: Vec<usize> = Vec::new();
         let mut next = vec![0; diagram.lanes.len()];
         let (mut floor, mut top, mut micros) = (0, 0, None);
         for row in &diagram.rows {
-            // What the world chooses stands below all that was before; what follows from it, not.
+            // A scheduled event goes below all earlier rows, but its consequences need not.
             let follows = matches!(row.cause, Cause::Receives(_) | Cause::Disk);
             let follows = follows || row.cause == Cause::Other(String::new());
             if micros != Some(row.micros) || !follows {
@@ -124,7 +123,7 @@ impl Layout {
         levels
     }
 
-    /// What each row has to say: words, and whether standing and log are other ones.
+    /// For each row: its text, whether the role or round changed, and whether the log changed.
     fn news(diagram: &Diagram) -> Vec<(Vec<String>, bool, bool)> {
         let mut states = diagram.begins.clone();
         let news = diagram.rows.iter().map(|row| {
@@ -138,14 +137,14 @@ impl Layout {
             );
             if let Some(after) = &row.state {
                 let before = std::mem::replace(&mut states[row.lane], after.clone());
-                // What came back is worth seeing even if it is what was there.
+                // Show the state after a restart even if it is unchanged.
                 let came_back = row.cause == Cause::Restart;
                 let is_same = (before.role, before.round) == (after.role, after.round);
                 stands = !after.role.is_empty() && (came_back || !is_same);
                 has_log = after.log.is_some() && (came_back || before.log != after.log);
             }
             if row.cause == Cause::Disk && has_log {
-                // The boxes say it.
+                // The log's boxes already show the write.
                 words.remove(0);
             }
             (words, stands, has_log)
@@ -203,7 +202,7 @@ impl Layout {
         let height = lines * LINE + i32::from(*has_log) * (LINE + 4);
         match row.cause {
             _ if height == 0 => 0,
-            // The first line stands beside the mark, unless an arrow arrives there.
+            // The first line goes beside the mark, unless an arrow arrives there.
             Cause::Receives(_) => height + 3,
             _ if lines == 0 => height,
             _ => height - 5,
@@ -260,14 +259,14 @@ impl Layout {
         }
     }
 
-    /// Arrows that do not arrive: one for all receivers on one side.
+    /// Lays out lost packets, with one arrow for all receivers on one side.
     fn place_lost(&mut self, diagram: &Diagram) {
         for message in diagram.messages.iter().filter(|m| m.arrivals.is_empty()) {
             let lane = diagram.rows[message.row].lane;
             let to = message.to.min(self.lanes.len() - 1);
             let side = if to < lane { -1 } else { 1 };
             let start = (self.lanes[lane], self.outs[message.row]);
-            // A member at the edge has room on its outer side for words only.
+            // An outermost lane has room only for text on its outer side.
             let end = (start.0 + side * 40, start.1 + 24);
             let receiver = diagram.lanes[to].clone();
             let same = self.lost.iter_mut().find(|lost| {
@@ -298,7 +297,7 @@ impl Layout {
         }
     }
 
-    /// Puts words where they cover the least of what stands there already.
+    /// Puts a label at the candidate position with the least overlap.
     fn put_label(&mut self, words: String, places: &[(i32, i32)]) {
         let (width, lines) = (label_width(&words), wrap(&words, LETTERS));
         let height = 13 * lines.len() as i32;
@@ -327,15 +326,15 @@ impl Layout {
             }));
     }
 
-    /// Each label stands on its arrow where it covers the least.
+    /// Puts each label along its arrow, where it overlaps least.
     fn place_messages(&mut self, diagram: &Diagram) {
-        // Marks are no place for words either.
+        // Labels must avoid the event marks too.
         let marks = diagram.rows.iter().zip(&self.rows);
         let marks = marks.map(|(row, y)| [self.lanes[row.lane] - 8, y - 7, 16, 14]);
         self.taken.extend(marks);
         self.place_lost(diagram);
-        // Best in the gap beside the receiver, then beside the sender: those of one round of
-        // questions differ there, and those of the answers here.
+        // Prefer the gap beside the receiver, where a broadcast's arrows are apart, then the gap
+        // beside the sender, where the responses are.
         let gap = self.lanes.get(1).map_or(1, |second| second - self.lanes[0]);
         for message in &diagram.messages {
             let Some(arrival) = message.arrivals.first() else {
@@ -347,7 +346,7 @@ impl Layout {
             );
             let across = self.lanes[message.to.min(self.lanes.len() - 1)] - x;
             let down = self.rows[*arrival] - y;
-            // What somebody sends to itself stands beside its lane.
+            // The label of a packet to the sender itself goes beside the lane.
             let (half, aside) = match across.abs() {
                 0 => (50, -12),
                 across => (50 * gap / across, label_width(&message.label) / 2),
@@ -381,7 +380,7 @@ impl Layout {
     }
 }
 
-/// Pixels of the words at an arrow, about.
+/// The approximate width of an arrow's label, in pixels.
 fn label_width(words: &str) -> i32 {
     words.chars().count().min(LETTERS) as i32 * 65 / 10
 }

@@ -1,8 +1,8 @@
 //! Space-time (Lamport) diagrams: a lane for each node, time downwards, an arrow for each packet.
 //!
-//! [`Story::draw`](crate::Story::draw) makes a [`Diagram`] of what happened in a group of any protocol. It is plain data that anybody
-//! else can fill as well. It is drawn as [text](Diagram::text) for the terminal, as [SVG](Diagram::svg) for a talk, and as a
-//! [log](Diagram::shiviz) with vector clocks.
+//! [`Story::draw`](crate::Story::draw) turns a trace of any protocol into a [`Diagram`]. You can
+//! also build one by hand. It renders as [text](Diagram::text) for the terminal, as
+//! [SVG](Diagram::svg), and as a [log](Diagram::shiviz) with vector clocks.
 //!
 //! ```
 //! use proof_kit::draw::{Cause, Diagram, PENS, Rank, State};
@@ -22,26 +22,27 @@ mod story;
 mod svg;
 mod text;
 
-/// How a member stands among the others; its lane shows it.
+/// A node's leadership status, which sets the style of its lane.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Rank {
-    /// As one among others.
+    /// A follower or an ordinary node.
     #[default]
     Plain,
-    /// It tries to lead.
+    /// A candidate.
     Tries,
-    /// It leads, or has what only one may have.
+    /// The leader, or the holder of something exclusive such as a lock.
     Leads,
 }
 
-/// What is shown of a member.
+/// The state of a node, as a diagram shows it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct State {
-    /// How it stands.
+    /// Its leadership status.
     pub rank: Rank,
-    /// What it is, in a word. Without one nothing is said of it.
+    /// Its role, in one word. If this is empty, no role is shown.
     pub role: &'static str,
-    /// What its protocol calls a round, as `term` or `ballot`, and in which one it is. Each round has a colour.
+    /// The protocol's name for a round (`term`, `ballot`) and the current number. Each round has a
+    /// colour.
     pub round: (&'static str, u64),
     /// Its log, if it has one.
     pub log: Option<Log>,
@@ -50,7 +51,7 @@ pub struct State {
 /// A log, as it is shown.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Log {
-    /// The index before its first entry: what a snapshot covers.
+    /// The index before the first entry, up to which a snapshot covers the log.
     pub base: u64,
     /// The round of each entry.
     pub rounds: Vec<u64>,
@@ -61,7 +62,7 @@ pub struct Log {
 }
 
 impl State {
-    /// It leads, or has what only one may have: what it is, in a word, and its round.
+    /// The state of a leader or a lock holder, with its role and round.
     pub fn leads(role: &'static str, round: (&'static str, u64)) -> Self {
         State {
             rank: Rank::Leads,
@@ -71,7 +72,7 @@ impl State {
         }
     }
 
-    /// Whether nothing has come of it yet.
+    /// Whether this is still an initial state.
     fn is_blank(&self) -> bool {
         let has_log = self.log.as_ref().is_some_and(|log| *log != Log::default());
         (self.rank, self.round.1) == (Rank::Plain, 0) && !has_log
@@ -79,16 +80,16 @@ impl State {
 }
 
 impl Log {
-    /// The last entry.
+    /// The index of the last entry.
     pub fn last(&self) -> u64 {
         self.base + self.rounds.len() as u64
     }
 }
 
-/// How the arrows of a kind of packet look.
+/// The arrow style for a kind of packet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pen {
-    /// Its name, another one for each pen of a picture.
+    /// A name that is unique within the diagram.
     pub name: &'static str,
     /// A colour, as SVG writes it.
     pub colour: &'static str,
@@ -132,71 +133,71 @@ pub enum Sign {
     Lost,
     /// A member crashes.
     Crash,
-    /// A member comes back.
+    /// A member restarts.
     Restart,
-    /// The lane of such a member, or its log if it has one.
+    /// The lane of a node in this state, or its log if it has one.
     State(State),
 }
 
-/// Why something happens at a member.
+/// The cause of an event at a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Cause {
-    /// A packet arrives; as [`Diagram::send`] called it.
+    /// A packet arrives. The id comes from [`Diagram::send`].
     Receives(usize),
     /// A timer.
     Timeout,
-    /// A write has ended.
+    /// A write completes.
     Disk,
-    /// A client or an operator asks for something.
+    /// A request from a client or an operator.
     Asked(String),
-    /// The member crashes; what it leaves.
+    /// The node crashes. The text says what was lost.
     Crash(String),
-    /// The member comes back.
+    /// The node restarts.
     Restart,
-    /// Something that concerns everybody: a partition, its end.
+    /// A cluster-wide event, such as a partition or its healing.
     World(String),
     /// Anything else.
     Other(String),
 }
 
-/// Something happens at a member.
+/// An event at a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Row {
     /// The member.
     pub lane: usize,
     /// Microseconds since the beginning.
     pub micros: u64,
-    /// Why.
+    /// The event's cause.
     pub cause: Cause,
-    /// What the member is afterwards, if that changed.
+    /// The node's new state, if it changed.
     pub state: Option<State>,
-    /// What else is worth saying.
+    /// Further text to show.
     pub notes: Vec<String>,
 }
 
 /// A packet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Message {
-    /// In which row it was sent.
+    /// The row in which it was sent.
     pub row: usize,
-    /// To which member.
+    /// The receiver.
     pub to: usize,
     /// How it is drawn.
     pub pen: Pen,
-    /// A few words.
+    /// A short description.
     pub label: String,
-    /// In which rows it arrived.
+    /// The rows in which it arrived.
     pub arrivals: Vec<usize>,
 }
 
-/// How it ended badly.
+/// The violation with which a diagram ends.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ending {
-    /// The law that was broken.
+    /// The violated invariant.
     pub law: String,
     /// The facts that contradict each other.
     pub what: String,
-    /// The members that it is about.
+    /// The nodes involved.
     pub lanes: Vec<usize>,
 }
 
@@ -227,14 +228,14 @@ impl Diagram {
         }
     }
 
-    /// What a member is before anything happens.
+    /// Sets a node's initial state.
     pub fn begin(&mut self, lane: usize, state: impl Into<State>) {
         if let Some(begin) = self.begins.get_mut(lane) {
             *begin = state.into();
         }
     }
 
-    /// Something happens at a member that is one of the lanes.
+    /// Adds an event at the node of `lane`.
     pub fn step(&mut self, lane: usize, micros: u64, cause: Cause) {
         let row = self.rows.len();
         let cause = match cause {
@@ -255,21 +256,21 @@ impl Diagram {
         });
     }
 
-    /// In the latest step the member became this.
+    /// Sets the node's state after the latest event.
     pub fn state(&mut self, state: impl Into<State>) {
         if let Some(row) = self.rows.last_mut() {
             row.state = Some(state.into());
         }
     }
 
-    /// Something worth saying about the latest step.
+    /// Adds a note to the latest event.
     pub fn note(&mut self, words: &str) {
         if let Some(row) = self.rows.last_mut() {
             row.notes.push(words.into());
         }
     }
 
-    /// In the latest step the member sends a packet; returns what to call it.
+    /// Adds a packet sent in the latest event, and returns its id for [`Cause::Receives`].
     pub fn send(&mut self, to: usize, pen: impl Into<Pen>, label: &str) -> usize {
         self.messages.push(Message {
             row: self.rows.len().saturating_sub(1),
@@ -281,7 +282,7 @@ impl Diagram {
         self.messages.len() - 1
     }
 
-    /// It ends with a contradiction about these members.
+    /// Ends the diagram with a violation that involves these nodes.
     pub fn end(&mut self, law: &str, what: &str, lanes: &[usize]) {
         let lanes = lanes.iter().copied();
         self.ending = Some(Ending {
@@ -291,14 +292,14 @@ impl Diagram {
         });
     }
 
-    /// The legend explains a sign, once.
+    /// Adds a sign to the legend, unless it is there already.
     pub fn explain(&mut self, sign: Sign, words: &str) {
         if self.legend.iter().all(|(known, _)| *known != sign) {
             self.legend.push((sign, words.into()));
         }
     }
 
-    /// What each member is after the last row.
+    /// Each node's state after the last row.
     fn ends(&self) -> Vec<State> {
         let mut ends = self.begins.clone();
         for row in &self.rows {

@@ -1,5 +1,5 @@
-//! A diagram as a log for ShiViz and its relatives (`[Beschastnikh16]`): for each event what happened, the member, and its vector
-//! clock.
+//! Renders a diagram as a log for ShiViz and similar tools (`[Beschastnikh16]`). Each entry has the
+//! event, the node and its vector clock.
 
 use clocks::trace::shiviz_entry;
 

@@ -1,4 +1,4 @@
-//! From a story of any protocol to a diagram: a row for each line from which something follows.
+//! Turns a trace into a diagram, with a row for each event that has an effect.
 
 use core::mem::{replace, take};
 use std::collections::BTreeSet;
@@ -16,11 +16,12 @@ use crate::process::Process;
 use crate::story::Story;
 use crate::world::World;
 
-/// Characters at an arrow or beside a lane, at most. Long ones take several lines.
+/// The maximum length of a label or a note, in characters. Long ones are wrapped.
 const LETTERS_MAX: usize = 70;
 
 impl<W: Clone> Story<W> {
-    /// Plays it and draws what happens. What changes nothing is left out, and so are packets that are still on their way at the end.
+    /// Replays the trace and draws it. Events without effect are omitted, as are packets that are
+    /// still in flight at the end.
     pub fn draw<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         title: &str,
@@ -54,11 +55,11 @@ impl<W: Clone> Story<W> {
     }
 }
 
-/// Takes down what the laws are told.
+/// A checker that only records facts and sent packets.
 #[derive(Clone, Default)]
 struct Scribe {
     facts: Vec<String>,
-    /// Sender, receiver and words.
+    /// Sender, receiver and description.
     sent: Vec<(usize, usize, String)>,
 }
 
@@ -78,21 +79,21 @@ impl<P: Process> Judge<P> for Scribe {
     fn print(&self, _: &mut Print<'_>) {}
 }
 
-/// A world, and everything that has happened in it.
+/// A simulated cluster, and the diagram of its events so far.
 struct Reel<P: Process, J> {
     world: World<P, (J, Scribe)>,
     diagram: Diagram,
-    /// For each row of the diagram whether it matters by itself.
+    /// For each row, whether it has a visible effect of its own.
     matters: Vec<bool>,
-    /// Messages that never arrive, where that is worth seeing.
+    /// Lost messages that should be drawn.
     lost: BTreeSet<usize>,
-    /// Which message was last at each place of the world.
+    /// The diagram's message for each packet slot of the network.
     places: Vec<usize>,
     kinds: Vec<String>,
     /// What was last shown of each member.
     states: Vec<State>,
     rates: Vec<i64>,
-    /// Writes that ended in the latest row of that kind.
+    /// The number of writes that completed in the latest disk row.
     writes: usize,
 }
 
@@ -128,7 +129,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         self.matters.push(matters);
     }
 
-    /// A write ends. Writes that end in a row at one node share a row, unless more is said there.
+    /// Records a completed write. Consecutive ones at a node share a row, unless it has other text.
     fn end_write(&mut self, me: usize, matters: bool) {
         let note = |writes: usize| (writes > 1).then(|| format!("({writes} writes)"));
         let row = self.diagram.rows.last_mut().filter(|row| {
@@ -145,7 +146,8 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         *row_matters |= matters;
     }
 
-    /// What was sent in the latest step. What goes into a cut link is lost, all else has a place in the world.
+    /// Records the packets of the latest event. Those sent into a cut link are lost, and the others
+    /// have a slot in the network.
     fn send(&mut self, sent: Vec<(usize, usize, String)>) {
         for (from, to, words) in sent.into_iter().filter(|sent| sent.1 < self.states.len()) {
             let kind = kind(&words);
@@ -171,7 +173,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         Some(member.show(now).unwrap_or_default())
     }
 
-    /// All that can still make a difference at a host.
+    /// The fingerprint of a host.
     fn print(&self, me: usize) -> u64 {
         let host = &self.world.hosts[me];
         let mut print = Print::new(host.watch.show(self.world.now), &[]);
@@ -179,7 +181,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         print.end()
     }
 
-    /// Lets it happen and takes down what comes of it; false: somebody panicked.
+    /// Performs an event and records its effects. Returns false after a panic.
     fn take(&mut self, decision: &Decision<P::Wish>) -> bool {
         let Some((me, cause)) = self.cause(decision) else {
             return true;
@@ -194,7 +196,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         if let Cause::Receives(message) = cause
             && (!did || matches!(decision, Decision::Lose(_)))
         {
-            // Somebody who is down receives nothing.
+            // A node that is down receives nothing.
             self.lost.insert(message);
             return true;
         }
@@ -225,7 +227,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         true
     }
 
-    /// Looks who is another one now: the member of the latest step, or anybody else because time has passed.
+    /// Records state changes: at the node of the latest event, and at others as time passes.
     fn see(&mut self, me: usize, came_back: bool) {
         let others = (0..self.states.len()).filter(|other| *other != me);
         for lane in core::iter::once(me).chain(others) {
@@ -245,7 +247,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         }
     }
 
-    /// To whom it happens, and as what it is shown.
+    /// The node at which an event happens, and how it is drawn.
     fn cause(&mut self, decision: &Decision<P::Wish>) -> Option<(usize, Cause)> {
         let other = |words: &str| Cause::Other(words.into());
         if let Some((me, injection)) = decision.injection() {
@@ -301,8 +303,8 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
 }
 
 impl Diagram {
-    /// Keeps the rows that matter, those that led to them, the packets between them, and the lanes where they are. Returns the new
-    /// places of the lanes.
+    /// Keeps the rows that have an effect, the rows that caused them, the packets between them and
+    /// their lanes. Returns each lane's new index.
     fn keep(&mut self, mut matters: Vec<bool>, lost: &BTreeSet<usize>) -> Vec<usize> {
         let mut kept = vec![false; self.messages.len()];
         for (place, row) in self.rows.iter().enumerate().rev() {
@@ -313,7 +315,7 @@ impl Diagram {
                 kept[message] = lost.contains(&message) || arrivals.any(|row| matters[*row]);
                 matters[place] |= kept[message];
             }
-            // A timer has ended, and nobody would see why that matters.
+            // Keep the packets of a timeout that would otherwise show no effect.
             let is_bare = row.notes.is_empty() && row.state.is_none();
             let is_bare =
                 row.cause == Cause::Timeout && is_bare && !kept[own.clone()].contains(&true);
@@ -336,7 +338,7 @@ impl Diagram {
                 .iter_mut()
                 .for_each(|row| *row = rows[*row]);
         }
-        // What concerns everybody shows everybody.
+        // A cluster-wide event keeps every lane.
         let is_world = |row: &Row| matches!(row.cause, Cause::World(_));
         let mut used =
             vec![self.rows.is_empty() || self.rows.iter().any(is_world); self.lanes.len()];
@@ -355,7 +357,7 @@ impl Diagram {
         lanes
     }
 
-    /// The legend explains what there is to see.
+    /// Fills the legend with the signs that the diagram uses.
     fn explain_all(&mut self) {
         let arrows = self.messages.iter();
         let arrows = arrows.map(|it| (Sign::Arrow(it.pen), kind(&it.label).to_owned()));
@@ -391,7 +393,7 @@ impl Diagram {
     }
 }
 
-/// Leaves out what is not kept; returns the new place of everything else.
+/// Removes the items that are not kept, and returns each item's new index.
 fn renumber<T>(all: &mut Vec<T>, kept: &[bool]) -> Vec<usize> {
     let mut flags = kept.iter();
     all.retain(|_| flags.next() == Some(&true));
@@ -402,7 +404,7 @@ fn renumber<T>(all: &mut Vec<T>, kept: &[bool]) -> Vec<usize> {
     places.collect()
 }
 
-/// What `Debug` says, without the names of fields; long numbers by their last digits, and not too much of the rest.
+/// Shortens `Debug` output: drops field names, abbreviates long numbers and limits the length.
 fn short(words: &str) -> String {
     let words = words.replace(" }", "").replace("{ ", "");
     let words = words.split(' ').filter(|word| !word.ends_with(':'));

@@ -1,7 +1,7 @@
 //! A diagram as SVG: lanes tinted by round, slanted arrows, the log of a member as boxes.
 //!
-//! All sizes are whole numbers, so that the same history gives the same bytes everywhere. Colours are those of Okabe and Ito, which
-//! people with any colour sight can tell apart; nothing is said by colour alone.
+//! All sizes are integers, so a trace gives the same bytes on every platform. The palette is Okabe
+//! and Ito's, which is safe for colour blindness, and colour is never the only signal.
 
 use super::layout::{Area, Layout};
 use super::{Cause, Diagram, Log, Pen, Rank, Sign, State};
@@ -39,7 +39,7 @@ pub(super) fn standing(state: &State) -> String {
     }
 }
 
-/// How an arrow is drawn.
+/// The SVG attributes of an arrow.
 fn stroke(pen: Pen) -> String {
     let (width, tenths) = (pen.width / 10, pen.width % 10);
     format!(
@@ -48,7 +48,7 @@ fn stroke(pen: Pen) -> String {
     )
 }
 
-/// How words are written.
+/// The SVG attributes of text.
 fn letters(size: i32, weight: &str, fill: &str) -> String {
     format!("font-size='{size}' font-weight='{weight}' fill='{fill}'")
 }
@@ -208,7 +208,7 @@ impl Sheet {
         self.line((x, top), (x, bottom), &pen);
     }
 
-    /// What concerns everybody: a dashed line from side to side.
+    /// Draws each cluster-wide event as a dashed line across the diagram.
     fn worlds(&mut self, diagram: &Diagram, layout: &Layout) {
         for (row, y) in diagram.rows.iter().zip(&layout.rows) {
             if let Cause::World(_) = &row.cause {
@@ -239,7 +239,7 @@ impl Sheet {
         if (to.0 - from.0).abs() > 7 {
             return self.line(from, to, &head);
         }
-        // A packet to oneself is a loop on the left of the lane, where no words stand.
+        // A packet to the sender itself is a loop left of the lane, where there is no text.
         let ((x, start), end) = (from, to.1);
         let (far, near) = (x - 36, x - 7);
         self.put(&format!(
@@ -257,7 +257,7 @@ impl Sheet {
         self.text((16, y + 16), &letters(11, "normal", "#666"), "ms");
     }
 
-    /// The log as boxes: filled is on disk, hollow is not yet; underlined is committed.
+    /// Draws a log as boxes. Durable entries are filled, and committed ones underlined.
     fn log(&mut self, mut x: i32, y: i32, log: &Log) {
         const SIDE: i32 = 13;
         let skip = log.rounds.len().saturating_sub(LOG_MAX);
@@ -315,7 +315,7 @@ impl Sheet {
         }
     }
 
-    /// Logs, and words that stay readable over lines.
+    /// Draws logs and labels. A white outline keeps text readable over lines.
     fn labels(&mut self, layout: &Layout) {
         for (x, y, log) in &layout.logs {
             self.log(*x, *y, log);
@@ -332,7 +332,7 @@ impl Sheet {
         }
     }
 
-    /// The contradiction, and what its members are; returns where it ends.
+    /// Draws the violation and the states of its nodes. Returns the y coordinate below it.
     fn ending(&mut self, diagram: &Diagram, layout: &Layout) -> i32 {
         let top = layout.bottom + 14;
         let Some(ending) = &diagram.ending else {

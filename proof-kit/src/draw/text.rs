@@ -14,7 +14,7 @@ impl Diagram {
     }
 }
 
-/// The columns that times take.
+/// The width of the time column.
 const MARGIN: usize = 11;
 
 struct Sheet<'d> {
@@ -128,7 +128,7 @@ impl<'d> Sheet<'d> {
             self.line(&margin, &line);
             self.micros = Some(row.micros);
         }
-        // A row that is not seen has had its time, but for the start.
+        // A hidden row counts as having shown its time, except at the start.
         self.micros = self.micros.map(|_| row.micros);
         for words in words {
             let mut line = self.lanes();
@@ -138,7 +138,7 @@ impl<'d> Sheet<'d> {
         self.lost(place);
     }
 
-    /// What was sent in a row and never arrives.
+    /// Draws the lost packets of a row.
     fn lost(&mut self, row: usize) {
         let diagram = self.diagram;
         for message in diagram.messages.iter().filter(|m| m.row == row) {
@@ -169,7 +169,7 @@ impl<'d> Sheet<'d> {
             *place = if *place == ' ' { '─' } else { '┼' };
         }
         line[start] = '○';
-        // The label stands in the gap beside the receiver.
+        // The label goes in the gap beside the receiver.
         let gap = if to > from { end - self.width } else { end };
         let room = self.width.saturating_sub(5);
         let mut lines = wrap(&message.label, room);
@@ -229,7 +229,7 @@ fn mark(cause: &Cause) -> char {
     }
 }
 
-/// What is said of a row beside how the member changed.
+/// The text of a row, apart from its state changes.
 pub(super) fn said(row: &Row) -> Vec<String> {
     let words = match &row.cause {
         Cause::Receives(_) | Cause::World(_) => "",
@@ -244,7 +244,7 @@ pub(super) fn said(row: &Row) -> Vec<String> {
     words.into_iter().chain(row.notes.iter().cloned()).collect()
 }
 
-/// Role and round; a leader stands out.
+/// Role and round. A leader's role is in capitals.
 pub(super) fn standing(state: &State) -> String {
     let (name, number) = state.round;
     match state.rank {
@@ -266,7 +266,7 @@ pub(super) fn log(state: &State) -> String {
 fn changes(before: &State, after: &State) -> Vec<String> {
     let mut words = Vec::new();
     if after.role.is_empty() {
-        // Nothing is said of it.
+        // A node without a role shows no round either.
     } else if before.role != after.role {
         words.push(standing(after));
     } else if before.round != after.round {

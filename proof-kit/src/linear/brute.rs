@@ -3,7 +3,7 @@
 
 use super::Operation;
 
-/// The most operations that it takes on.
+/// The maximum length of a history.
 pub const OPERATIONS_MAX: usize = 8;
 
 /// Whether some order explains the history, of at most [`OPERATIONS_MAX`] operations on registers
@@ -14,7 +14,7 @@ pub fn is_linearizable(history: &[Operation]) -> bool {
     for (place, slot) in places.iter_mut().enumerate() {
         *slot = place;
     }
-    // Of those without an end any may be missing.
+    // Any operation without a response may be left out.
     (0..1_u32 << history.len()).any(|missing| {
         let may_miss = |place: usize| missing >> place & 1 == 0 || history[place].end.is_none();
         let mut chosen = [0; OPERATIONS_MAX];
@@ -29,7 +29,7 @@ pub fn is_linearizable(history: &[Operation]) -> bool {
     })
 }
 
-/// Tries every order of the places from `fixed` on.
+/// Tries every permutation of the indexes from `fixed` on.
 fn some_order(history: &[Operation], places: &mut [usize], fixed: usize) -> bool {
     if fixed == places.len() {
         return explains(history, places);
@@ -45,7 +45,7 @@ fn some_order(history: &[Operation], places: &mut [usize], fixed: usize) -> bool
     false
 }
 
-/// Whether this order keeps to time and to what each operation saw.
+/// Whether this order respects real time and every operation's result.
 fn explains(history: &[Operation], order: &[usize]) -> bool {
     let mut values = [0; OPERATIONS_MAX];
     for (at, place) in order.iter().enumerate() {

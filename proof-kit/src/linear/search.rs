@@ -4,10 +4,10 @@ use std::collections::HashSet;
 
 use super::{Action, Deed, Operation, Timed, Verdict};
 
-/// Steps for one register, unless said otherwise.
+/// The default step budget for one register.
 pub const STEPS_MAX: u64 = 1_000_000;
 
-/// Checks a history; each register may take so many steps.
+/// Checks a history, with a budget of `steps_max` for each register.
 pub fn check(history: &[Operation], steps_max: u64) -> Verdict {
     let mut keys: Vec<u32> = history.iter().map(|operation| operation.key).collect();
     keys.sort_unstable();
@@ -30,20 +30,21 @@ pub fn check(history: &[Operation], steps_max: u64) -> Verdict {
     verdict
 }
 
-/// Whether one order of all deeds explains what clients of one object were told; `None` if so many steps do not suffice to say.
+/// Whether the history of one object is linearizable, or `None` if `steps_max` steps do not decide
+/// it.
 pub fn explain<D: Deed>(mut history: Vec<Timed<D>>, steps_max: u64) -> Option<bool> {
-    // Nobody was told anything.
+    // A read without a response constrains nothing.
     history.retain(|operation| operation.end.is_some() || !operation.deed.is_idle());
     sort(&mut history);
     Search::new(&history).run(steps_max)
 }
 
-/// By the end: that is nearly the order in which a sound system did it.
+/// Sorts by return time, which is close to the order in which a correct system ran them.
 fn sort<D>(operations: &mut [Timed<D>]) {
     operations.sort_by_key(|operation| (operation.end.unwrap_or(u64::MAX), operation.call));
 }
 
-/// Leaves out what cannot matter, and orders the rest.
+/// Drops the operations that cannot affect the verdict, and sorts the rest.
 fn relevant(mut operations: Vec<Timed<Action>>) -> Vec<Timed<Action>> {
     let is_failure = |operation: &Timed<Action>| matches!(operation.deed, Action::SwapFailed(_));
     let has_failures = operations.iter().any(is_failure);
@@ -55,8 +56,8 @@ fn relevant(mut operations: Vec<Timed<Action>>) -> Vec<Timed<Action>> {
         }
     }
     seen.sort_unstable();
-    // An unknown outcome that nobody saw may as well not have been. A failed swap could have seen
-    // it without saying so.
+    // A write with an unknown outcome can be dropped if no operation saw its value. A failed swap
+    // does not report the value that it saw, so it may have seen any.
     operations.retain(|operation| match (operation.end, operation.deed) {
         (Some(_), _) | (None, Action::Swap { .. }) => true,
         (None, Action::Read(_) | Action::SwapFailed(_)) => false,
@@ -68,19 +69,19 @@ fn relevant(mut operations: Vec<Timed<Action>>) -> Vec<Timed<Action>> {
 
 /// One step of the order that is being tried.
 struct Step<S> {
-    /// The operation that was put there.
+    /// The operation's index.
     place: usize,
     /// The state before it.
     state: S,
-    /// No other operation needs to be tried in its place.
+    /// Whether backtracking can skip the alternatives to this step.
     is_forced: bool,
 }
 
 struct Search<'a, D: Deed> {
     operations: &'a [Timed<D>],
-    /// Which of them stand in the order so far, a bit each.
+    /// A bitmap of the operations in the order so far.
     done: Vec<u64>,
-    /// The first that does not.
+    /// The first operation that is not in the order yet.
     first: usize,
     state: D::State,
     order: Vec<Step<D::State>>,
@@ -107,7 +108,7 @@ impl<'a, D: Deed> Search<'a, D> {
         self.done[place / 64] ^= 1 << (place % 64);
     }
 
-    /// Whether there is an order; `None` if the steps do not suffice to say.
+    /// Whether a valid order exists, or `None` if the steps run out.
     fn run(mut self, steps_max: u64) -> Option<bool> {
         let mut from = 0;
         let mut steps = 0;
@@ -115,7 +116,7 @@ impl<'a, D: Deed> Search<'a, D> {
             while self.first < self.operations.len() && self.is_done(self.first) {
                 self.first += 1;
             }
-            // Those without an end come last, and need not be done at all.
+            // Operations without a response sort last, and need not be linearized.
             let Some(bound) = self.operations.get(self.first).map(|first| first.end) else {
                 return Some(true);
             };
@@ -147,10 +148,10 @@ impl<'a, D: Deed> Search<'a, D> {
         }
     }
 
-    /// Puts the next operation in its place: one that no other must precede, that fits the state,
-    /// and that leads to where the search has not been.
+    /// Appends an operation that no pending one must precede, that is valid in the current state,
+    /// and that leads to an unvisited configuration.
     fn next(&mut self, from: usize, bound: u64) -> Option<Step<D::State>> {
-        // What changes nothing and may come now may as well: whatever comes after it in some order can do so in this one.
+        // A valid read can be taken at once: it changes nothing, so it rules out no order.
         let idle = (from..self.operations.len()).find(|place| {
             self.operations[*place].deed.is_idle() && self.fits(*place, bound).is_some()
         });

@@ -4,16 +4,16 @@
 //! stale read | x=1 0-1 | x=2 2-3 | x:1 4-5
 //! ```
 //!
-//! `x=1` writes, `x:1` reads 1, `x:1>2` swaps 1 for 2, `x:1!` wanted to swap 1 and found another.
-//! Behind it stand call and end; the end `?` is not known. Empty lines and lines that begin with
-//! `#` say nothing.
+//! `x=1` writes 1, `x:1` reads 1, `x:1>2` swaps 1 for 2, and `x:1!` is a failed swap that
+//! expected 1. The times of call and return follow, with `?` for an unknown return. Empty lines and
+//! lines that begin with `#` are ignored.
 
 use super::{Action, Operation};
 
 /// A history and its name.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Named {
-    /// What it shows.
+    /// Its name.
     pub name: String,
     /// Its operations.
     pub history: Vec<Operation>,

@@ -20,7 +20,7 @@ struct Command {
     check: Option<Check>,
 }
 
-// `Word` is exhaustive, so the other subcommands stand beside it.
+// `Word` is exhaustive, so newer subcommands are added here.
 #[derive(Subcommand)]
 enum Check {
     #[command(flatten)]

@@ -6,20 +6,19 @@ use super::queue::Queue;
 use super::seen::Seen;
 use super::space::{Space, Step};
 
-/// How far to go.
+/// The limits of an exploration.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Stop after so many states.
+    /// Stop after this many states.
     pub states_max: u64,
     /// Do not go beyond this many steps from the beginning.
     pub depth_max: u32,
-    /// Stop when the met states, those still to be expanded and what is known of the space take so
-    /// much memory, in bytes.
+    /// Stop when the visited set, the frontier and the space's caches use this many bytes.
     pub memory_bytes: u64,
     /// Stop after this time.
     pub time_max: Option<Duration>,
-    /// Keep where each state was met from, so that a broken invariant comes with its history.
-    /// Doubles the memory of the table.
+    /// Record each state's predecessor, so that a violation comes with a trace. This doubles the
+    /// memory of the visited set.
     pub keeps_parents: bool,
 }
 
@@ -35,72 +34,72 @@ impl Default for Limits {
     }
 }
 
-/// A broken invariant.
+/// An invariant violation that the model checker found.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Caught {
     /// Its name.
     pub invariant: &'static str,
-    /// After how many steps.
+    /// The number of steps that lead to it.
     pub depth: u32,
-    /// Every step in words, if parents were kept.
+    /// A description of each step, if [`Limits::keeps_parents`] is set.
     pub history: Vec<String>,
 }
 
 /// How an exploration ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum End {
-    /// Every state within the bounds was met.
+    /// Every state within the bounds was visited.
     Closed,
     /// An invariant does not hold.
     Caught(Caught),
-    /// A limit was reached first; it is named.
+    /// The named limit was reached first.
     Stopped(&'static str),
 }
 
-/// What was explored.
+/// The result and statistics of an exploration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Report {
     /// How it ended.
     pub end: End,
-    /// Different states met.
+    /// The number of distinct states visited.
     pub states: u64,
-    /// Steps taken, those to states that were met before included.
+    /// The number of transitions, including those to visited states.
     pub steps: u64,
-    /// The longest shortest way to a state.
+    /// The greatest distance of a state from the initial one.
     pub depth: u32,
-    /// The most states that waited to be expanded.
+    /// The peak number of states waiting to be expanded.
     pub frontier: usize,
-    /// The most memory that was taken, in bytes.
+    /// The peak memory use, in bytes.
     pub bytes: u64,
     /// How long it took.
     pub time: Duration,
 }
 
 impl Report {
-    /// Whether all states within the bounds were met.
+    /// Whether all states within the bounds were visited.
     pub fn is_closed(&self) -> bool {
         self.end == End::Closed
     }
 
-    /// The chance that a collision of fingerprints hid a state: one in so many, at least.
+    /// Returns N such that a fingerprint collision hid a state with probability at most 1/N.
     pub fn omission_odds(&self) -> u64 {
         let pairs = u128::from(self.states) * u128::from(self.states);
         u64::try_from((1_u128 << 65) / pairs.max(1)).unwrap_or(u64::MAX)
     }
 }
 
-/// Explores a space until it is closed, an invariant breaks, or a limit is reached.
+/// Explores a space until all states are visited, an invariant is violated or a limit is reached.
 pub fn explore<S: Space>(space: &mut S, limits: &Limits) -> Report {
     explore_with(space, limits, &mut |_, _, _, _| {})
 }
 
-/// What looks on: it sees each state with its fingerprint and its steps.
+/// An observer that is called with each state, its fingerprint and its transitions.
 pub type Watch<'a, S> =
     &'a mut dyn FnMut(&S, &StateOf<S>, u64, &[Step<StateOf<S>, <S as Space>::Action>]);
 
 type StateOf<S> = <S as Space>::State;
 
-/// As [`explore`], with somebody looking on.
+/// Like [`explore`], with an observer.
 pub fn explore_with<S: Space>(space: &mut S, limits: &Limits, watch: Watch<'_, S>) -> Report {
     let mut search = Search {
         began: Instant::now(),
@@ -145,7 +144,7 @@ impl<T: Copy> Search<T> {
         }
         let mut steps = Vec::new();
         self.waiting.push(initial);
-        // How many are left at this depth, and how many were expanded.
+        // The states left at this depth, and the total expanded.
         let (mut left, mut expanded) = (1, 0_u64);
         while let Some(state) = self.waiting.pop() {
             expanded += 1;
@@ -161,7 +160,7 @@ impl<T: Copy> Search<T> {
             let from = space.fingerprint(&state);
             watch(space, &state, from, &steps);
             self.report.steps += steps.len() as u64;
-            // All looks into the table first: one alone would wait for the memory.
+            // Do all lookups first, so that their cache misses overlap.
             steps.retain(|step| step.broken.is_some() || !self.seen.has_at_home(step.print));
             for step in &steps {
                 self.take(space, from, step)?;
@@ -175,7 +174,7 @@ impl<T: Copy> Search<T> {
         Ok(())
     }
 
-    /// Notes what is the most so far.
+    /// Updates the peak memory and frontier size.
     fn measure<S: Space<State = T>>(&mut self, space: &S) {
         let bytes = self.seen.bytes() + self.waiting.bytes() + space.bytes();
         self.report.bytes = self.report.bytes.max(bytes);
@@ -235,8 +234,8 @@ impl<T: Copy> Search<T> {
         })
     }
 
-    /// Goes the way from the beginning once more. A fingerprint stands for all states that are
-    /// symmetric to each other, so it is a way to a state like the one that was met.
+    /// Rebuilds the trace from the initial state. Symmetric states share a fingerprint, so it may
+    /// lead to a symmetric twin of the state that was found.
     fn history<S: Space<State = T>>(
         &self,
         space: &mut S,
@@ -266,7 +265,7 @@ impl<T: Copy> Search<T> {
         steps.clear();
         space.expand(&state, &mut steps);
         if last.is_some() {
-            // The same step, or the one that the symmetry makes of it.
+            // The violating step, or its symmetric equivalent.
             let mut is_breaking = |step: &Step<T, S::Action>| {
                 step.broken.is_some() || space.broken(&step.state).is_some()
             };

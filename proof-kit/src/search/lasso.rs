@@ -1,39 +1,38 @@
 //! Liveness checking: finds lassos, which are fair cycles without progress.
 //!
-//! The states are explored as usual, and the steps between those in which the good thing has not
-//! happened yet are kept as a graph. A way that never leaves this graph ends in one of its strongly
-//! connected components (found with the algorithm of `[Tarjan72]`). It is a fault if that way can be
-//! fair: if each kind of step that must not be put off for ever is taken there, or is impossible
-//! somewhere there. A state that is not good and has no step at all is a fault too.
+//! The states are explored as usual, and the transitions between states that still wait for the
+//! goal are kept as a graph. An infinite path in this graph ends in one of its strongly connected
+//! components (found with `[Tarjan72]`). That violates liveness if the path can be weakly fair:
+//! every kind of step under a fairness condition is either taken in the component or disabled
+//! somewhere in it. A waiting state without any step is a violation too.
 
 use super::explore::{Caught, End, Limits, Report, explore_with};
 use super::space::{Space, Step};
 use super::table::Table;
 
-/// A space in which something good is to happen at last.
+/// A state space with a liveness property: a goal must eventually be reached.
 pub trait Liveness: Space {
-    /// Whether this state is one in which the promise counts, and not yet kept.
+    /// Whether the property applies in this state and the goal is not reached yet.
     fn is_waiting(&self, state: &Self::State) -> bool;
 
-    /// The kind of a step that must not be put off for ever, below 64.
+    /// The fairness class of a step (below 64), or `None` if it may be postponed for ever.
     fn kind(&self, action: Self::Action) -> Option<u8>;
 
-    /// Whether no time passes in this state, so that it puts off nothing.
+    /// Whether no time passes in this state, so that it does not count for fairness.
     fn is_instant(&self, state: &Self::State) -> bool {
         let _ = state;
         false
     }
 
-    /// Whether a bound of the space left out a step from this state: ways through it are cut off,
-    /// and nothing is said of them.
+    /// Whether a bound pruned a step from this state, so that it does not count as a dead end.
     fn is_cut(&self, state: &Self::State) -> bool;
 }
 
-/// What is kept of a waiting state.
+/// A waiting state in the graph.
 struct Node {
-    /// Where its steps begin in the list of all.
+    /// The index of its first step in `Graph::steps`.
     first: u32,
-    /// Kinds of step that are possible.
+    /// A bit mask of the enabled kinds of step.
     possible: u64,
     is_instant: bool,
     is_cut: bool,
@@ -46,12 +45,12 @@ struct Graph {
     steps: Vec<(u64, u64)>,
 }
 
-/// How many states wait, and how many fair ways go round for ever or end among them.
+/// The result of a liveness check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Waiting {
-    /// Waiting states.
+    /// The number of states that wait for the goal.
     pub states: u64,
-    /// Components in which one can stay for ever, fairly.
+    /// The number of components that are dead ends or contain a fair cycle.
     pub traps: u64,
 }
 
@@ -104,7 +103,7 @@ impl Graph {
         &self.steps[self.nodes[node as usize].first as usize..end]
     }
 
-    /// How many strongly connected components one can stay in for ever, fairly.
+    /// Counts the strongly connected components that violate liveness.
     fn traps(&self, numbers: &Table) -> u64 {
         let mut walk = Walk {
             order: vec![0; self.nodes.len()],
@@ -157,7 +156,7 @@ impl Graph {
                 }
             }
         }
-        // Steps for ever in no time at all are no way to live either.
+        // A cycle in which no time passes is a violation too.
         if stays {
             !lasts || always & !taken == 0
         } else {
@@ -166,16 +165,16 @@ impl Graph {
     }
 }
 
-/// A walk through the graph, depth first.
+/// The state of Tarjan's depth-first search.
 struct Walk {
-    /// When each node was entered; zero is never.
+    /// Each node's discovery index, or zero if it is unvisited.
     order: Vec<u32>,
-    /// The earliest entered node of its component that is known to be reached from it.
+    /// Each node's low-link value.
     lowest: Vec<u32>,
     /// The component, once it is known.
     component: Vec<u32>,
     stack: Vec<u32>,
-    /// Nodes on the way, and which of their steps is next.
+    /// The call stack: nodes, and the next step of each.
     calls: Vec<(u32, usize)>,
     clock: u32,
 }
@@ -189,7 +188,7 @@ impl Walk {
         self.calls.push((node, 0));
     }
 
-    /// A step leads to a node that was entered before.
+    /// Handles an edge to a visited node.
     fn look(&mut self, from: u32, to: u32) {
         if self.component[to as usize] == 0 {
             let lowest = &mut self.lowest[from as usize];
@@ -197,7 +196,7 @@ impl Walk {
         }
     }
 
-    /// All steps of a node were looked at: its component, if it was the first of one.
+    /// Finishes a node, and returns its component if it is the root of one.
     fn leave(&mut self, node: u32) -> Option<Vec<u32>> {
         let me = node as usize;
         let lowest = self.lowest[me];
@@ -217,7 +216,7 @@ impl Walk {
 mod tests {
     use super::*;
 
-    /// Numbers with steps between them; the good thing happens at 9.
+    /// An explicit graph whose goal is node 9.
     struct Numbers {
         steps: Vec<(u64, u64, u8)>,
     }

@@ -1,8 +1,8 @@
 //! Bounded model checking: every reachable state of a small cluster.
 //!
-//! - [`space`] says what can be explored, [`explore`](mod@explore) explores it breadth first, [`lasso`] finds ways that go round
-//!   for ever.
-//! - [`small`] makes a space of any [`Process`](crate::Process).
+//! - [`space`] defines a transition system, [`explore`](mod@explore) searches it breadth first, and
+//!   [`lasso`] checks liveness.
+//! - [`small`] builds the transition system of any [`Process`](crate::Process).
 
 pub mod explore;
 pub mod lasso;

@@ -1,5 +1,5 @@
-//! The states that are still to be expanded: first in, first out, in blocks, so that nothing is
-//! copied when there are more and memory is given back as they are taken out.
+//! The search frontier, a FIFO queue of blocks. It never copies to grow, and frees memory as it
+//! drains.
 
 use std::collections::VecDeque;
 
@@ -9,7 +9,7 @@ const BLOCK: usize = 1 << 12;
 /// A queue of states.
 pub(super) struct Queue<T> {
     blocks: VecDeque<Vec<T>>,
-    /// How many of the first block were taken out.
+    /// The number of states already popped from the first block.
     taken: usize,
     len: usize,
 }

@@ -1,20 +1,20 @@
-//! The states that were met, as fingerprints of 64 bits in tables with open addressing.
+//! The visited set: 64-bit fingerprints in open-addressing hash tables.
 //!
 //! Two states with one fingerprint count as one, so a search can miss states: with `n` of them the
 //! chance that it missed any is about `n² / 2^65` (hash compaction, `[Stern95]`). A second run with
 //! another seed has other collisions.
 //!
-//! One table that doubles needs three times its memory while it does, and is half empty afterwards.
-//! So there are many small tables, each for the fingerprints with the same first bits. Each grows by
-//! a quarter, alone: at most four of five places are taken and, once there are many, at least two of
-//! three, so that a state costs 10 to 12.5 bytes (twice that where parents are kept).
+//! A single table that doubles needs three times its memory while it grows, and is half empty
+//! afterwards. So the set is split into many small tables by the first bits of the hash. Each grows
+//! independently by a quarter. The load factor is at most 4/5 and, in large tables, at least 2/3,
+//! so a state costs 10 to 12.5 bytes (twice that with parents).
 
 use crate::search::space::mix;
 
-/// So many tables.
+/// The number of tables.
 const SEGMENTS: usize = 1 << SEGMENT_BITS;
 const SEGMENT_BITS: u32 = 8;
-/// Each begins with so many places.
+/// The initial number of slots in a table.
 const PLACES_MIN: usize = 16;
 
 /// A set of fingerprints.
@@ -25,9 +25,9 @@ pub(super) struct Seen {
 }
 
 struct Segment {
-    /// Zero is an empty place.
+    /// Zero marks an empty slot.
     places: Vec<u64>,
-    /// The fingerprint of the state from which each was met first; none if that is not kept.
+    /// The fingerprint of each state's predecessor. Empty if parents are not kept.
     parents: Vec<u64>,
     len: usize,
 }
@@ -56,8 +56,8 @@ impl Seen {
         self.places as u64 * if has_parents { 16 } else { 8 }
     }
 
-    /// Whether a fingerprint stands at the place where it belongs. A guess that costs one look and
-    /// depends on no other, so that a processor can do many at once: "no" may be wrong.
+    /// Whether a fingerprint is in its home slot. This can give a false negative, but it is a
+    /// single independent load, so the CPU can overlap many.
     #[inline]
     pub(super) fn has_at_home(&self, fingerprint: u64) -> bool {
         let mixed = mix(fingerprint);
@@ -75,7 +75,7 @@ impl Seen {
         if segment.places[place] == fingerprint {
             return false;
         }
-        // Beyond four of five places the search for a place gets long.
+        // Probe sequences get long above a load factor of 4/5.
         if segment.len * 5 >= segment.places.len() * 4 {
             self.places += segment.grow();
             place = find(&segment.places, fingerprint, mixed);
@@ -89,7 +89,7 @@ impl Seen {
         true
     }
 
-    /// The state from which this one was met first.
+    /// The state from which this one was first reached.
     pub(super) fn parent(&self, fingerprint: u64) -> Option<u64> {
         let fingerprint = fingerprint.max(1);
         let mixed = mix(fingerprint);
@@ -101,7 +101,7 @@ impl Seen {
 }
 
 impl Segment {
-    /// By a quarter; says by how many places.
+    /// Doubles a small table, or grows a large one by a quarter. Returns the slots added.
     #[cold]
     fn grow(&mut self) -> usize {
         let len = self.places.len();
@@ -131,13 +131,13 @@ fn segment(mixed: u64) -> usize {
     (mixed >> (64 - SEGMENT_BITS)) as usize
 }
 
-/// Where a fingerprint belongs in a table of so many places: its last bits, as a fraction.
+/// A fingerprint's home slot: the low 32 bits of its hash, scaled to the table's size.
 #[inline]
 fn home(mixed: u64, places: usize) -> usize {
     (((mixed & 0xffff_ffff) * places as u64) >> 32) as usize
 }
 
-/// The place of a fingerprint, or the empty one where it belongs.
+/// The slot that holds a fingerprint, or the empty one where it would go.
 #[inline]
 fn find(places: &[u64], fingerprint: u64, mixed: u64) -> usize {
     let mut place = home(mixed, places.len());

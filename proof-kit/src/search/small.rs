@@ -4,8 +4,9 @@
 //! never. Writes complete or fail, hosts crash and restart at once, and timers fire either at any
 //! moment or on time.
 //!
-//! What a member does is computed once by the shipping code and then looked up, so a state is a handful of numbers. Members that
-//! are alike may change places: states that differ only by that count once. What is caught comes with a [`Story`](crate::Story).
+//! Each transition of a node is computed once by the real code and then memoised, so a state is a
+//! handful of ids. States that differ only by a permutation of symmetric nodes count once. A
+//! violation comes with a [`Story`](crate::Story).
 
 mod action;
 mod bounds;
@@ -27,14 +28,14 @@ use crate::print::Print;
 use crate::process::Process;
 use crate::world::CLOCKS_BEGIN;
 
-/// Members, at most.
+/// The maximum number of nodes in a model.
 pub const MEMBERS_MAX: usize = 5;
-/// Words of a bit for each packet: so many different ones there may be, times 64.
+/// The 64-bit words in a state's packet bitmap, which limits the number of distinct packets.
 const WORDS: usize = 16;
-/// Opinions of the judge that are remembered.
+/// The number of entries in the cache of checker transitions.
 const OPINIONS: usize = 1 << 15;
 
-/// A state: where each member and the judge stand among those that were met, and what is on its way.
+/// A global state: the ids of the interned node and checker states, and the packets in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct State {
     hosts: [u32; MEMBERS_MAX],
@@ -43,27 +44,28 @@ pub struct State {
     asked: [u8; MEMBERS_MAX],
     crashes: u8,
     failures: u8,
-    /// How often time has gone on.
+    /// How often time has advanced.
     moments: u8,
     has_rates: bool,
 }
 
 impl State {
-    /// Whether the same can happen from now on, but for what has been counted.
+    /// Whether two states are equal apart from their counters.
     fn is_like(&self, other: &Self) -> bool {
         self.hosts == other.hosts && self.judge == other.judge && self.sent == other.sent
     }
 }
 
-/// A small world.
+/// The state space of a small cluster.
 pub struct Small<P: Process, J> {
     known: Known<P>,
     bounds: Bounds<P::Wish>,
     judges: Vec<J>,
     judge_ids: Table,
-    /// For each judge its print in each renaming.
+    /// The fingerprint of each checker state under each permutation.
     judge_prints: Vec<u64>,
-    /// What a judge thinks of an answer, if it looks at no member: the two, and who it is afterwards.
+    /// Maps a checker state and a node's transition to the next checker state. A result is cached
+    /// only if the checker inspected no node.
     opinions: Vec<(u64, u32)>,
     court: Court,
     left_out: u64,
@@ -72,7 +74,7 @@ pub struct Small<P: Process, J> {
 type Steps = Vec<Step<State, Action>>;
 
 impl<P: Process, J: Judge<P>> Small<P, J> {
-    /// The small world of a group.
+    /// Creates the state space of a cluster, given as its size and parameters.
     pub fn new(group: (usize, P::Plan), bounds: Bounds<P::Wish>) -> Self {
         assert!(
             (1..=MEMBERS_MAX).contains(&group.0),
@@ -98,7 +100,7 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         }
     }
 
-    /// The members in a state, and what their judge remembers.
+    /// The cluster and the checker in a state.
     pub fn look<'a>(&'a self, state: &'a State) -> (Group<'a, P>, &'a J) {
         (self.known.group(state), &self.judges[state.judge as usize])
     }
@@ -121,7 +123,7 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         id
     }
 
-    /// What comes of something, unless that is nothing.
+    /// Adds the step for an action, unless it has no effect.
     fn follow(&mut self, before: &State, action: Action, steps: &mut Steps) {
         let place = match action {
             // Time passes first.
@@ -184,7 +186,8 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         });
     }
 
-    /// Something happens to a member, whose answer may be known. False: it goes beyond the bounds.
+    /// Applies an action to a node, using the memoised transition if given. Returns false if the
+    /// result is outside the bounds.
     fn happen(&mut self, state: &mut State, action: Action, place: Option<u32>) -> bool {
         let who = action.who();
         let place = place.unwrap_or_else(|| self.known.on_action(state.hosts[who], action));
@@ -201,7 +204,7 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         is_within
     }
 
-    /// Who the judge is after an answer of a host that was this one before.
+    /// The checker's state after a transition of the host state `before`.
     fn judge(&mut self, state: &State, before: u32, action: Action, place: u32) -> u32 {
         let key = u64::from(state.judge) << 32 | u64::from(place);
         let remembered = mix(key) as usize % OPINIONS;
@@ -215,8 +218,8 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         judge
     }
 
-    /// The judge is told all that it is told in a [`World`](crate::World). Says who it is afterwards, and whether it has looked at
-    /// a member.
+    /// Gives the checker the same events as a [`World`](crate::World) would. Returns its new state,
+    /// and whether it inspected a node.
     fn look_at(&mut self, state: &State, before: u32, action: Action, place: u32) -> (u32, bool) {
         let (who, known) = (action.who(), &self.known);
         let mut judge = self.judges[state.judge as usize].clone();
@@ -250,8 +253,8 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         (self.judge_id(judge), has_looked)
     }
 
-    /// Forgets what would change nothing if it arrived: neither its receiver, nor what is under way, but for answers that change
-    /// nothing either.
+    /// Drops packets whose delivery would change neither their receiver nor the packets in flight,
+    /// apart from replies that have no effect either.
     fn forget_idle(&mut self, state: &mut State) {
         for who in 0..self.known.members {
             let host = state.hosts[who];
@@ -295,7 +298,7 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         })
     }
 
-    /// What a disk does, and what happens to its host.
+    /// Adds the steps in which a node's write completes or fails, or the node crashes.
     fn expand_disk(&mut self, state: &State, who: usize, steps: &mut Steps) {
         let (me, host) = (who as u8, state.hosts[who] as usize);
         let count = self.known.hosts[host].writing.len();
@@ -318,7 +321,7 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
     }
 }
 
-/// The places of the ones in a word.
+/// The positions of the set bits in a word.
 fn ones(mut word: u64) -> impl Iterator<Item = usize> {
     core::iter::from_fn(move || {
         let place = word.trailing_zeros() as usize;
@@ -350,7 +353,7 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
             state.hosts[who] = self.known.host_id(who, Host::new(Watch::Stands(now, 0)));
         }
         for who in 0..self.known.members as u8 {
-            // What is broken here is told with the first step.
+            // A violation at startup is reported with the first step.
             self.happen(&mut state, Action::Start(who, 0), None);
             self.happen(&mut state, Action::Greet(who), None);
         }
@@ -400,7 +403,7 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
         let counts = counts.iter().fold(0, join);
         let renamings = self.known.names.len();
         if renamings == 1 {
-            // Numbers say the same as prints, and are at hand.
+            // Without symmetry, ids are as good as fingerprints, and cheaper.
             let judge = u64::from(state.judge) << 32 | u64::from(state.hosts[0]);
             let mut print = fold(mix(state.asked.iter().fold(counts, join)), judge);
             for hosts in state.hosts[1..self.known.members].chunks(2) {
@@ -410,7 +413,7 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
                 print = fold(print, hosts);
             }
             for (place, word) in state.sent[..self.known.words()].iter().enumerate() {
-                // Words that come into use later must not change what was known.
+                // Skip empty words, so that fingerprints stay stable as the bitmap grows.
                 if *word != 0 {
                     print = fold(print, mix(*word) ^ place as u64);
                 }

@@ -1,6 +1,6 @@
 //! The model checker's interface: a transition system whose states are small plain values.
 
-/// A way on from a state.
+/// A transition from a state.
 #[derive(Clone, Copy, Debug)]
 pub struct Step<S, A> {
     /// What happens.
@@ -9,45 +9,44 @@ pub struct Step<S, A> {
     pub state: S,
     /// Its fingerprint.
     pub print: u64,
-    /// The invariant that this step breaks, if it does.
+    /// The invariant that this step violates, if any.
     pub broken: Option<&'static str>,
 }
 
-/// A set of states given by its beginning and the steps from each state.
+/// A transition system, given by its initial state and the steps from each state.
 ///
-/// Everything is a function of the state: the same state has the same steps in the same order,
-/// whenever it is asked.
+/// It must be deterministic: a state always has the same steps in the same order.
 pub trait Space {
     /// A packed state: the engine keeps millions of them.
     type State: Copy;
     /// The name of a step among those of its state.
     type Action: Copy;
 
-    /// Where it begins.
+    /// The initial state.
     fn initial(&mut self) -> Self::State;
 
     /// Writes the steps from `state` into `steps`, which is empty.
     fn expand(&mut self, state: &Self::State, steps: &mut Vec<Step<Self::State, Self::Action>>);
 
-    /// The fingerprint of a state, never the same for states that differ except by chance, and
-    /// the same for states that differ only by a symmetry.
+    /// The fingerprint of a state. It is equal for symmetric states, and otherwise only by
+    /// collision.
     fn fingerprint(&self, state: &Self::State) -> u64;
 
-    /// The invariant that a state breaks by itself.
+    /// The invariant that this state violates, if any.
     fn broken(&mut self, state: &Self::State) -> Option<&'static str> {
         let _ = state;
         None
     }
 
-    /// A step in words.
+    /// Describes a step.
     fn describe(&self, before: &Self::State, action: Self::Action) -> String;
 
-    /// About how much memory is taken by what is known of the space, in bytes.
+    /// The approximate memory use of the space's caches, in bytes.
     fn bytes(&self) -> u64 {
         0
     }
 
-    /// How many steps the bounds of this space left out: each is a way on that was not taken.
+    /// The number of steps that the bounds pruned.
     fn left_out(&self) -> u64 {
         0
     }

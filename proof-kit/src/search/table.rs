@@ -2,7 +2,7 @@
 
 use crate::search::space::mix;
 
-/// A map from words, of which the largest is no key.
+/// A map from `u64` to `u32`. `u64::MAX` is not a valid key.
 #[derive(Clone, Debug)]
 pub struct Table {
     places: Vec<(u64, u32)>,
@@ -21,14 +21,14 @@ impl Default for Table {
 impl Table {
     const NO_KEY: u64 = u64::MAX;
 
-    /// What is known of a key.
+    /// The value of a key.
     #[inline]
     pub fn get(&self, key: u64) -> Option<u32> {
         let (found, value) = self.places[self.place(key)];
         (found == key).then_some(value)
     }
 
-    /// Notes it, in place of what was known.
+    /// Inserts or replaces the value of a key.
     pub fn insert(&mut self, key: u64, value: u32) {
         if self.len * 4 >= self.places.len() * 3 {
             let places = vec![(Table::NO_KEY, 0); self.places.len() * 2];

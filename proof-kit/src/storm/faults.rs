@@ -17,7 +17,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             return false;
         }
         self.meet("crashes");
-        // Members that never write have no such cases.
+        // Nodes that never write should not get these counters.
         if under_way > 0 {
             self.world.court.meet("writes done in a crash", kept as u64);
             let lost = under_way - kept;
@@ -29,7 +29,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         true
     }
 
-    /// Something goes wrong.
+    /// Injects a random fault, and schedules the next.
     pub(super) fn strike(&mut self) -> bool {
         if self.world.is_calm {
             return false;
@@ -37,7 +37,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         let next = 1 + self.chance.below(2 * self.weather.calm_spell);
         self.after(next, STRIKE, 0);
         let members = self.world.hosts.len();
-        // What happens to a leader matters more than what happens to others.
+        // Target the leader half of the time, because its faults matter most.
         let leader = self.leader().filter(|_| self.chance.chance(500));
         let me = leader.unwrap_or_else(|| self.chance.index(members));
         let did = if self.chance.chance(self.weather.wide) {
@@ -55,14 +55,14 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         did
     }
 
-    /// A clock is as wrong as it may be, or right: so bounds that are too short show.
+    /// Sets a clock's drift to either extreme or to zero, which exposes margins that are too small.
     pub(super) fn drift(&mut self, me: usize) {
         let drift = self.weather.drift;
         let rate = self.chance.pick(&[-drift, 0, drift]);
         self.perform(Decision::Rate(me, rate));
     }
 
-    /// Cuts one link in one direction, or a member off, in one or both.
+    /// Cuts one link in one direction, or isolates a node in one or both directions.
     fn cut(&mut self, one: usize) -> bool {
         let members = self.world.hosts.len();
         let longest = self.chance.pick(&[2, 20]) * self.weather.patience;

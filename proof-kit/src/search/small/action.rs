@@ -1,35 +1,35 @@
-//! What happens in a small world.
+//! The transitions of a model.
 
 use super::Bounds;
 use crate::decision::{Decision, Which};
 use crate::media::Fate;
 use crate::process::Process;
 
-/// Something that happens to a member, whose number comes first.
+/// An event at a node, whose id is the first field.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Action {
-    /// The clocks of these members are too fast, those of the others too slow.
+    /// The clocks of the nodes in this bit mask run fast, and the others slow.
     Rates(u8),
-    /// A timer ends, so many microseconds after the step before.
+    /// A timer fires, this many microseconds after the previous step.
     Wake(u8, u64),
-    /// The driver does one thing of this kind.
+    /// The driver does one task of this kind.
     Serve(u8, u8),
-    /// It crashes when so many writes are done, and comes back.
+    /// The node crashes with this many pending writes stored, and restarts.
     Crash(u8, u8),
-    /// It starts, after so many crashes of anybody: a part of a crash.
+    /// The node starts, after this many crashes in the cluster. It is part of a `Crash` step.
     Start(u8, u8),
-    /// It is told that it has started: another one.
+    /// The node gets its first input. It is also part of a `Crash` step.
     Greet(u8),
-    /// The oldest write to a file ends.
+    /// The oldest pending write to a file completes.
     Written(u8, u8, Fate),
-    /// It is asked this one of the things that are wanted.
+    /// The node gets its request with this index.
     Ask(u8, u8),
     /// A packet arrives.
     Deliver(u8, u16),
 }
 
 impl Action {
-    /// To whom it happens.
+    /// The node at which it happens.
     pub(super) fn who(self) -> usize {
         let (Action::Rates(who)
         | Action::Wake(who, _)
@@ -43,7 +43,7 @@ impl Action {
         usize::from(who)
     }
 
-    /// A number for what happens to a member, whichever it is, and however long it took.
+    /// A cache key for the action, which ignores the node and the elapsed time.
     pub(super) fn code(self) -> u32 {
         let (kind, what) = match self {
             Action::Rates(_) => (0, 0),
@@ -59,7 +59,7 @@ impl Action {
         kind << 16 | what
     }
 
-    /// The lines by which the same happens in a [`World`](crate::World).
+    /// The trace lines that replay this action in a [`World`](crate::World).
     pub(super) fn lines<P: Process>(
         self,
         (members, bounds): (usize, &Bounds<P::Wish>),

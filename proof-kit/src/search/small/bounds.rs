@@ -1,4 +1,4 @@
-//! How large a small world is.
+//! The bounds of a model.
 
 use serde::de::DeserializeOwned;
 
@@ -8,44 +8,46 @@ use crate::law::Fault;
 use crate::search::explore::Caught;
 use crate::story::Story;
 
-/// When timers end.
+/// When timers fire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Timers {
-    /// Never: nothing is sent twice.
+    /// Never, so nothing is retransmitted.
     Never,
-    /// At any moment after they were set: members that do not trust their clocks.
+    /// At any moment after they were set, for protocols whose safety does not depend on clocks.
     AtAnyMoment,
-    /// In time. Time goes on from one timer to the next, so many times, on clocks that are wrong by so many millionths.
+    /// On time. Time advances from one timer to the next, on clocks that drift.
     InTime {
-        /// How often time goes on.
+        /// How often time may advance.
         moments: u8,
-        /// Each clock is as much too fast or too slow, in all ways. A round number: a timer ends with the next microsecond at
-        /// which all clocks show whole ones.
+        /// The drift in ppm. Every combination of fast and slow clocks is explored. Use a round
+        /// number, because a timer fires at the next moment when all clocks read whole
+        /// microseconds.
         drift: i64,
     },
 }
 
-/// How large a small world is, and what is wrong with it on purpose.
+/// The bounds of a model, and its injected fault.
 #[derive(Clone, Debug)]
 pub struct Bounds<W> {
-    /// What is wanted of each member, one thing after the other. What changes nothing is wanted again later.
+    /// Each node's requests, in order. A request that has no effect is offered again later.
     pub wishes: Vec<Vec<W>>,
-    /// When timers end.
+    /// When timers fire.
     pub timers: Timers,
-    /// Hosts that crash.
+    /// The maximum number of crashes.
     pub crashes: u8,
-    /// Writes that fail, or are said to.
+    /// The maximum number of writes that are reported as failed.
     pub failures: u8,
-    /// When drivers do what there is to do.
+    /// When drivers do the pending work.
     pub driver: Driver,
-    /// A packet that would change nothing if it arrived now is forgotten. Only for members to whom it would never matter later.
+    /// Drop packets that would have no effect now. This is sound only if they cannot matter later.
     pub is_reduced: bool,
-    /// Members that are alike in everything but their number, and want the same. All prints have to name members by
-    /// [`Print::member`](crate::Print::member).
+    /// Symmetric nodes, which differ only in their id and get the same requests. All fingerprints
+    /// must add node ids with [`Print::member`](crate::Print::member).
     pub alike: Members,
-    /// What is broken on purpose. Faults that strike at some writes or packets, at links or at clocks are for storms.
+    /// The injected fault. Those that affect only some writes or packets, or links or clocks, work
+    /// only in simulation.
     pub fault: Fault,
-    /// The only law that counts, if any.
+    /// The only invariant to enforce, if any.
     pub only: Option<&'static str>,
 }
 
@@ -66,7 +68,7 @@ impl<W> Default for Bounds<W> {
 }
 
 impl<W> Bounds<W> {
-    /// Timers end in time, which goes on so many times, on clocks that are wrong by so many millionths.
+    /// The default bounds with [`Timers::InTime`].
     pub fn in_time(moments: u8, drift: i64) -> Self {
         Bounds {
             timers: Timers::InTime { moments, drift },
@@ -76,7 +78,7 @@ impl<W> Bounds<W> {
 }
 
 impl Timers {
-    /// How often time goes on, and by how much clocks are wrong.
+    /// How often time may advance, and the drift in ppm.
     pub(super) const fn in_time(self) -> (u8, i64) {
         match self {
             Timers::InTime { moments, drift } => (moments, drift),
@@ -86,11 +88,12 @@ impl Timers {
 }
 
 impl<W: DeserializeOwned> Bounds<W> {
-    /// What was caught, as a story of the same group: played in a [`World`](crate::World), it breaks the same law.
+    /// Turns a violation into a trace that reproduces it in a [`World`](crate::World) with the same
+    /// cluster.
     ///
     /// # Errors
     ///
-    /// Wishes that cannot be read as they are written.
+    /// A request does not parse back from its serialised form.
     pub fn story(&self, caught: &Caught) -> Result<Story<W>, String> {
         let history: Story<W> = caught.history.join("\n").parse()?;
         Ok(Story {

@@ -1,4 +1,5 @@
-//! What members do about whatever happens to them: computed once by the shipping code, and then looked up.
+//! The model checker's cache of node states, packets and transitions. The real code computes each
+//! transition once.
 
 use std::collections::HashMap;
 
@@ -16,49 +17,49 @@ use crate::process::{Input, Out, Process};
 use crate::search::space::{fold, mix};
 use crate::search::table::Table;
 
-/// What a member does about something.
+/// The outcome of a node's transition.
 pub(super) struct Answer<F> {
     pub(super) host: u32,
     pub(super) sent: Vec<u16>,
     pub(super) facts: Vec<F>,
-    /// It goes beyond the bounds.
+    /// Whether the new state is outside the bounds.
     pub(super) is_beyond: bool,
 }
 
-/// Nothing that can be noticed.
+/// Marks a transition without any observable effect.
 pub(super) const NOTHING: u32 = u32::MAX;
 /// Not computed yet.
 const UNKNOWN: u32 = u32::MAX - 1;
 
-/// What is known of a member as it was met.
+/// Cached data about an interned host state.
 struct Met {
-    /// True time until it wants to be woken.
+    /// The true time until its next timer.
     due_in: Option<u64>,
-    /// By the number of the packet, the place of the answer.
+    /// The index of the transition for each packet id.
     on_packet: Vec<u32>,
 }
 
-/// Everything that was met.
+/// The interned host states and packets, and the memoised transitions.
 pub(super) struct Known<P: Process> {
     pub(super) members: usize,
     plan: P::Plan,
     habit: Habit,
     pub(super) wishes: Vec<Vec<P::Wish>>,
-    /// The names of the members in each renaming.
+    /// The permutations of node ids, for symmetry reduction.
     pub(super) names: Vec<[u8; MEMBERS_MAX]>,
     pub(super) hosts: Vec<Host<P>>,
     met: Vec<Met>,
     host_ids: Table,
     pub(super) packets: Vec<(usize, usize, Vec<u8>)>,
     packet_ids: HashMap<(usize, usize, Vec<u8>), u16>,
-    /// Whom each packet is for.
+    /// For each node, a bitmap of the packets addressed to it.
     pub(super) inboxes: [[u64; WORDS]; MEMBERS_MAX],
     pub(super) answers: Vec<Answer<P::Fact>>,
-    /// The places of the answers to anything but packets.
+    /// The indexes of transitions other than deliveries.
     places: Table,
-    /// Which member each becomes when time passes.
+    /// Maps a host state and an elapsed time to the later host state.
     later: Table,
-    /// For each member and packet its print in each renaming.
+    /// The fingerprint of each host state (and, below, of each packet) under each permutation.
     pub(super) host_prints: Vec<u64>,
     pub(super) packet_prints: Vec<u64>,
     out: Out<P::Fact>,
@@ -105,12 +106,12 @@ impl<P: Process> Known<P> {
         }
     }
 
-    /// When a member wants to be woken, in microseconds of true time from now on.
+    /// The true time until a node's next timer, in microseconds.
     pub(super) fn due_in(&self, state: &State, who: usize) -> Option<u64> {
         self.met[state.hosts[who] as usize].due_in
     }
 
-    /// Words of a state in which packets can stand.
+    /// The words of the packet bitmap that are in use.
     #[inline]
     pub(super) fn words(&self) -> usize {
         self.packets.len().div_ceil(64)
@@ -168,7 +169,7 @@ impl<P: Process> Known<P> {
         next as u16
     }
 
-    /// The place of what a member does about a packet.
+    /// The index of a host's transition on a packet.
     #[inline]
     pub(super) fn on_packet(&mut self, host: u32, who: usize, packet: usize) -> u32 {
         let known = self.met[host as usize].on_packet.get(packet).copied();
@@ -186,7 +187,7 @@ impl<P: Process> Known<P> {
         }
     }
 
-    /// The place of what a member does about anything.
+    /// The index of a host's transition on any action.
     pub(super) fn on_action(&mut self, host: u32, action: Action) -> u32 {
         if let Action::Deliver(who, packet) = action {
             return self.on_packet(host, who.into(), packet.into());
@@ -213,7 +214,7 @@ impl<P: Process> Known<P> {
         place
     }
 
-    /// As in a [`World`](crate::World). False: it cannot happen.
+    /// Applies an action as a [`World`](crate::World) would. Returns false if it is not enabled.
     fn happen(&self, host: &mut Host<P>, action: Action, out: &mut Out<P::Fact>) -> bool {
         let (who, now, habit) = (action.who(), Moment::default(), self.habit);
         let mut packet;
@@ -251,7 +252,7 @@ impl<P: Process> Known<P> {
         if let Some(process) = before.process.as_ref()
             && !matches!(action, Action::Greet(_))
         {
-            // What follows from the disk as it was has been told.
+            // Facts that follow from the previous disk state were already reported.
             let mut told = Vec::new();
             process.testify(&before.disk, &[], &mut told);
             out.facts.retain(|fact| !told.contains(fact));
@@ -277,7 +278,7 @@ impl<P: Process> Known<P> {
         self.answers.len() as u32 - 1
     }
 
-    /// The same members after so much true time.
+    /// Advances every host by `micros` of true time.
     pub(super) fn pass(&mut self, hosts: &mut [u32; MEMBERS_MAX], micros: u64) {
         for (who, id) in hosts.iter_mut().take(self.members).enumerate() {
             let key = moment(*id, micros);
@@ -291,7 +292,7 @@ impl<P: Process> Known<P> {
         }
     }
 
-    /// The clocks of these members are too fast from now on, those of the others too slow.
+    /// Makes the clocks in the bit mask `fast` run fast, and the others slow.
     pub(super) fn set_rates(&mut self, hosts: &mut [u32; MEMBERS_MAX], fast: u8, drift: i64) {
         for (who, id) in hosts.iter_mut().take(self.members).enumerate() {
             let mut host = self.hosts[*id as usize].clone();
@@ -302,7 +303,7 @@ impl<P: Process> Known<P> {
     }
 }
 
-/// All ways in which the members that are alike can change places, the one in which they do not first.
+/// All permutations of the symmetric nodes, starting with the identity.
 fn renamings(members: usize, alike: Members) -> Vec<[u8; MEMBERS_MAX]> {
     let identity: [u8; MEMBERS_MAX] = core::array::from_fn(|me| me as u8);
     let places: Vec<usize> = alike.iter().take_while(|me| *me < members).collect();
@@ -320,9 +321,9 @@ fn renamings(members: usize, alike: Members) -> Vec<[u8; MEMBERS_MAX]> {
     all
 }
 
-/// Names a member after some time.
+/// The cache key of a host state and an elapsed time.
 fn moment(id: u32, micros: u64) -> u64 {
-    // Mixed first: both numbers are small, and pairs of them must not meet.
+    // Both numbers are small, so mix one first to keep pairs from colliding.
     fold(mix(id.into()), micros)
 }
 
