@@ -2,28 +2,31 @@
 //!
 //! # The problem
 //!
-//! Money leaves one database and enters another. Each may refuse, and each may crash at any moment. If the first one makes its part
-//! permanent and the second one refuses, money is gone.
+//! A transfer debits one database and credits another. Either may refuse, or crash at any moment.
+//! If the first commits and the second refuses, money is lost.
 //!
 //! # The idea
 //!
-//! Two phases `[Gray78]`. First every participant says whether it can make its part permanent. One that says yes has stored all that it
-//! needs for both ends, and can do neither on its own any more. Then the coordinator decides, and commits only if all said yes.
+//! The protocol has two phases `[Gray78]`. First each participant votes. Before it votes yes, it
+//! stores what it needs to either commit or roll back, and from then on it may do neither on its
+//! own. Then the coordinator decides, and commits only if all voted yes.
 //!
-//! The price: a participant that said yes and hears nothing more is *in doubt*, and keeps its locks until it knows the outcome. It asks the
-//! coordinator and, if that is silent, the other participants. If all that answer are in doubt as well, they wait for the coordinator, however long that takes.
-//! [`Standing::InDoubt`] says so.
+//! The cost is blocking. A participant that voted yes and hears nothing more is *in doubt*
+//! ([`Standing::InDoubt`]), and holds its locks until it learns the outcome. It asks the
+//! coordinator and, if that is silent, the other participants. If all that answer are in doubt too,
+//! they wait for the coordinator indefinitely.
 //!
-//! # Which rule
+//! # Presumptions
 //!
-//! All must mean the same [`Presumption`]. It decides what is stored and acknowledged, and so what it costs; nothing else differs
-//! `[Mohan86]`. Participants do not care: one machine serves all.
+//! All coordinators must use the same [`Presumption`]. It determines only which records are stored
+//! and which decisions are acknowledged, and so the cost `[Mohan86]`. Participants work with any of
+//! them.
 //!
-//! | | stored before participants are asked | before commit is told | before abort is told | acknowledged | a transaction that nobody knows |
+//! | | stored before `Prepare` | stored before commit is sent | stored before abort is sent | acknowledged | an unknown transaction |
 //! |---|---|---|---|---|---|
-//! | `Nothing` | | the decision | the decision | both | is aborted, which is stored first |
-//! | `Abort` | | the decision | | commit | was aborted |
-//! | `Commit` | that it began | that it is over | | abort | was committed |
+//! | `Nothing` | | the decision | the decision | both | is aborted, and that is stored first |
+//! | `Abort` | | the decision | | commit | is presumed aborted |
+//! | `Commit` | [`Record::Began`] | [`Record::Over`] | | abort | is presumed committed |
 //!
 //! # Which participant
 //!
@@ -53,12 +56,13 @@
 //! [`clocks::Latest`], which needs further readings: call `handle_timeout` every few seconds,
 //! whatever `poll_timeout` says.
 //!
-//! # Without waiting for the coordinator
+//! # Non-blocking commit
 //!
-//! Several coordinators can agree on each decision by Paxos. Then any of them answers the participants in doubt, and a minority may be
-//! gone. That is Paxos Commit: the module `paxos`, behind the feature of that name.
+//! In Paxos Commit, several coordinators agree on each decision by Paxos. Any of them can answer a
+//! participant in doubt, and a minority may fail. See the module `paxos`, behind the feature of
+//! that name.
 //!
-//! Three-phase commit does without Paxos and is wrong as soon as the network is divided: see [`three_phase`].
+//! [`three_phase`] commit needs no Paxos, but is unsafe under a network partition.
 
 mod coordinator;
 mod matter;
@@ -77,7 +81,7 @@ pub use participant::manager::{
 };
 pub use participant::{JoinError, Participant, Promise, Standing, VoteError};
 
-/// Names a transaction, for ever: count and store how far, or draw it at random.
+/// A transaction id, which must never be reused. Take it from a durable counter or at random.
 ///
 /// A [`ResourceManager`] needs numbers that increase.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -85,48 +89,49 @@ pub use participant::{JoinError, Participant, Promise, Standing, VoteError};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Transaction(pub u64);
 
-/// What becomes of a transaction, everywhere.
+/// The outcome of a transaction, which is the same at all participants.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Decision {
-    /// It counts.
+    /// Its changes become permanent.
     Commit,
-    /// It leaves no trace.
+    /// Its changes are rolled back.
     Abort,
 }
 
-/// What a participant says for its part.
+/// A participant's vote.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Vote {
-    /// It can do both: make the part permanent, and undo it, also after a crash.
+    /// It is prepared: it can commit or roll back, even after a crash.
     Yes,
-    /// It has undone its part.
+    /// It has rolled back its work.
     No,
     /// It has changed nothing, and does not care about the outcome.
     ReadOnly,
 }
 
-/// What a transaction has come to that the coordinator does not know any more.
+/// The outcome that a coordinator presumes for a transaction of which it has no record.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Presumption {
-    /// Nothing: it is asked for only if nothing was decided, so that is decided then.
+    /// Presumed nothing. An inquiry means that nothing was decided, so the coordinator decides to
+    /// abort.
     Nothing,
-    /// It was aborted. The usual choice: what fails or only reads costs no write.
+    /// Presumed abort, the usual choice. Aborted and read-only transactions cost it no write.
     Abort,
-    /// It was committed. Saves the acknowledgements where nearly everything is committed, for one
-    /// more write at the beginning. Every participant should be a [`ResourceManager`]: with a plain
-    /// [`Participant`], **work that arrives late can commit alone** unless the caller refuses it, as
+    /// Presumed commit. It saves the acknowledgements of commits, at the cost of one more write at
+    /// the start. Every participant should be a [`ResourceManager`]: with a plain [`Participant`],
+    /// **work that arrives late can commit alone** unless the caller refuses it, as
     /// [`Participant::join`] requires.
     Commit,
 }
 
 impl Presumption {
-    /// Whether the coordinator has to remember this decision until everybody has confirmed it.
+    /// Whether the coordinator must keep this decision until all participants have acknowledged it.
     const fn remembers(self, decision: Decision) -> bool {
         match (self, decision) {
             (Self::Nothing, _) | (Self::Abort, Decision::Commit) => true,
@@ -135,40 +140,41 @@ impl Presumption {
         }
     }
 
-    /// Whether this decision has to be stored before anybody hears of it.
+    /// Whether this decision must be durable before it is sent.
     const fn stores(self, decision: Decision) -> bool {
         matches!((self, decision), (Self::Nothing, _) | (_, Decision::Commit))
     }
 }
 
-/// What they say to each other about a transaction.
+/// A two-phase commit message about one transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Message {
-    /// To a participant: what do you vote? It also answers an inquiry while votes are missing.
+    /// To a participant: a request for its vote. It also answers an inquiry while votes are
+    /// missing.
     Prepare,
-    /// To the coordinator that asked.
+    /// To the coordinator: the reply to `Prepare`.
     Voted(Vote),
     /// To a participant: this is the outcome.
     Decided {
-        /// For ever.
+        /// The final outcome.
         decision: Decision,
-        /// The coordinator wants to hear when it is stored.
+        /// Whether the coordinator wants an acknowledgement once the outcome is stored.
         wants_answer: bool,
     },
     /// To the coordinator: the outcome is stored.
     Acknowledged,
-    /// To a coordinator: what became of it? Only a participant that has voted yes asks this.
+    /// To a coordinator: a request for the outcome, from a participant that has voted yes.
     Inquire,
-    /// To another participant: the same.
+    /// To another participant: a request for the outcome (cooperative termination).
     Ask,
-    /// To a participant that has asked: I do not know either.
+    /// The reply to `Ask` from a participant that does not know the outcome.
     InDoubt,
 }
 
 impl Message {
-    /// Whether it is for the coordinator, where a process is both.
+    /// Whether the message is for the coordinator. Use it in a process that has both roles.
     #[must_use]
     pub const fn is_for_coordinator(&self) -> bool {
         matches!(self, Self::Voted(_) | Self::Acknowledged | Self::Inquire)
@@ -182,25 +188,25 @@ impl Message {
 pub struct Transmit<M = Message> {
     /// The receiver.
     pub to: Member,
-    /// About which transaction.
+    /// The transaction that it concerns.
     pub transaction: Transaction,
     /// What to send.
     pub message: M,
 }
 
-/// Those that a participant asks when it is in doubt.
+/// The nodes that a participant asks when it is in doubt.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Parties {
-    /// The coordinator, or all those that agree by Paxos.
+    /// The coordinator, or all coordinators under Paxos Commit.
     pub coordinators: MemberSet,
     /// The other participants.
     pub participants: MemberSet,
 }
 
-/// Two different outcomes of one transaction, or a commit that not all have agreed to: a process lies, or has forgotten what it stored.
-/// Nothing changed.
+/// A transaction has two different outcomes, or was committed without every vote. Some process is
+/// Byzantine or has lost its stored state. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

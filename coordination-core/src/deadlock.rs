@@ -2,19 +2,20 @@
 //!
 //! # Prevention
 //!
-//! If only the older one may wait for the younger one, or the other way round, there is no circle. That takes an age that all agree on and
-//! that a process keeps when it begins again, such as the hybrid time and the number of its first start: [`wait_die`] and [`wound_wait`]
-//! `[Rosenkrantz78]`. It needs no messages, and ends some processes that waited for nobody in a circle.
+//! If processes may wait only for younger ones, or only for older ones, no cycle can form
+//! `[Rosenkrantz78]`. [`wait_die`] and [`wound_wait`] need a timestamp that all agree on and that a
+//! process keeps when it restarts, such as the hybrid time and the number of its first start. They
+//! send no messages, but abort some processes that were not deadlocked.
 //!
 //! # Detection
 //!
-//! A process that has waited for long sends a probe to those for which it waits, and they pass it on. If it comes back, there is a circle
-//! `[Chandy83]`. But while the probe was on its way, one of them may have given up, or got what it wanted. Then the circle is a phantom,
-//! and a process is ended for nothing.
+//! A process that has waited for long sends a probe to those it waits for, which forward it. If the
+//! probe returns, there is a cycle `[Chandy83]`. But a wait may have ended while the probe was in
+//! flight. The deadlock is then a phantom, and a process would be aborted needlessly.
 //!
-//! Here each wait has a number, which the probe notes. When it has come back, it goes round once more and asks everybody whether that very
-//! wait still lasts, of the one that waits and of the one that keeps it waiting. If all say so, there was a moment between the two rounds
-//! at which all of them waited. So [`Detector`] reports no phantom.
+//! Here each wait has a number, which the probe records. A probe that returns goes round a second
+//! time, and checks at both ends of each edge that the same wait still lasts. If so, all the waits
+//! existed at once between the two rounds. So [`Detector`] reports no phantom deadlocks.
 //!
 //! The highest member of a cycle reports it and gives up. If it is the highest member of several
 //! cycles, it reports one per timeout; giving up all its waits breaks them all.
@@ -42,29 +43,30 @@ mod detector;
 
 pub use detector::{Detector, Probe, Round, Wait};
 
-/// What a process does that wants what another one has.
+/// The verdict of [`wait_die`] on a lock conflict.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum WaitDie {
-    /// It waits.
+    /// The requester waits.
     Wait,
-    /// It gives up all that it has, and begins again with the same age.
+    /// The requester releases its locks, and restarts with the same timestamp.
     Die,
 }
 
-/// What a process does that wants what another one has.
+/// The verdict of [`wound_wait`] on a lock conflict.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum WoundWait {
-    /// It waits.
+    /// The requester waits.
     Wait,
-    /// The other one has to give up all that it has, and begins again with the same age.
+    /// The holder must release its locks, and restarts with the same timestamp.
     Wound,
 }
 
-/// Older processes wait for younger ones, younger ones begin again. The smaller age is the older one; no two processes have the same.
+/// Wait-die: an older requester waits, and a younger one aborts. Timestamps must be unique, and the
+/// smaller one is older.
 #[inline]
 #[must_use]
 pub fn wait_die<A: Ord>(asks: &A, holds: &A) -> WaitDie {
@@ -75,8 +77,8 @@ pub fn wait_die<A: Ord>(asks: &A, holds: &A) -> WaitDie {
     }
 }
 
-/// Younger processes wait for older ones, older ones take what they want. Fewer begin again than with [`wait_die`], but they are told so in
-/// the middle of their work.
+/// Wound-wait: a younger requester waits, and an older one preempts the holder. It aborts fewer
+/// processes than [`wait_die`], but interrupts them in the middle of their work.
 #[inline]
 #[must_use]
 pub fn wound_wait<A: Ord>(asks: &A, holds: &A) -> WoundWait {

@@ -1,20 +1,21 @@
 //! Leader election with the bully and ring algorithms: the member with the highest number leads.
 //! **A network partition produces two leaders.**
 //!
-//! [`Bully`] asks everybody above itself `[GarciaMolina82]`, [`Ring`] passes a message round `[Chang79]`. Both take a member that does not
-//! answer for dead. If only the link to it is cut, it takes the others for dead as well, and each side has a leader. No timeout cures that,
-//! and neither do more messages: `tests/election.rs` shows it, and storms find it within seconds.
+//! [`Bully`] asks all higher members `[GarciaMolina82]`, and [`Ring`] passes a message round a ring
+//! `[Chang79]`. Both assume that a silent member has crashed. In a partition both sides assume
+//! that, and each elects a leader. No timeout or extra message prevents it: `tests/election.rs`
+//! shows the case, and simulation finds it within seconds.
 //!
-//! So an election here has no winner without a [`Token`], greater than those of all winners that it has heard of. Two leaders are possible,
-//! and harmless where a [`Fence`](crate::fence::Fence) guards what they do: the resource takes the one with the greater token. Where there
-//! is nothing to put a fence on, take `raft-core` or the leader of `paxos-core`, for which more than half have to vote, or a
-//! [lock](crate::lock) in a replicated log.
+//! So every winner gets a [`Token`] greater than those of all winners that it knows of. Two leaders
+//! are harmless if a [`Fence`](crate::fence::Fence) guards their work, because the resource accepts
+//! the greater token. If the work cannot be fenced, use a majority-based election (`raft-core`, or
+//! the leader of `paxos-core`) or a [lock](crate::lock) on a replicated log.
 //!
 //! # Deviations
 //!
-//! The leader repeats that it leads, so that the others notice when it is gone. A bid is stored before anybody hears of it, so that no
-//! token is used twice. In the ring, bids are compared, and not numbers of members: after a change that not all have heard of, the member
-//! that knows more wins.
+//! The leader repeats its announcement as a heartbeat. A bid is stored before it is sent, so that
+//! no token is used twice. The ring compares bids instead of member numbers, so after a change that
+//! not all members have seen, the better informed one wins.
 //!
 //! A member whose bid is not stored within one timeout stands aside until it is, so that a hung
 //! disk does not keep the others from electing a leader.
@@ -38,24 +39,24 @@ use crate::fence::Token;
 pub use bully::{Bully, BullyMessage};
 pub use ring::{Ring, RingMessage};
 
-/// A leader, as far as a member has heard.
+/// A member's view of the leader.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Leader {
     /// The member that leads.
     pub member: Member,
-    /// Its epoch. The leader sends it along with whatever it does.
+    /// Its epoch, which it sends as a fencing token with every request.
     pub token: Token,
 }
 
-/// The lowest bits of the number of a grant say who the leader is.
+/// The low bits of a grant number, which hold the leader's member number.
 const MEMBER_BITS: u32 = 6;
 
 impl Leader {
     fn of(token: Token) -> Self {
         let bits = (token.value() >> 1) % (1 << MEMBER_BITS);
-        // All numbers of so many bits are members.
+        // Every value of `MEMBER_BITS` bits is a valid member.
         let member = usize::try_from(bits).ok().and_then(Member::new);
         Self {
             member: member.unwrap_or(Member::FIRST),
@@ -64,7 +65,8 @@ impl Leader {
     }
 }
 
-/// What a member bids that has heard of this: more than everybody has bidden, as far as it knows. `None` if there is nothing more.
+/// A member's next bid, which exceeds every token that it knows. `None` if the tokens are
+/// exhausted.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 fn bid(latest: Option<Token>, me: Member) -> Option<Token> {
     let epoch = latest.map_or(0, |token| token.value() >> 1 >> MEMBER_BITS);

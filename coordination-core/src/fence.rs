@@ -2,20 +2,22 @@
 //!
 //! # The problem
 //!
-//! A lock that is lent for a while cannot keep two processes out of a file. One has the lock and is paused, by its operating system or by a
-//! slow network; its time ends, another one gets the lock and writes; then the first one wakes up and writes too. It had looked whether it
-//! still had the lock, and it had. No clock and no check on its side can prevent that.
+//! A lease alone cannot keep two processes out of a file. The holder checks its lease and is then
+//! paused, by its operating system or a slow network. The lease expires, and another process gets
+//! the lock and writes. Then the first one wakes up and writes too. No check on the holder's side
+//! can prevent that.
 //!
 //! # The idea
 //!
-//! Each grant of a lock carries a [`Token`], and later grants have greater ones. A holder sends its token along with each write, and the
-//! resource refuses what is smaller than the greatest that it has seen `[Burrows06]`. So the resource decides, and it needs no clock.
+//! Each grant of a lock carries a [`Token`], and later grants have greater ones. A holder sends its
+//! token with each write, and the resource rejects tokens below the greatest that it has seen
+//! `[Burrows06]`. This needs no clock.
 //!
-//! Who reads in order to write shows its token with the read as well. Otherwise a late write of the holder before can fall between the two,
-//! while the resource does not know of the new one yet.
+//! In a read-modify-write, send the token with the read too. Otherwise a late write of the previous
+//! holder can land between the two, before the resource has seen the new token.
 //!
-//! The greatest token has to survive a restart of the resource, so it is stored before anything is done with it. A [`Fence`] lets nobody
-//! pass before.
+//! The greatest token must survive a restart of the resource, so a [`Fence`] admits a new token
+//! only once it is stored.
 //!
 //! A fence cannot tell that its mark was lost or replaced by an older one, and would let earlier
 //! holders pass again. Keep the mark on the same storage as the data, with a checksum, and do not
@@ -24,14 +26,14 @@
 //!
 //! # Shared locks
 //!
-//! Holders of a shared lock have tokens of their own, and all of them may pass. So a shared token is compared only with those of exclusive
-//! holders. It says itself which kind it is. A fence cannot count: one that shared the lock before and has lost its place may still pass
-//! beside those that share it now. Where a resource must not be used by more than three at a time, give each of the three places a lock of
-//! its own.
+//! Each holder of a shared lock has its own token, and all of them must pass. So a token records
+//! whether it is shared, and a shared one is compared only with exclusive ones. A fence cannot
+//! count: a former shared holder may still pass beside the current ones. If at most three clients
+//! may use a resource at once, use three separate locks.
 //!
 //! # Bounds
 //!
-//! 32 bytes for each resource, constant time, a write for each new holder.
+//! Each resource needs 32 bytes and one write for each new holder. Calls take constant time.
 
 use core::fmt;
 use core::num::NonZeroU64;
@@ -59,7 +61,7 @@ impl Token {
         }
     }
 
-    /// One number, to be sent or stored in any way.
+    /// The token as a number, for sending or storing.
     #[inline]
     #[must_use]
     pub const fn value(self) -> u64 {
@@ -73,7 +75,7 @@ impl Token {
         self.value() & SHARED != 0
     }
 
-    /// That of the grant with this number, from 1 on. `None` if there are no greater ones.
+    /// The token of a grant, counted from 1. `None` if the tokens are exhausted.
     #[cfg(any(feature = "lock", feature = "election"))]
     pub(crate) const fn of_grant(number: u64, is_shared: bool) -> Option<Self> {
         if number > u64::MAX >> 1 {
@@ -142,7 +144,7 @@ impl Mark {
         is_possible.then_some(Self { latest, exclusive })
     }
 
-    /// The greatest of both.
+    /// The field-wise maximum of two marks.
     fn with(self, other: Self) -> Self {
         Self {
             latest: self.latest.max(other.latest),
@@ -151,7 +153,7 @@ impl Mark {
     }
 }
 
-/// Lets the holder of the lock pass, and nobody that had it before, as far as the resource has heard.
+/// A guard that rejects a token once the resource has seen that of a later holder.
 ///
 /// ```
 /// use coordination_core::fence::{Fence, Mark, Refused, Token};
@@ -175,18 +177,18 @@ pub struct Fence {
     stored: Mark,
 }
 
-/// Do nothing for this request now.
+/// Why a request must not be carried out now.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "nothing may be done under this token"]
 pub enum Refused {
-    /// Somebody else has got the lock since: the sender has lost it, and has to acquire it again.
+    /// Another client has acquired the lock since. The sender must acquire it again.
     Stale {
         /// The greatest token that was seen.
         latest: Token,
     },
-    /// The token is new. Store this, hand it to [`Fence::handle_persisted`], and ask again.
+    /// The token is new. Store this mark, pass it to [`Fence::handle_persisted`], and ask again.
     Unstored(Mark),
 }
 
@@ -202,7 +204,7 @@ impl fmt::Display for Refused {
 impl core::error::Error for Refused {}
 
 impl Fence {
-    /// That of a resource which has stored this.
+    /// Restores a fence from the resource's stored mark.
     #[must_use]
     pub const fn restore(stored: Mark) -> Self {
         Self {
@@ -211,11 +213,12 @@ impl Fence {
         }
     }
 
-    /// Asks whether something may be done now under this token.
+    /// Checks whether a request with this token may be carried out now.
     ///
     /// # Errors
     ///
-    /// [`Refused`]. A new token is noted: from here on those before it are stale. Otherwise nothing changed.
+    /// [`Refused`]. A new token is recorded, which makes earlier ones stale. Otherwise nothing
+    /// changed.
     #[inline]
     pub fn admit(&mut self, token: Token) -> Result<(), Refused> {
         let exclusive = (!token.is_shared()).then_some(token);
@@ -237,7 +240,8 @@ impl Fence {
         }
     }
 
-    /// The resource has stored this mark. Each mark covers those before it, so write them in their order.
+    /// Reports that a mark is durable. Each mark supersedes the earlier ones, so write them in
+    /// order.
     #[inline]
     pub fn handle_persisted(&mut self, mark: Mark) {
         self.stored = self.stored.with(mark);

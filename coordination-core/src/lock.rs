@@ -2,36 +2,40 @@
 //!
 //! # The problem
 //!
-//! A process that has a lock can vanish, so a lock between machines is lent for a while. Somebody has to say when that while is over. All
-//! replicas of the table have to say the same, though their clocks differ and each applies a command at another moment. And a holder can be
-//! paused until long after its time without noticing.
+//! A lock holder can crash, so a distributed lock is a lease that expires. All replicas of the
+//! table must agree on when it does, although their clocks differ and they apply commands at
+//! different moments. And a holder can be paused until long after expiry without noticing.
 //!
 //! # The idea
 //!
-//! Commands bring the time along: each has a [`Stamp`], which the leader of the log puts on it. The table adds up what passed from one
-//! stamp of a leader to its next, and counts nothing between two leaders. So the time of the table is the same on all replicas, it never
-//! runs faster than a clock has measured, and no clocks have to agree. When the leader changes, leases become longer, never shorter.
+//! The leader of the log puts a [`Stamp`] on each command. The table adds up the time between
+//! consecutive stamps of one leader, and counts none across a change of leader. So its time is the
+//! same on all replicas, never runs faster than a real clock, and needs no clock synchronisation. A
+//! change of leader can lengthen a lease, but never shorten it.
 //!
-//! A client that waits has a claim, which is lent for a while too. It repeats its wish, and a client that has vanished leaves the queue.
-//! Locks are granted in the order of the claims. Nobody overtakes, so a writer does not wait for readers that come after it.
+//! A waiting client has a claim, which expires too unless the client repeats its request. So a
+//! crashed client leaves the queue. Locks are granted in FIFO order, and later readers cannot
+//! starve a writer.
 //!
-//! Each grant has a [`Token`] greater than all before. The holder makes a [`Lease`] of it, which gives the token while the time lasts.
-//! There is no function that says "yes, it is yours": that could be wrong a moment later. The [`Fence`](crate::fence::Fence) at the
-//! resource compares tokens, and protects it.
+//! Each grant has a [`Token`] greater than all before. The holder turns the grant into a [`Lease`],
+//! which yields the token until it expires. There is no `is_held` call, because its answer could be
+//! wrong a moment later. The resource is protected by its [`Fence`](crate::fence::Fence), which
+//! compares tokens.
 //!
 //! # Exclusive, shared, counted
 //!
-//! They are one rule: each claim says how many may have the lock at the same time, itself included. See [`Mode`].
+//! One rule covers all three: each claim limits the number of concurrent holders, itself included.
+//! See [`Mode`].
 //!
-//! # Duties of the state machine
+//! # What the caller must ensure
 //!
-//! - Every command calls [`Table::handle_time`] with its stamp, then does what it wants, on all replicas.
-//! - The leader puts the stamp on a command when it proposes it, also if the command comes from
-//!   another machine. It takes the stamp from a [`Stamper`], which corrects a wrong clock.
-//! - The table is part of every snapshot. It is a value: equal logs make equal tables.
-//! - Clients repeat commands whose answer was lost. `raft_core::session` lets each take effect once.
-//! - When [`Stamper::poll_timeout`] says so, the leader proposes a command that brings nothing but the time.
-//! - After each command, [`Table::next_holder`] names the clients that have got a lock and have to be told.
+//! - On every replica, each command first calls [`Table::handle_time`] with its stamp.
+//! - The leader stamps a command when it proposes it, even if the command comes from another
+//!   machine. It takes the stamp from a [`Stamper`], which corrects a wrong clock.
+//! - The table is part of every snapshot. It is deterministic: equal logs give equal tables.
+//! - Clients retry commands whose response was lost. `raft_core::session` deduplicates them.
+//! - When [`Stamper::poll_timeout`] is due, the leader proposes a command with only a stamp.
+//! - After each command, [`Table::next_holder`] names the new holders, which must be notified.
 //! - The table cannot tell that it was lost or restored from a backup. Before it serves again, wait
 //!   for the longest lease to end, and apply [`Table::skip_past`].
 //! - A full table remembers nothing of the clients that it refuses, so it serves them in no order.
@@ -39,17 +43,19 @@
 //! - Snapshots and the log have checksums, and one table serves a cluster.
 //! - Each resource takes tokens from one table only, and no two clients are the same [`Owner`].
 //!   Tokens and commands do not name their cluster, so the transport keeps other clusters out.
+//!   Tokens and commands do not name their cluster, so the transport keeps other clusters out.
 //!
 //! # Elections and queues
 //!
-//! The claims on one lock are the ephemeral, numbered entries of `[Hunt10]`. They vanish with their owner, the first one leads, and
-//! [`Table::predecessor`] names the only other entry that a candidate has to watch. The token of the leader is its epoch.
-//! `examples/leader.rs` does it.
+//! The claims on a lock work like ZooKeeper's ephemeral sequential nodes `[Hunt10]`. They vanish
+//! with their owner, the first one leads, and [`Table::predecessor`] names the only other claim
+//! that a candidate must watch. The leader's token is its epoch. See `examples/leader.rs`.
 //!
 //! # Bounds
 //!
-//! `CLAIMS` claims, held or waiting, of all locks together, with some 40 bytes each. A lock that nobody claims takes nothing. A call looks
-//! at each claim once, and once more for each lease that ends.
+//! The table holds up to `CLAIMS` claims over all locks, held or waiting, at about 40 bytes each.
+//! An unclaimed lock takes no space. A call scans the claims once, and once more for each lease
+//! that ends.
 
 mod lease;
 mod stamper;
@@ -66,23 +72,24 @@ pub use lease::Lease;
 pub use stamper::Stamper;
 pub use status::{Holder, Status};
 
-/// A client that claims locks: the number of its session, say. A client that comes back after a crash is another owner, or late requests of
-/// its earlier life would count as its own.
+/// Identifies a client, for example by its session id. A client that restarts must use a new one,
+/// or late requests of its previous incarnation would count as its own.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Owner(pub u64);
 
-/// How many may have a lock at the same time.
+/// The number of clients that may hold a lock at the same time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Mode {
-    /// Nobody else.
+    /// One holder.
     Exclusive,
-    /// All that share it too.
+    /// Any number of holders.
     Shared,
-    /// So many in all; 0 counts as 1. If claims differ, the smallest number among the holders counts.
+    /// At most this many holders, as for a semaphore; 0 counts as 1. If claims differ, the smallest
+    /// limit among the holders applies.
     Counted(u16),
 }
 
@@ -96,29 +103,30 @@ impl Mode {
     }
 }
 
-/// When a command was put into the log, by the clock of the leader that did it.
+/// The time at which a command was proposed, by the leader's clock.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Stamp {
-    /// Whose clock it is: the term in which it leads. No two leaders have the same, nor one leader before and after a restart.
+    /// The leader's term, which identifies the clock. It must differ between leaders, and across a
+    /// leader's restart.
     pub term: u64,
-    /// What it showed.
+    /// The clock's reading.
     pub at: Instant,
 }
 
-/// A lock that somebody has got.
+/// A granted lock.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Grant<K> {
-    /// Which lock.
+    /// The lock.
     pub lock: K,
     /// Its holder.
     pub owner: Owner,
-    /// The number of the grant.
+    /// The fencing token.
     pub token: Token,
-    /// For how long, from the command on that is answered with this.
+    /// The lease's duration, from the command that returned this grant.
     pub time: Duration,
 }
 
@@ -131,19 +139,20 @@ pub struct Grant<K> {
 pub enum Standing<K> {
     /// The lock is granted. Make a [`Lease`] of the grant that [`Table::acquire`] returns.
     Granted(Grant<K>),
-    /// Others are before it. Acquire it again before the time of the claim is over, to keep the place.
+    /// Other claims come first. Call `acquire` again before the claim expires, to stay in the
+    /// queue.
     Waits,
 }
 
-/// Why there is no claim. Nothing changed.
+/// Why a claim was refused. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum AcquireError {
     /// The table has no room for another claim. Try again later.
     Full,
-    /// This owner has claimed the lock in another mode, and has to release it first: two that both keep a shared lock and wait for the
-    /// exclusive one would wait for ever.
+    /// This owner has claimed the lock in another mode, and must release it first. Two shared
+    /// holders that both waited for an upgrade would deadlock.
     OtherMode,
 }
 
@@ -158,7 +167,7 @@ impl fmt::Display for AcquireError {
 
 impl core::error::Error for AcquireError {}
 
-/// No lock is held under this token any more: it was released, or its time was over. Nothing changed.
+/// The lock of this token was released or has expired. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -198,7 +207,7 @@ struct Claim<K> {
     limit: u16,
     token: Option<Token>,
     time: Duration,
-    /// Until then in the time of the table.
+    /// Its expiry, in the table's time.
     until: Duration,
 }
 
@@ -249,11 +258,11 @@ impl<K: Copy + Eq> Claim<K> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Table<K, const CLAIMS: usize> {
-    /// In the order in which they came. Of one lock, those that hold it stand before those that wait.
+    /// In order of arrival. For each lock, the holders precede the waiters.
     claims: Vec<Claim<K>, CLAIMS>,
-    /// So many there were.
+    /// The number of the latest grant.
     grants: u64,
-    /// What all leaders together have measured.
+    /// The table's time: the sum of what all leaders have measured.
     elapsed: Duration,
     latest: Stamp,
 }
@@ -273,7 +282,7 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         }
     }
 
-    /// A command of the log was stamped then. Leases end, and those whose turn it is get their locks.
+    /// Advances the time to a command's stamp. Leases expire, and the next waiters get their locks.
     ///
     /// The table believes every stamp, so take stamps from a [`Stamper`].
     pub fn handle_time(&mut self, stamp: Stamp) {
@@ -284,13 +293,14 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         } else {
             self.latest = stamp;
         }
-        // The latest first: a client that waits and has vanished leaves before its turn can come.
+        // Remove the newest first, so that an expired waiter is not granted the lock.
         while let Some(claim) = self.find_last(|claim, elapsed| claim.until <= elapsed) {
             self.remove(claim.lock, claim.owner);
         }
     }
 
-    /// Claims a lock for `time`, or keeps the claim for as long from now on: a client that waits repeats this, and a holder may.
+    /// Claims a lock for `time`, or extends an existing claim to `time` from now. A waiting client
+    /// must repeat this call, and a holder may.
     ///
     /// A shorter `time` shortens the claim, so a holder drops its earlier [`Lease`] before it asks
     /// for one.
@@ -327,7 +337,7 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         Ok(claim.map_or(Standing::Waits, Claim::standing))
     }
 
-    /// Keeps a lock for as long from now on as it was claimed for.
+    /// Extends a held lock by its original duration, counted from now.
     ///
     /// # Errors
     ///
@@ -339,10 +349,10 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         claim.grant().ok_or(Stale)
     }
 
-    /// Gives a lock back.
+    /// Releases a lock.
     ///
-    /// A wish for the same lock can overtake this on its way, and is answered with the old grant. So a client takes no lease with a token
-    /// that it has released, but releases it again.
+    /// A later `acquire` can overtake this command and return the old grant. A client must not make
+    /// a lease from a token that it has released, and should release it again.
     ///
     /// # Errors
     ///
@@ -373,15 +383,16 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         Ok(())
     }
 
-    /// An owner is gone for good: its session has ended. All that it claims is free.
+    /// Removes all claims of an owner whose session has ended.
     pub fn handle_vanished(&mut self, owner: Owner) {
         while let Some(claim) = self.find_last(|claim, _| claim.owner == owner) {
             self.remove(claim.lock, owner);
         }
     }
 
-    /// When the leader of this term shall propose a command with nothing but the time, by its own clock: a lease ends then. One at a time
-    /// is enough. A new leader does so at once, for only then time goes on.
+    /// When the leader of `term` should propose a command with only a stamp, because a lease
+    /// expires. One in flight is enough. For a new leader it is due at once, because only its first
+    /// stamp restarts the table's time.
     ///
     /// The result is in the time of the stamps. With a [`Stamper`], use [`Stamper::poll_timeout`].
     #[must_use]
@@ -394,7 +405,8 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         Some(self.latest.at.saturating_add(left))
     }
 
-    /// Whose claim on this lock stands right before that of `owner`, which has nobody else to watch. `None` if it is the first.
+    /// The owner of the claim just before that of `owner`, which is the only one to watch. `None`
+    /// if `owner` is first.
     #[must_use]
     pub fn predecessor(&self, lock: K, owner: Owner) -> Option<Owner> {
         let mut before = None;
@@ -421,7 +433,7 @@ impl<K: Copy + Eq, const CLAIMS: usize> Table<K, CLAIMS> {
         self.grant(lock);
     }
 
-    /// Grants a lock to those that wait, in their order, up to the first that does not fit.
+    /// Grants a lock to its waiters in order, until one exceeds the limit.
     fn grant(&mut self, lock: K) {
         let (mut holders, mut limit) = (0_u16, u16::MAX);
         for claim in self.claims.iter_mut().filter(|claim| claim.lock == lock) {

@@ -2,22 +2,23 @@
 //!
 //! # The problem
 //!
-//! A journey is a flight, a hotel and a card payment, in three services that know nothing of each other. None of them keeps its rooms
-//! locked until the others have made up their minds, so there is no atomic commit. If the payment fails, flight and hotel are booked all
-//! the same.
+//! A trip needs a flight, a hotel and a card payment, from three independent services. None of them
+//! holds locks while the others decide, so there is no atomic commit. If the payment fails, the
+//! flight and the hotel are still booked.
 //!
 //! # The idea
 //!
-//! Each step is permanent at once, and has a compensation `[GarciaMolina87]`. If a step fails, those before it are compensated in reverse
-//! order. Others see the steps in between: all or nothing holds at the end, not on the way.
+//! Each step commits at once, and has a compensation `[GarciaMolina87]`. If a step fails, the
+//! earlier ones are compensated in reverse order. A saga is all-or-nothing at its end, but not
+//! isolated: intermediate states are visible.
 //!
-//! Most engines go wrong at the edges:
+//! Three edge cases need care:
 //!
-//! - *A step whose outcome is unknown*, because its answer was lost, is neither done nor failed. Here it has an [`Outcome`] of its own, and
-//!   it is compensated.
-//! - *A compensation that fails* leaves something behind. Here the saga is [stuck](State::Stuck) then, where everybody can see it, and goes
-//!   on when somebody has mended it.
-//! - *A crash* in the middle of a step: that it begins is stored before, so it is asked for again, or compensated.
+//! - *A step whose reply was lost* has neither succeeded nor failed. It has its own [`Outcome`],
+//!   and is compensated.
+//! - *A compensation that fails* leaves an effect behind. The saga is then visibly
+//!   [stuck](State::Stuck) until an operator has repaired the cause.
+//! - *A crash during a step.* The start of a step is stored first, so it is retried or compensated.
 //!
 //! # Which one
 //!
@@ -25,11 +26,11 @@
 //! cancelled. [`Saga`] is its core, for callers that have their own timeouts. In a [`choreography`]
 //! each service knows only the one before and the one after it.
 //!
-//! # Duties of the services
+//! # What the services must ensure
 //!
-//! A [`Barrier`] keeps the first three.
+//! A [`Barrier`] ensures the first three.
 //!
-//! - A step that is asked for again is done once, and answered as before.
+//! - A repeated step runs once, and gets the same reply.
 //! - A compensation can overtake its step, after a timeout or a cancellation. It then has nothing to
 //!   undo and reports [`Outcome::Done`], and the step is refused when it comes.
 //! - A step that reports [`Outcome::NoEffect`] has had none, and no earlier attempt can still have one.
@@ -52,7 +53,7 @@ use core::fmt;
 pub use barrier::{Admission, Barrier};
 pub use orchestrator::{Orchestrator, OtherSteps, Progress, Retries};
 
-/// What came of a step or of a compensation.
+/// The result of a step or a compensation.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -62,35 +63,36 @@ pub enum Outcome {
     /// It was refused, and has changed nothing, in no earlier attempt either. For a compensation
     /// this means that the effect of the step **remains**, so the saga is stuck.
     NoEffect,
-    /// Nobody can tell: no answer came in time.
+    /// The result is unknown, because no reply came in time.
     Unknown,
 }
 
-/// What a service is to do now. Steps count from 0.
+/// The next action for a service. Steps count from 0.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Task {
-    /// This step.
+    /// Run this step.
     Act(u16),
-    /// Take back this step, if it was done.
+    /// Compensate this step, if it took effect.
     Compensate(u16),
 }
 
-/// How far a saga is. This is also what is stored of it.
+/// The progress of a saga, which is also its stored state.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum State {
-    /// This step is being done. All before it are.
+    /// This step is running, and all earlier ones are done.
     Acting(u16),
-    /// This step is being taken back. Nothing is left of those after it.
+    /// This step is being compensated, and no later one has an effect.
     Compensating(u16),
-    /// This step could not be taken back. Somebody has to look at it, and then [`retry`](Saga::retry).
+    /// This step's compensation failed. An operator must repair the cause and call
+    /// [`retry`](Saga::retry).
     Stuck(u16),
     /// All steps are done.
     Done,
-    /// Nothing is left of any step.
+    /// No step has any remaining effect.
     Undone,
 }
 
@@ -109,7 +111,7 @@ impl fmt::Display for TooLate {
 
 impl core::error::Error for TooLate {}
 
-/// The saga does not wait for help. Nothing changed.
+/// The saga is not stuck. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -153,12 +155,12 @@ pub struct Saga {
     steps: u16,
     state: State,
     is_stored: bool,
-    /// Somebody is at it.
+    /// Whether `poll_task` has returned the current task.
     is_given: bool,
 }
 
 impl Saga {
-    /// One with so many steps, of which none is done.
+    /// Creates a saga with this number of steps.
     #[must_use]
     pub const fn new(steps: u16) -> Self {
         Self {
@@ -173,8 +175,9 @@ impl Saga {
         }
     }
 
-    /// After a restart: the same number of steps, and the latest state that was stored. What was under way is given out again; if the
-    /// service cannot be asked what became of it, the outcome is [`Outcome::Unknown`].
+    /// Restores a saga from its number of steps and its latest stored state. The task that was in
+    /// flight is issued again. If the service cannot be asked for its result, report
+    /// [`Outcome::Unknown`].
     ///
     /// If the stored state names a step that is not among `steps`, the saga is
     /// [`Stuck`](State::Stuck), also after a [`retry`](Self::retry). It gives out no task and leaves
@@ -194,7 +197,7 @@ impl Saga {
         }
     }
 
-    /// What came of a task. Only that of the present one counts, and once.
+    /// Reports the outcome of the current task. Duplicates and outcomes of other tasks are ignored.
     pub fn handle_outcome(&mut self, task: Task, outcome: Outcome) {
         if self.is_given && self.task() == Some(task) {
             self.become_next(self.after(task, outcome));
@@ -219,7 +222,7 @@ impl Saga {
         }
     }
 
-    /// The compensation that has failed can be tried again: somebody has removed the cause.
+    /// Retries the failed compensation, after an operator has removed the cause.
     ///
     /// # Errors
     ///
@@ -240,12 +243,12 @@ impl Saga {
         (!self.is_stored).then_some(self.state)
     }
 
-    /// This state is stored.
+    /// Reports that this state is durable.
     pub fn handle_persisted(&mut self, stored: State) {
         self.is_stored |= stored == self.state;
     }
 
-    /// What is to be done now, once.
+    /// The task to run now. Each is returned once.
     pub fn poll_task(&mut self) -> Option<Task> {
         if self.is_given || !self.is_stored {
             return None;
@@ -255,7 +258,7 @@ impl Saga {
         Some(task)
     }
 
-    /// How far it is, for sure. `None` while that is being stored.
+    /// The stored state, or `None` while a write is pending.
     #[must_use]
     pub fn state(&self) -> Option<State> {
         self.is_stored.then_some(self.state)

@@ -1,4 +1,4 @@
-//! The process that decides.
+//! The two-phase commit coordinator.
 
 #[cfg(feature = "paxos")]
 mod for_paxos;
@@ -20,22 +20,23 @@ pub use operator::{ForgetError, Pending};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Record {
-    /// It has begun, with these participants. Without a decision it is aborted.
+    /// The transaction has begun with these participants. Without a later record, recovery aborts
+    /// it.
     Began(Transaction, MemberSet),
-    /// The decision, and the participants that have to confirm it.
+    /// The decision, and the participants that must acknowledge it.
     Decided(Transaction, MemberSet, Decision),
-    /// Nothing has to be known of it any more: what was stored of it can go.
+    /// The transaction has ended, and its records can be deleted.
     Over(Transaction),
 }
 
-/// Why there is no such transaction. Nothing changed.
+/// Why a transaction could not begin. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum BeginError {
-    /// So many are under way already. Try again later.
+    /// Too many transactions are in flight. Try again later.
     Full,
-    /// It has begun before: names are used once.
+    /// The transaction id is already in use.
     Known,
     /// It has no participants.
     Nobody,
@@ -69,12 +70,12 @@ impl core::error::Error for TooLate {}
 
 /// A two-phase commit coordinator that decides up to `TRANSACTIONS` transactions at a time.
 ///
-/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
+/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted).
-/// - *The application wants*: [`begin`](Self::begin), [`abort`](Self::abort).
-/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
-/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`decision`](Self::decision).
+/// - *Commands*: [`begin`](Self::begin), [`abort`](Self::abort).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
+/// - *Queries*: [`decision`](Self::decision).
 /// - *For operators*: [`transactions`](Self::transactions), [`forget`](Self::forget),
 ///   [`set_retired`](Self::set_retired).
 ///
@@ -125,12 +126,13 @@ pub struct Coordinator<const TRANSACTIONS: usize> {
     /// The participants that get no presumed answers.
     retired: MemberSet,
     matters: Vec<Matter, TRANSACTIONS>,
-    /// To a participant that has asked. If it is lost, the participant asks again.
+    /// The pending reply to an inquiry. If it is lost, the participant asks again.
     answer: Option<Transmit>,
 }
 
 impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
-    /// One with nothing to decide. A participant that does not answer is asked again after `patience`: a few round trips with a write each.
+    /// Creates a coordinator without transactions. `patience` is the retransmission timeout, and
+    /// should cover a few round trips with a write each.
     #[must_use]
     pub fn new(presumption: Presumption, patience: Duration) -> Self {
         Self {
@@ -145,11 +147,12 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         }
     }
 
-    /// After a restart: this was stored. Give the records in their order, or only the latest of each transaction.
+    /// Replays a stored record after a restart. Pass all records in order, or only the latest of
+    /// each transaction.
     ///
     /// # Errors
     ///
-    /// [`Full`]: there are more than there is room. Without this one the coordinator must not go on.
+    /// [`Full`] if the table has no room. The coordinator must not run without this record.
     pub fn recover(&mut self, now: Instant, stored: Record) -> Result<(), Full> {
         let (transaction, participants, decision) = match stored {
             Record::Began(transaction, participants) => {
@@ -164,7 +167,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             }
         };
         let mut matter = Matter::new(transaction, participants, now);
-        // Nobody has to confirm it, so somebody may only have asked.
+        // A record without participants may stem from an inquiry alone.
         matter.is_own = !participants.is_empty();
         matter.become_telling(now, &self.rules, decision);
         self.insert(matter)?;
@@ -172,7 +175,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         Ok(())
     }
 
-    /// Begins a transaction: all participants are asked for their votes. Without all of them it is aborted at `until`.
+    /// Begins a transaction by asking all participants to vote. It aborts at `until` if a vote is
+    /// missing.
     ///
     /// A participant that is asked before it has joined votes no, so send the work first. The
     /// coordinator keeps no queue: after [`BeginError::Full`], retry requests in their order of
@@ -205,7 +209,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         self.insert(matter).map_err(|Full| BeginError::Full)
     }
 
-    /// Decides that nothing comes of it.
+    /// Aborts an undecided transaction.
     ///
     /// # Errors
     ///
@@ -221,7 +225,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         Ok(())
     }
 
-    /// A message has arrived. A late or repeated one does no harm.
+    /// Handles a message. Late or duplicate ones are harmless.
     pub fn handle_message(
         &mut self,
         now: Instant,
@@ -247,7 +251,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         }
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         let (now, rules) = (self.observe(now), self.rules);
         for matter in &mut self.matters {
@@ -263,15 +267,16 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         }
     }
 
-    /// This record is stored; records of one transaction in the order in which they were given.
+    /// Reports that a record is durable. Store the records of one transaction in the order given.
     ///
-    /// If the medium holds the other decision already, hand that back: what is stored counts.
+    /// If storage already holds the opposite decision, pass that one, because the stored decision
+    /// wins.
     pub fn handle_persisted(&mut self, now: Instant, stored: Record) {
         let now = self.observe(now);
         self.on_persisted(now, stored);
     }
 
-    /// `now` is the time that counts, and no new reading of the clock.
+    /// Like `handle_persisted`, but `now` is an already corrected time and not a new clock reading.
     pub(super) fn on_persisted(&mut self, now: Instant, stored: Record) {
         let rules = self.rules;
         let (Record::Began(transaction, _)
@@ -295,8 +300,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         }
     }
 
-    /// What has to be stored next. The same again, until [`handle_persisted`](Self::handle_persisted) has it or something later has taken
-    /// its place.
+    /// The next record to store. It is repeated until [`handle_persisted`](Self::handle_persisted)
+    /// confirms it or a later record supersedes it.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Record> {
         self.matters.iter().find_map(|it| it.record(&self.rules))
@@ -329,7 +334,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         })
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let mut next = self.latest.poll_timeout();
@@ -343,14 +348,16 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         next
     }
 
-    /// What was decided of a transaction that began here, once it is stored, and as long as there is room to remember it.
+    /// The decision on a transaction that began here, from when it is final until its slot is
+    /// reused.
     #[must_use]
     pub fn decision(&self, transaction: Transaction) -> Option<Decision> {
         let mut matters = self.matters.iter().filter(|it| it.is_own);
         matters.find(|it| it.transaction == transaction)?.decision()
     }
 
-    /// The time that counts. When the clock is corrected, all timers move back with it.
+    /// Takes a clock reading and returns the current time. A clock correction moves all timers
+    /// back.
     #[inline(never)]
     pub(super) fn observe(&mut self, now: Instant) -> Instant {
         if let Reading::Corrected { by } = self.latest.observe(now) {
@@ -368,7 +375,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         matters.find(|it| it.transaction == transaction)
     }
 
-    /// Takes the place of what is known of the transaction, or else that of one that is over for the longest time.
+    /// Inserts a transaction, replacing its earlier entry or, in a full table, the oldest finished
+    /// one.
     fn insert(&mut self, matter: Matter) -> Result<(), Full> {
         let leaves = match self.find(matter.transaction) {
             Some(_) => Some(matter.transaction),
@@ -409,8 +417,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         if vote == Vote::No {
             matter.become_deciding(now, &rules, Decision::Abort);
         } else if matter.missing.is_empty() {
-            // Nothing was changed anywhere, so nothing has to be known of it. But a stored `Began`
-            // means an abort until it is deleted.
+            // A read-only transaction needs no record, except that a stored `Began` means an abort
+            // until it is deleted.
             if matter.participants.is_empty() && rules.presumption != Presumption::Commit {
                 matter.phase = Phase::Over(Decision::Commit);
             } else {
@@ -419,7 +427,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         }
     }
 
-    /// A participant has voted yes, and has not heard of the outcome.
+    /// Handles an inquiry from a participant in doubt.
     fn on_inquire(&mut self, now: Instant, from: Member, transaction: Transaction) {
         let rules = self.rules;
         let is_retired = self.retired.contains(from);
@@ -429,22 +437,23 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                     // Another `Prepare` shows that this coordinator still collects votes.
                     matter.unsent.insert(from);
                 }
-                // Without a decision, it will be told.
+                // If there is no decision yet, the participant gets it later.
                 let Some(decision) = matter.decision() else {
                     return;
                 };
                 decision
             }
-            // An operator may have had the real outcome forgotten.
+            // An operator may have made the coordinator forget the real outcome.
             Some(_) => return,
             None if is_retired => return,
             None => match rules.presumption {
                 Presumption::Nothing => {
-                    // It is told once, and need not confirm it: this may be a late copy of its question.
+                    // Reply once and expect no acknowledgement, because the inquiry may be a late
+                    // duplicate.
                     let mut matter = Matter::new(transaction, MemberSet::EMPTY, now);
                     matter.become_deciding(now, &rules, Decision::Abort);
                     (matter.unsent, matter.is_own) = (MemberSet::single(from), false);
-                    // Without room it asks again.
+                    // If the table is full, the participant asks again.
                     return self.insert(matter).unwrap_or(());
                 }
                 Presumption::Abort => Decision::Abort,

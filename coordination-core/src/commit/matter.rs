@@ -1,4 +1,4 @@
-//! A transaction, as its coordinator sees it.
+//! The coordinator's state for one transaction.
 
 use clocks::{Duration, Instant};
 use quorum::MemberSet;
@@ -8,15 +8,15 @@ use super::{Decision, Presumption, Record, Transaction};
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Phase {
-    /// That it begins has to be stored before anybody is asked.
+    /// The `Began` record must be stored before `Prepare` is sent.
     Beginning,
     Asking,
-    /// This has to be stored before anybody hears of it.
+    /// The decision must be stored before it is sent.
     Deciding(Decision),
     Telling(Decision),
-    /// All have confirmed it, so it can be forgotten.
+    /// All participants have acknowledged, so the record can be deleted.
     Forgetting(Decision),
-    /// Kept for those that ask, while there is room.
+    /// Finished, and kept to answer inquiries until the slot is needed.
     Over(Decision),
 }
 
@@ -24,18 +24,18 @@ pub(super) enum Phase {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Matter {
     pub(super) transaction: Transaction,
-    /// Those that the decision concerns.
+    /// The participants that need the decision.
     pub(super) participants: MemberSet,
-    /// Whose vote or confirmation is missing.
+    /// The participants whose vote or acknowledgement is missing.
     pub(super) missing: MemberSet,
-    /// Those that are to be sent the question or the decision now.
+    /// The participants to which `Prepare` or the decision is due.
     pub(super) unsent: MemberSet,
     pub(super) phase: Phase,
-    /// When it asks or tells again.
+    /// When to retransmit.
     pub(super) timer: Instant,
-    /// When it has to be decided.
+    /// The deadline for the votes.
     pub(super) until: Instant,
-    /// It was begun here. Otherwise somebody has asked for it.
+    /// Whether it began here. Otherwise an inquiry created this entry.
     pub(super) is_own: bool,
 }
 
@@ -80,7 +80,8 @@ impl Matter {
         self.maybe_over(rules);
     }
 
-    /// It is over when all were told the decision, and have confirmed it if they have to.
+    /// Finishes once all participants were sent the decision and, if required, have acknowledged
+    /// it.
     pub(super) fn maybe_over(&mut self, rules: &Rules) {
         if let Phase::Telling(decision) = self.phase
             && self.unsent.is_empty()
@@ -98,14 +99,14 @@ impl Matter {
         self.timer = now.saturating_add(patience);
     }
 
-    /// Frees the place of a transaction that waits only for that.
+    /// Frees the slot of a transaction that only waited for its record to be deleted.
     pub(super) const fn mark_forgotten(&mut self) {
         if let Phase::Forgetting(decision) = self.phase {
             self.phase = Phase::Over(decision);
         }
     }
 
-    /// The decision, once it may be told.
+    /// The decision, once it may be sent.
     pub(super) const fn decision(&self) -> Option<Decision> {
         match self.phase {
             Phase::Telling(decision) | Phase::Forgetting(decision) | Phase::Over(decision) => {
@@ -119,7 +120,7 @@ impl Matter {
         matches!(self.phase, Phase::Over(_))
     }
 
-    /// What has to be stored before it goes on.
+    /// The record that must be stored before the transaction can advance.
     pub(super) const fn record(&self, rules: &Rules) -> Option<Record> {
         let (transaction, participants) = (self.transaction, self.participants);
         match self.phase {

@@ -1,4 +1,4 @@
-//! A machine that has a part in transactions.
+//! The two-phase commit participant.
 
 pub(super) mod manager;
 mod values;
@@ -15,14 +15,14 @@ pub use values::{JoinError, Promise, Standing, VoteError};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Phase {
     Working,
-    /// It would vote yes, and was not asked yet.
+    /// The work is done, but `Prepare` has not arrived yet.
     Ready,
-    /// Yes, as soon as that is stored.
+    /// It votes yes once `Prepared` is stored.
     Voting,
     Prepared,
-    /// As soon as that is stored it is over.
+    /// The decision is being stored.
     Deciding(Decision),
-    /// `None`: it only read. Kept for those that ask, while there is room.
+    /// Finished, or read-only if `None`. It is kept to answer peers until the slot is needed.
     Over(Option<Decision>),
 }
 
@@ -34,14 +34,14 @@ struct Part {
     phase: Phase,
     /// It may have stored `Prepared`, which the storage still says while a decision is being stored.
     may_be_prepared: bool,
-    /// The coordinator that waits for the vote, or to hear that the decision is stored.
+    /// The coordinator that waits for the vote or the acknowledgement.
     asked: Option<Member>,
     /// The coordinator that has shown since the last inquiry that it still collects votes.
     collector: Option<Member>,
-    /// Those that are to be asked now for the outcome.
+    /// The nodes to which an inquiry is due.
     unsent: Parties,
     uncertain: MemberSet,
-    /// While it works, when it has had enough; in doubt, when it asks again.
+    /// The deadline of the work or, in doubt, the time of the next inquiry.
     timer: Instant,
 }
 
@@ -92,21 +92,22 @@ impl Part {
 
 /// Takes part in up to `TRANSACTIONS` transactions at a time, whatever the coordinator presumes.
 ///
-/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
+/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted).
-/// - *The application wants*: [`join`](Self::join), [`vote`](Self::vote).
-/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
-/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`standing`](Self::standing), [`transactions`](Self::transactions).
+/// - *Commands*: [`join`](Self::join), [`vote`](Self::vote).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
+/// - *Queries*: [`standing`](Self::standing), [`transactions`](Self::transactions).
 ///
 /// It relies on the caller never to [`join`](Self::join) a transaction twice or too late.
 /// [`ResourceManager`](super::ResourceManager) enforces that itself, and lets an operator force an
 /// outcome. Prefer it if your transaction numbers increase.
 ///
-/// After each of the first two kinds ask for what it wants and needs. What [`poll_persist`](Self::poll_persist) gives is also how the
-/// application learns the outcome. After a restart hand each stored promise to [`recover`](Self::recover).
+/// After each input or command, call the `poll_` methods. [`poll_persist`](Self::poll_persist) is
+/// also how the application learns the outcome. After a restart, pass each stored promise to
+/// [`recover`](Self::recover).
 ///
-/// Some 70 bytes for each transaction. A call looks at each of them.
+/// A transaction takes about 70 bytes, and each call scans all of them.
 #[doc(alias = "cohort")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -114,12 +115,13 @@ pub struct Participant<const TRANSACTIONS: usize> {
     patience: Duration,
     latest: Latest,
     parts: Vec<Part, TRANSACTIONS>,
-    /// To a member that has asked. If it is lost, the member asks again.
+    /// The pending reply. If it is lost, the other node asks again.
     answer: Option<Transmit>,
 }
 
 impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
-    /// A participant without transactions. `patience` is a few round trips with a write each.
+    /// Creates a participant. The timeout `patience` should cover a few round trips with a write
+    /// each.
     ///
     /// In doubt, it asks the coordinator after each `patience`. If that does not answer within
     /// another `patience`, or after a restart, it asks all [`Parties`]. A peer that has not voted yet
@@ -134,11 +136,12 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         }
     }
 
-    /// After a restart: this was stored, and nothing later about the same transaction. Work that had not been voted on is lost; undo it.
+    /// Restores the latest stored promise of a transaction after a restart. Work that had not been
+    /// voted on is lost, and the caller must roll it back.
     ///
     /// # Errors
     ///
-    /// [`Full`]: there are more promises than there is room. Without this one the participant must not go on.
+    /// [`Full`] if the table has no room. The participant must not run without this promise.
     pub fn recover(&mut self, now: Instant, stored: Promise) -> Result<(), Full> {
         let (transaction, parties, phase) = match stored {
             Promise::Prepared(transaction, parties) => (transaction, parties, Phase::Prepared),
@@ -169,8 +172,8 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
     /// the transaction has arrived, or the late work may commit alone.
     /// [`ResourceManager`](super::ResourceManager) enforces both rules.
     ///
-    /// Pass the reading that `until` rests on to [`handle_timeout`](Self::handle_timeout) first, so
-    /// that a wrong one can be corrected.
+    /// Pass the clock reading from which `until` was computed to
+    /// [`handle_timeout`](Self::handle_timeout) first, so that a wrong one can be corrected.
     ///
     /// # Errors
     ///
@@ -198,7 +201,8 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         self.insert(part).map_err(|Full| JoinError::Full)
     }
 
-    /// The work is done, or cannot be done. After [`Vote::Yes`] there is no way back but the decision.
+    /// Casts this participant's vote. After [`Vote::Yes`], only the decision can roll the work
+    /// back.
     ///
     /// # Errors
     ///
@@ -210,7 +214,8 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         }
         let asked = part.asked;
         match vote {
-            // Without a word of the coordinator it must not promise anything: if a commit is presumed, only then the begin is stored.
+            // Do not prepare before `Prepare` arrives. Under presumed commit, only that shows that
+            // the coordinator has stored `Began`.
             Vote::Yes if asked.is_none() => part.phase = Phase::Ready,
             Vote::Yes => part.phase = Phase::Voting,
             Vote::No => part.become_deciding(Decision::Abort, None),
@@ -222,7 +227,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         Ok(())
     }
 
-    /// A message has arrived. A late or repeated one is `Ok` and does no harm.
+    /// Handles a message. Late or duplicate ones are harmless, and return `Ok`.
     ///
     /// # Errors
     ///
@@ -258,7 +263,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         Ok(())
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         let now = self.observe(now);
         let patience = self.patience.max(Duration::from_micros(1));
@@ -271,8 +276,8 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         }
     }
 
-    /// This promise is stored, with all that it means. Promises about one transaction have to be stored in the order in which they were
-    /// given.
+    /// Reports that a promise and its effects on the data are durable. Store the promises of one
+    /// transaction in the order given.
     pub fn handle_persisted(&mut self, now: Instant, stored: Promise) {
         let (now, patience) = (self.observe(now), self.patience);
         let (Promise::Prepared(transaction, _) | Promise::Decided(transaction, _)) = stored;
@@ -291,8 +296,8 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         }
     }
 
-    /// What has to be stored next. The same again, until [`handle_persisted`](Self::handle_persisted) has it or something later has taken
-    /// its place.
+    /// The next promise to store. It is repeated until [`handle_persisted`](Self::handle_persisted)
+    /// confirms it or a later one supersedes it.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Promise> {
         self.parts.iter().find_map(|part| match part.phase {
@@ -308,7 +313,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
             return Some(answer);
         }
         self.parts.iter_mut().find_map(|part| {
-            // Both rest on what is stored.
+            // Both replies depend on a completed write.
             let answer = match part.phase {
                 Phase::Prepared => Some(Message::Voted(Vote::Yes)),
                 Phase::Over(_) => Some(Message::Acknowledged),
@@ -337,7 +342,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         })
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let mut next = self.latest.poll_timeout();
@@ -363,7 +368,8 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         open.map(|part| (part.transaction, part.standing()))
     }
 
-    /// The time that counts. When the clock is corrected, all timers move back with it.
+    /// Takes a clock reading and returns the current time. A clock correction moves all timers
+    /// back.
     #[inline(never)]
     fn observe(&mut self, now: Instant) -> Instant {
         if let Reading::Corrected { by } = self.latest.observe(now) {
@@ -380,8 +386,9 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         parts.find(|part| part.transaction == transaction)
     }
 
-    /// Takes the place of what is known of the transaction, or else that of one that is over for the longest time.
-    // The coordinator does the same in its table. One function for both takes 600 bytes more of a Cortex-M0's flash in each.
+    /// Inserts a transaction, replacing its earlier entry or, in a full table, the oldest finished
+    /// one.
+    // The coordinator has the same code. Sharing it costs each 600 bytes of flash on a Cortex-M0.
     fn insert(&mut self, part: Part) -> Result<(), Full> {
         if let Some(leaves) = self.displaced(part.transaction) {
             self.parts.retain(|it| it.transaction != leaves);
@@ -407,7 +414,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
     }
 
     fn on_prepare(&mut self, from: Member, transaction: Transaction) -> Option<Message> {
-        // What is unknown was never promised: it is lost, or over.
+        // An unknown transaction is not prepared here: its work was lost, or it has finished.
         let Some(part) = self.find(transaction) else {
             return Some(Message::Voted(Vote::No));
         };
@@ -425,7 +432,7 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
             Phase::Deciding(Decision::Abort) | Phase::Over(Some(Decision::Abort)) => {
                 return Some(Message::Voted(Vote::No));
             }
-            // A late copy.
+            // A late duplicate.
             Phase::Deciding(Decision::Commit) | Phase::Over(Some(Decision::Commit)) => {}
         }
         None
@@ -439,13 +446,13 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         asked: Option<Member>,
     ) -> Result<Option<Message>, Contradiction> {
         let Some(part) = self.find(transaction) else {
-            // Whatever it had to store for this, it has.
+            // Nothing is left to store for an unknown transaction.
             return Ok(asked.map(|_| Message::Acknowledged));
         };
         match part.phase {
             Phase::Prepared => part.become_deciding(decision, asked),
             Phase::Working | Phase::Ready | Phase::Voting => {
-                // Nobody has heard it say yes.
+                // It has not sent a yes vote, so a commit is impossible.
                 if decision == Decision::Commit {
                     return Err(Contradiction);
                 }
@@ -467,13 +474,13 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
         Ok(None)
     }
 
-    /// Another participant is in doubt.
+    /// Answers a peer that is in doubt.
     fn on_ask(&mut self, transaction: Transaction) -> Message {
         let Some(part) = self.find(transaction) else {
             return Message::InDoubt;
         };
         if matches!(part.phase, Phase::Working | Phase::Ready) {
-            // As long as it has not voted it can decide: better for all than to wait.
+            // It has not voted yet, so it may abort, which unblocks the peer.
             part.become_deciding(Decision::Abort, None);
         }
         match part.phase {

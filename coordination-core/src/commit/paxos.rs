@@ -3,17 +3,19 @@
 //!
 //! # The idea
 //!
-//! Under [`Presumption::Nothing`] every decision is stored before anybody hears of it. Here "stored" means "chosen by Paxos": the
-//! coordinators run one [`Synod`](paxos_core::synod::Synod) for each transaction. The coordinator that began it proposes what the votes
-//! say. Another one proposes to abort when a participant in doubt asks it. Each tells the participants what was chosen.
+//! Under [`Presumption::Nothing`], every decision is stored before it is sent. Here "stored" means
+//! "chosen by Paxos": the coordinators run one [`Synod`](paxos_core::synod::Synod) for each
+//! transaction. The coordinator that began it proposes the result of the votes. Any other proposes
+//! to abort when a participant in doubt asks it. Each tells the participants what was chosen.
 //!
 //! A transaction ends while more than half of the coordinators can talk to each other. With one coordinator this is two-phase commit.
 //! Participants are the usual [`Participant`](super::Participant), with all coordinators in their [`Parties`](super::Parties).
 //!
 //! # What is stored, and for how long
 //!
-//! The medium holds one [`Memory`] of 18 bytes at most for each open transaction. The machine keeps a few of them in RAM and asks for
-//! another one when it needs it. So a restart reads nothing, and other coordinators cannot fill this one's table.
+//! Storage holds one [`Memory`] of at most 18 bytes for each open transaction. The coordinator
+//! caches a few in RAM and fetches others on demand. So a restart reads nothing, and other
+//! coordinators cannot fill this one's table.
 //!
 //! When every participant has confirmed the outcome, the coordinator that began the transaction tells the others, and all delete their
 //! records. A record stays if that message is lost, or if that coordinator has crashed. This is safe. The application may delete such a
@@ -21,8 +23,9 @@
 //!
 //! # Deviations
 //!
-//! `[Gray06 §4]` has a choice for each vote, this module one for each decision. That takes more message delays and fewer choices. It is
-//! safe because only the coordinator that has counted all votes proposes to commit.
+//! `[Gray06 §4]` runs a Paxos instance for each vote, and this module one for each decision. That
+//! takes more message delays but fewer instances. It is safe because only the coordinator that has
+//! counted all votes proposes to commit.
 
 #[cfg(feature = "serde")]
 mod bytes;
@@ -43,7 +46,7 @@ pub use paxos_core::ConfigError;
 /// What a coordinator has promised and accepted for one transaction.
 pub type Memory = synod::Memory<Decision>;
 
-/// What a coordinator says and hears about a transaction.
+/// A Paxos Commit message about one transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -61,24 +64,24 @@ pub enum Message {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Record {
-    /// Store this in place of what was stored of the transaction.
+    /// Replace the transaction's record with this state.
     Open(
         Transaction,
         #[cfg_attr(feature = "serde", serde(with = "bytes"))] Memory,
     ),
-    /// Delete what was stored of the transaction.
+    /// Delete the transaction's record.
     Over(Transaction),
 }
 
 /// One of several coordinators. It decides up to `TRANSACTIONS` transactions at a time, and helps the others with any number.
 ///
-/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
+/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted), [`handle_fetched`](Self::handle_fetched).
-/// - *The application wants*: [`begin`](Self::begin), [`abort`](Self::abort).
-/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
-/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_fetch`](Self::poll_fetch),
+/// - *Commands*: [`begin`](Self::begin), [`abort`](Self::abort).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist), [`poll_fetch`](Self::poll_fetch),
 ///   [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`decision`](Self::decision).
+/// - *Queries*: [`decision`](Self::decision).
 /// - *For operators*: [`transactions`](Self::transactions), [`forget`](Self::forget).
 ///
 /// Do one read or write at a time. A call takes `TRANSACTIONS`³ steps at most. `examples/paxos_commit.rs` has a whole group.
@@ -120,16 +123,19 @@ pub enum Record {
 pub struct Coordinator<const TRANSACTIONS: usize> {
     config: Config<Threshold, Threshold>,
     seed: u64,
-    /// Talks to the participants. Its medium is the choices.
+    /// Talks to the participants. It "stores" a decision by having Paxos choose it.
     two_phase: super::Coordinator<TRANSACTIONS>,
-    /// Twice as many as it can wait for itself. Otherwise busy coordinators would have no room to help each other.
+    /// The cached Paxos instances. There are twice as many as its own transactions, or busy
+    /// coordinators would have no room to serve each other.
     choices: [[Option<Choice>; TRANSACTIONS]; 2],
 }
 
 impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
-    /// A coordinator at its first start or a later one. All must name the same `coordinators`.
+    /// Creates a coordinator, at its first start or after a restart. All must use the same
+    /// `coordinators`.
     ///
-    /// A request without an answer is repeated after `patience`: a few round trips with a write each. `seed` must differ at every start.
+    /// `patience` is the retransmission timeout, and should cover a few round trips with a write
+    /// each. `seed` must differ at every start.
     ///
     /// # Errors
     ///
@@ -141,7 +147,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         seed: u64,
     ) -> Result<Self, ConfigError> {
         let most = coordinators.len() / 2 + 1;
-        // Two majorities meet, unless there are no coordinators.
+        // Majorities always intersect, so this fails only for an empty set.
         let rule = read_write(coordinators, most, most).map_err(|_| ConfigError::Stranger)?;
         Ok(Self {
             config: Config::new(me, Epoch::FIRST, rule, MemberSet::EMPTY, patience)?,
@@ -151,7 +157,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         })
     }
 
-    /// Begins a transaction: all participants are asked for their votes. Without all of them it is aborted at `until`.
+    /// Begins a transaction by asking all participants to vote. It aborts at `until` if a vote is
+    /// missing.
     ///
     /// # Errors
     ///
@@ -170,7 +177,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         Ok(())
     }
 
-    /// Proposes that nothing comes of a transaction that began here.
+    /// Proposes to abort a transaction that began here.
     ///
     /// # Errors
     ///
@@ -183,7 +190,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         Ok(())
     }
 
-    /// A message has arrived. A late or repeated one does no harm. Only coordinators are heard in the agreement.
+    /// Handles a message. Late or duplicate ones are harmless, and Paxos messages from nodes other
+    /// than the coordinators are ignored.
     pub fn handle_message(
         &mut self,
         now: Instant,
@@ -200,7 +208,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                 self.two_phase
                     .handle_message(reading, from, transaction, message);
             }
-            // Without room it is lost, like any packet.
+            // If there is no room, the message is dropped like any lost packet.
             Message::Agree(message) => {
                 if let Some(choice) = self.open(now, transaction) {
                     choice.handle_message(now, from, message);
@@ -215,7 +223,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         self.settle(now);
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         let (reading, now) = (now, self.observe(now));
         self.two_phase.handle_timeout(reading);
@@ -228,9 +236,10 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         self.settle(now);
     }
 
-    /// The medium holds this for the transaction that [`poll_fetch`](Self::poll_fetch) named.
+    /// Supplies the stored record of the transaction that [`poll_fetch`](Self::poll_fetch) named.
     ///
-    /// Never say `None` for a record that cannot be read: a forgotten promise can give a transaction two outcomes.
+    /// Never pass `None` for a record that cannot be read: a forgotten promise can give a
+    /// transaction two outcomes.
     pub fn handle_fetched(
         &mut self,
         now: Instant,
@@ -245,7 +254,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         self.settle(now);
     }
 
-    /// This record is stored.
+    /// Reports that this record is durable.
     pub fn handle_persisted(&mut self, now: Instant, stored: Record) {
         let now = self.observe(now);
         let (Record::Open(transaction, _) | Record::Over(transaction)) = stored;
@@ -255,14 +264,15 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         self.settle(now);
     }
 
-    /// The transaction whose record has to be read next. The same again, until [`handle_fetched`](Self::handle_fetched) has it.
+    /// The transaction whose record must be read next. It is repeated until
+    /// [`handle_fetched`](Self::handle_fetched) supplies it.
     #[must_use]
     pub fn poll_fetch(&self) -> Option<Transaction> {
         self.choices().find_map(Choice::poll_fetch)
     }
 
-    /// What has to be stored next. The same again, until [`handle_persisted`](Self::handle_persisted) has it or something later has taken
-    /// its place.
+    /// The next record to store. It is repeated until [`handle_persisted`](Self::handle_persisted)
+    /// confirms it or a later record supersedes it.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Record> {
         self.choices().find_map(Choice::poll_persist)
@@ -274,7 +284,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             return self.choices_mut().find_map(Choice::poll_transmit);
         };
         if self.decision(it.transaction).is_none() {
-            // It may only have answered a question. Other participants may still be in doubt, so the record stays.
+            // This may only answer an inquiry. Other participants may still be in doubt, so the
+            // record stays.
             self.two_phase.mark_forgotten(it.transaction);
         }
         Some(Transmit {
@@ -284,10 +295,11 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         })
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        // Only a coordinator that waits for an outcome acts by itself. The others just answer, so they never wake each other.
+        // Only a coordinator that waits for an outcome runs timers. The others just reply, so they
+        // never keep each other awake.
         let awaited = self
             .choices()
             .filter(|it| self.two_phase.is_deciding(it.transaction));
@@ -298,7 +310,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         awaited.map(Choice::poll_timeout).chain(own).flatten().min()
     }
 
-    /// What was chosen for a transaction that began here since the start, as long as there is room to remember it.
+    /// The decision on a transaction that began here since the last restart, until its slot is
+    /// reused.
     #[must_use]
     pub fn decision(&self, transaction: Transaction) -> Option<Decision> {
         self.two_phase.decision(transaction)
@@ -323,14 +336,14 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         self.two_phase.release(transaction)
     }
 
-    /// The time that counts.
+    /// Takes a clock reading and returns the current time.
     fn observe(&mut self, now: Instant) -> Instant {
         let before = self.two_phase.now();
         self.two_phase.observe(now);
         self.follow_clock(before)
     }
 
-    /// Restarts the choices if the time has gone back since it was `before`. Returns the time.
+    /// Restarts the Paxos instances if the time has gone back since `before`. Returns the time.
     fn follow_clock(&mut self, before: Instant) -> Instant {
         let now = self.two_phase.now();
         if now < before {
@@ -362,9 +375,10 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         self.choices_mut().for_each(Choice::maybe_write);
     }
 
-    /// The choice for a transaction. A new one takes a free place, or that of the oldest one that nothing waits for.
+    /// The Paxos instance of a transaction. A new one takes a free slot, or evicts the oldest idle
+    /// one.
     ///
-    /// For Paxos, leaving RAM is a crash and a restart.
+    /// To Paxos, an eviction is a crash and a restart.
     fn open(&mut self, now: Instant, transaction: Transaction) -> Option<&mut Choice> {
         if self.find(transaction).is_some() {
             return self.find(transaction);

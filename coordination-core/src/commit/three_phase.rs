@@ -1,13 +1,15 @@
 //! Three-phase commit (3PC), which does not block on a crashed coordinator. **It is unsafe under a
 //! network partition.**
 //!
-//! Between the votes and the decision all members are told that all have said yes `[Skeen81]`. So if the coordinator crashes, the others
-//! find out by themselves. If one of them has heard that all said yes, they commit. Otherwise they abort, for nobody can have committed.
+//! Between the votes and the decision, a pre-commit phase tells all members that all voted yes
+//! `[Skeen81]`. If the coordinator crashes, the others can then finish alone. They commit if one of
+//! them is pre-committed. Otherwise no member can have committed, and they abort.
 //!
-//! That works if the members know which of them have crashed. Here a member that does not answer in time counts as crashed. If a link is
-//! cut instead, both sides go on without each other: one commits, and the other one aborts. `tests/three_phase.rs` finds that history among
-//! all there are, and finds none without a cut. This module is here to be compared with. Take [`Coordinator`](super::Coordinator), and
-//! several of them if one may be gone for long.
+//! That needs a perfect failure detector, and here a member that does not answer in time counts as
+//! crashed. If a link is cut instead, both sides continue, and one may commit while the other
+//! aborts. `tests/three_phase.rs` finds that by exhaustive search, and finds no violation without a
+//! cut. This module exists for comparison. Use [`Coordinator`](super::Coordinator), or Paxos Commit
+//! if a coordinator may be down for long.
 //!
 //! # Assumptions
 //!
@@ -23,29 +25,29 @@ use quorum::{Member, MemberSet};
 
 use super::{Decision, Vote};
 
-/// How far a member is.
+/// A member's progress in the protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum State {
-    /// It has said yes.
+    /// It has voted yes.
     Ready,
-    /// It knows that all have said yes.
+    /// It knows that all have voted yes.
     PreCommitted,
     /// It knows the outcome.
     Decided(Decision),
 }
 
-/// What members say to each other.
+/// A three-phase commit message.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Message {
-    /// The leader asks how far the others are.
+    /// The leader's request for a member's state.
     Ask,
-    /// That far.
+    /// The reply, with the member's state.
     Tell(State),
-    /// The leader wants the others to be that far.
+    /// The leader tells a member to move to this state.
     Move(State),
 }
 
@@ -57,26 +59,26 @@ enum Office {
     PreCommits,
 }
 
-/// One member of a transaction. Of those that are left, the first one leads.
+/// One member of a transaction. The surviving member with the lowest number leads.
 #[doc(alias = "3PC")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Site {
-    /// The other members. No set here has this one.
+    /// The other members. None of these sets contains this member.
     others: MemberSet,
-    /// Those that lead before this one.
+    /// The members that precede this one as leader.
     earlier: MemberSet,
-    /// Those that answer in time.
+    /// The members that are not suspected to have crashed.
     alive: MemberSet,
     state: State,
     office: Office,
-    /// Those that have answered the latest question.
+    /// The members that have answered the latest request.
     heard: MemberSet,
-    /// Somebody knows that all have said yes.
+    /// Whether some member is known to be pre-committed.
     is_unanimous: bool,
-    /// Those that are still to be sent the latest question, or the outcome.
+    /// The members to which the latest request or the outcome is due.
     unsent: MemberSet,
-    /// The member that has asked.
+    /// The member to which a reply is due.
     asked: Option<Member>,
     /// When the current wait began.
     since: Instant,
@@ -84,13 +86,14 @@ pub struct Site {
     patience: Duration,
 }
 
-/// All members before the only one in this set.
+/// All members with a lower number than the only one in this set.
 const fn before(member: MemberSet) -> MemberSet {
     MemberSet::from_bits(member.bits().wrapping_sub(1))
 }
 
 impl Site {
-    /// A member that votes like this. One that does not answer within `patience` is taken for dead.
+    /// Creates a member with its vote. A peer that does not answer within `patience` counts as
+    /// crashed.
     #[must_use]
     pub fn new(now: Instant, me: Member, sites: MemberSet, vote: Vote, patience: Duration) -> Self {
         let me = MemberSet::single(me);
@@ -131,7 +134,7 @@ impl Site {
         }
     }
 
-    /// A message has arrived.
+    /// Handles a message.
     pub fn handle_message(&mut self, now: Instant, from: Member, message: Message) {
         self.observe(now);
         let sender = MemberSet::single(from);
@@ -144,8 +147,8 @@ impl Site {
                 }
             }
         }
-        // The sender leads, so those before it are dead. A member that still waited for them would
-        // be taken for dead itself, and two would lead.
+        // The sender leads, so the members before it have crashed. A member that still waited for
+        // them would be suspected itself, and there would be two leaders.
         self.alive = self.alive.difference(before(sender));
         self.since = self.latest.now();
         if !matches!(message, Message::Move(State::Decided(_))) {
@@ -153,7 +156,7 @@ impl Site {
         }
     }
 
-    /// Time has passed. Members that should have said something by now, and have not, are taken for dead.
+    /// Handles the timer. Members that have not answered in time count as crashed.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.observe(now);
         let now = self.latest.now();
@@ -189,7 +192,7 @@ impl Site {
         Some((to, message))
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let next = self.latest.poll_timeout().unwrap_or(self.deadline());
@@ -204,7 +207,7 @@ impl Site {
         }
     }
 
-    /// A follower waits twice as long, because its leader may wait for a dead member in silence.
+    /// A follower waits twice as long, because its leader may be waiting for a crashed member.
     #[inline(never)]
     fn deadline(&self) -> Instant {
         let deadline = self.since.saturating_add(self.patience);
@@ -228,7 +231,7 @@ impl Site {
         match state {
             State::Decided(decision) => return self.decide(decision),
             State::PreCommitted => self.is_unanimous = true,
-            // A late answer to the question before.
+            // A late reply to the previous phase.
             State::Ready if self.office == Office::PreCommits => return,
             State::Ready => {}
         }
@@ -236,7 +239,7 @@ impl Site {
         self.maybe_go_on();
     }
 
-    /// Goes on when all have answered, if there is anybody to ask.
+    /// Advances to the next phase once all live members have answered.
     fn maybe_go_on(&mut self) {
         while self.decision().is_none() && self.alive.is_subset(self.heard) {
             let is_unanimous = self.is_unanimous || self.heard == self.others;
@@ -246,7 +249,7 @@ impl Site {
                     self.state = State::PreCommitted;
                     self.ask(Office::PreCommits);
                 }
-                // Nobody that is left knows that all have said yes, so nobody has committed.
+                // No survivor is pre-committed, so no member has committed.
                 Office::Asks => self.decide(Decision::Abort),
                 Office::PreCommits => self.decide(Decision::Commit),
             }

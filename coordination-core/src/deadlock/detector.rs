@@ -1,4 +1,4 @@
-//! Finds circles of waiting processes.
+//! Detects cycles in the distributed wait-for graph.
 
 use clocks::{Duration, Instant};
 use heapless::Vec;
@@ -6,7 +6,7 @@ use quorum::{Member, MemberSet};
 
 use crate::countdown::Countdown;
 
-/// A process that waits, and which of its waits it is.
+/// An edge of the wait-for graph: a waiting process and the number of its wait.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -17,44 +17,45 @@ pub struct Wait {
     pub number: u32,
 }
 
-/// How often a probe has gone round.
+/// The round of a probe.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Round {
-    /// It looks for a circle.
+    /// It looks for a cycle.
     First,
-    /// It has found one, and asks whether it lasts.
+    /// It confirms that the cycle still exists.
     Second,
 }
 
-/// What a process sends to those for which it waits.
+/// The message that a process sends along its wait-for edges.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Probe<const MEMBERS: usize> {
-    /// Which time it goes round.
+    /// Whether it searches or confirms.
     pub round: Round,
-    /// Each waits for the next one, and the last for the first, if it is a circle.
+    /// The edges so far. Each process waits for the next, and in a cycle the last waits for the
+    /// first.
     pub path: Vec<Wait, MEMBERS>,
 }
 
-/// One of up to `MEMBERS` processes that wait for each other. Members have numbers below that.
+/// The deadlock detector of one process. Member numbers must be below `MEMBERS`.
 ///
-/// The application says which process waits for which, and sends the number of a wait along with its request. After each call ask for
-/// probes and for a circle.
+/// The application reports its waits, and sends each wait's number with its request. After each
+/// call, poll for probes and for a deadlock.
 #[doc(alias("edge chasing", "Chandy-Misra-Haas"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Detector<const MEMBERS: usize> {
     me: Member,
-    /// The latest one.
+    /// The latest wait number.
     number: u32,
     /// The wait of this process for each other one.
     waits: [Option<u32>; MEMBERS],
     /// The latest request of each other process.
     requests: [u32; MEMBERS],
-    /// Whose latest request was not answered yet.
+    /// The processes whose latest request is unanswered.
     open: MemberSet,
     probe: Option<Probe<MEMBERS>>,
     unsent: MemberSet,
@@ -67,9 +68,11 @@ pub struct Detector<const MEMBERS: usize> {
 }
 
 impl<const MEMBERS: usize> Detector<MEMBERS> {
-    /// A process that waits for nobody. Its waits count from `first` on; after a restart that has to lie beyond all that were used before:
-    /// the number of starts times a million, say. A process that has waited for `patience` looks for a circle, and again after each further
-    /// one.
+    /// Creates the detector of a process that is not waiting. It probes after each `patience` of
+    /// waiting.
+    ///
+    /// Wait numbers count up from `first`. After a restart that must exceed all earlier numbers:
+    /// use the number of starts times a million, for example.
     #[must_use]
     pub fn new(me: Member, first: u32, patience: Duration) -> Self {
         Self {
@@ -87,7 +90,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         }
     }
 
-    /// This process begins to wait for another one. Send the number along with the request, also if that is repeated.
+    /// Starts a wait for `other`. Send the returned number with the request and with each retry.
     pub fn wait(&mut self, now: Instant, other: Member) -> u32 {
         self.countdown.correct(now);
         if self.waited().is_empty() {
@@ -100,7 +103,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         self.number
     }
 
-    /// This process waits no longer for another one: it has got what it wanted, or does not want it any more.
+    /// Ends the wait for `other`, because the request was granted or withdrawn.
     pub fn stop(&mut self, other: Member) {
         if let Some(wait) = self.waits.get_mut(other.index()) {
             *wait = None;
@@ -108,7 +111,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         self.unsent.remove(other);
     }
 
-    /// Another process waits for this one, by this number. Late and repeated requests change nothing.
+    /// Records that `from` waits for this process. Late and duplicate requests change nothing.
     pub fn handle_request(&mut self, from: Member, number: u32) {
         if let Some(latest) = self.requests.get_mut(from.index())
             && number > *latest
@@ -118,15 +121,15 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         }
     }
 
-    /// This process has given the other one what it wanted by this number, or has heard that it does not want it any more. Nothing happens
-    /// if there is a later request.
+    /// Records that the request with this number was granted or withdrawn. It has no effect if
+    /// there is a later request.
     pub fn answer(&mut self, other: Member, number: u32) {
         if self.requests.get(other.index()) == Some(&number) {
             self.open.remove(other);
         }
     }
 
-    /// A probe has arrived.
+    /// Handles a probe.
     pub fn handle_probe(&mut self, probe: Probe<MEMBERS>) {
         match probe.round {
             Round::First => self.on_first(probe),
@@ -134,7 +137,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         }
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.countdown.is_due(now) && !self.waited().is_empty() {
             self.begin_period(now);
@@ -142,7 +145,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         }
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         (!self.waited().is_empty()).then_some(self.countdown.poll_timeout())
@@ -158,13 +161,14 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
                 member: self.me,
                 number: self.wait_for(to)?,
             };
-            // More waits than members: not a path.
+            // A path cannot have more edges than there are members.
             probe.path.push(wait).ok()?;
         }
         Some((to, probe))
     }
 
-    /// A circle that was there, in which each waits for the next one. This process is the one that has to give up; no other one reports it.
+    /// A detected cycle, in which each process waits for the next. Only this process reports it,
+    /// and should abort.
     pub fn poll_deadlock(&mut self) -> Option<Vec<Wait, MEMBERS>> {
         self.circle.take()
     }
@@ -184,7 +188,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
         *self.waits.get(other.index())?
     }
 
-    /// Whether that process waits for this one, by that very wait, as far as this one knows.
+    /// Whether exactly this wait is still open at this process.
     fn keeps_waiting(&self, wait: Wait) -> bool {
         let latest = self.requests.get(wait.member.index());
         self.open.contains(wait.member) && latest == Some(&wait.number)
@@ -210,7 +214,7 @@ impl<const MEMBERS: usize> Detector<MEMBERS> {
             return;
         }
         if is_own {
-            // It has come round. The second time it goes the same way.
+            // The probe has returned. The second round follows the same path.
             self.unsent = MemberSet::single(probe.path.get(1).unwrap_or(first).member);
             let round = Round::Second;
             self.probe = Some(Probe { round, ..probe });

@@ -1,4 +1,4 @@
-//! The highest member that answers leads.
+//! The bully algorithm: the highest member that responds becomes the leader.
 
 use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
@@ -7,16 +7,17 @@ use super::{Leader, bid};
 use crate::countdown::Countdown;
 use crate::fence::Token;
 
-/// What members say to each other.
+/// A message of the bully algorithm.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum BullyMessage {
-    /// To those above: is anybody there?
+    /// Starts an election. It goes to all higher members.
     Election,
-    /// To one below: yes, and I take over. The greatest token that I have heard of.
+    /// The sender is alive and takes over the election. It includes the greatest token that it
+    /// knows.
     Answer(Option<Token>),
-    /// I lead, with this token.
+    /// Announces the sender as leader, with its token.
     Victory(Token),
 }
 
@@ -24,11 +25,11 @@ pub enum BullyMessage {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Phase {
     Follows,
-    /// Has asked those above.
+    /// Waiting for a reply from a higher member.
     Asks,
-    /// One of them has answered, and should win.
+    /// A higher member has replied, and should win.
     Yields,
-    /// Nobody above answers. Leads as soon as the bid is stored.
+    /// No higher member replied. This one leads once its bid is stored.
     Bids(Token),
     /// The bid was not stored in time. The member is silent, so that one below it can win.
     Stalled(Token),
@@ -37,7 +38,8 @@ enum Phase {
 
 /// A member of the bully algorithm. `[GarciaMolina82]`
 ///
-/// Messages: in the worst case one for each pair of members. 88 bytes, constant time.
+/// An election takes at most one message for each pair of members. The state takes 88 bytes, and
+/// calls take constant time.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Bully {
@@ -47,13 +49,14 @@ pub struct Bully {
     leader: Option<Token>,
     latest: Option<Token>,
     unsent: MemberSet,
-    /// Those that are to hear that this one is there.
+    /// The members to which an `Answer` is due.
     asked: MemberSet,
     countdown: Countdown,
 }
 
 impl Bully {
-    /// A member that has stored this token, if any. A member that does not answer within `patience` is taken for dead.
+    /// Starts a member from its stored token, if any. A peer that does not answer within `patience`
+    /// counts as crashed.
     #[must_use]
     pub fn restore(
         now: Instant,
@@ -80,7 +83,7 @@ impl Bully {
         self.leader.map(Leader::of)
     }
 
-    /// A message has arrived.
+    /// Handles a message.
     pub fn handle_message(&mut self, now: Instant, from: Member, message: BullyMessage) {
         self.countdown.correct(now);
         match message {
@@ -101,7 +104,7 @@ impl Bully {
                         self.phase = Phase::Yields;
                         self.wait_for_leader(now);
                     }
-                    // This one has slept, and there was another leader since.
+                    // There was another leader while this one was paused.
                     Phase::Leads(token) if self.latest > Some(token) => self.become_bidding(now),
                     _ => {}
                 }
@@ -110,7 +113,7 @@ impl Bully {
         }
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         if !self.countdown.is_due(now) {
             return;
@@ -126,7 +129,7 @@ impl Bully {
         }
     }
 
-    /// The bid that has to be stored before anybody hears of it.
+    /// The bid that must be stored before it is sent.
     #[must_use]
     pub const fn poll_persist(&self) -> Option<Token> {
         match self.phase {
@@ -135,7 +138,7 @@ impl Bully {
         }
     }
 
-    /// This bid is stored.
+    /// Reports that this bid is durable.
     pub fn handle_persisted(&mut self, now: Instant, stored: Token) {
         if self.poll_persist() == Some(stored) {
             self.phase = Phase::Leads(stored);
@@ -162,7 +165,7 @@ impl Bully {
         Some((to, message))
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
         Some(self.countdown.poll_timeout())
@@ -170,7 +173,7 @@ impl Bully {
 
     fn on_victory(&mut self, now: Instant, from: Member, token: Token) {
         if Some(token) < self.latest {
-            // It does not know how far things are.
+            // The sender's token is stale, so tell it the latest.
             self.asked.insert(from);
             return;
         }
@@ -181,7 +184,7 @@ impl Bully {
             self.unsent = MemberSet::EMPTY;
             self.wait_for_leader(now);
         } else if matches!(self.phase, Phase::Follows | Phase::Leads(_)) {
-            // That is what gives the algorithm its name.
+            // A lower member claims to lead, so bully it out.
             self.hold_election(now);
         }
     }

@@ -1,4 +1,4 @@
-//! The greatest bid that comes round wins.
+//! The ring algorithm: the greatest bid travels round the ring and wins.
 
 use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
@@ -7,18 +7,18 @@ use super::{Leader, bid};
 use crate::countdown::Countdown;
 use crate::fence::Token;
 
-/// What a member says to the next one.
+/// A message to the next member of the ring.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RingMessage {
     /// The greatest bid so far.
     Candidate(Token),
-    /// This one has come round.
+    /// This bid has travelled round the ring, and its owner leads.
     Elected(Token),
 }
 
-/// How far the write of a bid is.
+/// The progress of a bid's write.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Write {
@@ -30,17 +30,18 @@ enum Write {
 
 /// A member of the ring algorithm of Chang and Roberts. `[Chang79]`
 ///
-/// Each passes on what is greater than its own bid, and swallows what is smaller. So one bid comes back to its owner, which has won. The
-/// ring has to be whole: while a member does not pass anything on, nobody is elected. A failure detector says with
-/// [`set_members`](Self::set_members) which members do.
+/// A member forwards bids greater than its own and drops smaller ones, so only the winner's bid
+/// returns to its owner. No leader is elected while a member fails to forward. Use a failure
+/// detector to keep [`set_members`](Self::set_members) up to date.
 ///
-/// Messages: about `n log n` on average, in the worst case one for each pair. 80 bytes, constant time.
+/// An election takes about `n log n` messages on average, and at worst one for each pair. The state
+/// takes 80 bytes, and calls take constant time.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Ring {
     me: Member,
     members: MemberSet,
-    /// What it has bidden, and whether that is stored.
+    /// Its current bid.
     bid: Option<Token>,
     write: Write,
     leader: Option<Token>,
@@ -50,8 +51,8 @@ pub struct Ring {
 }
 
 impl Ring {
-    /// A member that has stored this token, if any. If nobody is elected within `patience`, it begins again: some times as long as a
-    /// message takes to go round.
+    /// Starts a member from its stored token, if any. It bids again if no leader is elected within
+    /// `patience`, which should be several trips round the ring.
     #[must_use]
     pub fn restore(
         now: Instant,
@@ -72,7 +73,7 @@ impl Ring {
         }
     }
 
-    /// These members pass messages on, as far as anybody can tell. Each sends to the next one of them.
+    /// Sets the live members of the ring. Each sends to the next one in this set.
     ///
     /// Bids and announcements of other members are not passed on any more.
     pub fn set_members(&mut self, members: MemberSet) {
@@ -85,7 +86,7 @@ impl Ring {
         self.leader.map(Leader::of)
     }
 
-    /// The member before has said something.
+    /// Handles a message from the previous member.
     pub fn handle_message(&mut self, now: Instant, message: RingMessage) {
         match message {
             RingMessage::Candidate(token) if self.bid == Some(token) => {
@@ -93,10 +94,10 @@ impl Ring {
                 self.latest = self.latest.max(self.leader);
                 self.announce(now, token);
             }
-            // An announcement has gone round, or an earlier bid. No other member would remove it.
+            // Its own announcement or earlier bid has returned. No other member would remove it.
             RingMessage::Candidate(token) | RingMessage::Elected(token)
                 if Leader::of(token).member == self.me => {}
-            // A late copy.
+            // A late duplicate.
             RingMessage::Candidate(token) if Some(token) <= self.latest => {}
             RingMessage::Candidate(token) => {
                 let stands_aside = self.bid.is_some() && self.write == Write::Overdue;
@@ -106,7 +107,7 @@ impl Ring {
                     self.become_bidding(now);
                 }
             }
-            // The sender has slept.
+            // An announcement from a stale leader.
             RingMessage::Elected(token) if Some(token) < self.latest => {}
             RingMessage::Elected(token) => {
                 (self.bid, self.leader, self.latest) = (None, Some(token), Some(token));
@@ -119,7 +120,7 @@ impl Ring {
         }
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         if !self.countdown.is_due(now) {
             return;
@@ -135,13 +136,13 @@ impl Ring {
         }
     }
 
-    /// The bid that has to be stored before anybody hears of it.
+    /// The bid that must be stored before it is sent.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Token> {
         self.bid.filter(|_| self.write != Write::Stored)
     }
 
-    /// This bid is stored.
+    /// Reports that this bid is durable.
     pub fn handle_persisted(&mut self, stored: Token) {
         if self.poll_persist() == Some(stored) {
             self.write = Write::Stored;
@@ -165,7 +166,7 @@ impl Ring {
         can_return.then_some((next?, message))
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
         Some(self.countdown.poll_timeout())

@@ -1,4 +1,4 @@
-//! What a holder knows of its lock.
+//! The holder's side of a lock.
 
 use clocks::{Duration, Instant};
 
@@ -7,11 +7,12 @@ use crate::fence::Token;
 
 const PART_BITS: u32 = 20;
 
-/// A lock on the side of its holder: the token, as long as it is sure.
+/// A holder's view of its lock, which yields the token until the lease expires.
 ///
-/// It ends before the table lends the lock to somebody else, if both clocks run right to within the rate that is given. That saves useless
-/// work and is no protection: a process can be paused between its last look and what it does. So whatever is done under the lock takes the
-/// token along, to the [`Fence`](crate::fence::Fence) of the resource.
+/// It expires before the table grants the lock to another client, if both clocks stay within the
+/// given drift. That avoids useless work but is no protection, because a process can be paused
+/// between the check and the action. Always send the token to the resource's
+/// [`Fence`](crate::fence::Fence).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Lease {
@@ -21,14 +22,18 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// Of a grant that answers a request. `sent` is when the request was sent first: the lease counts from then, for nobody knows how long
-    /// it was on its way. A client that has waited, and is told that the lock is its own now, renews it first and makes a lease of the
-    /// answer.
+    /// Makes a lease from the grant that answers a request.
     ///
-    /// Clocks may run fast or slow by so many millionths, and must go on while the machine sleeps.
+    /// The lease counts from `sent`, when the request was first sent, because its delay is unknown.
+    /// A waiter that is notified of a grant must renew the lock, and make the lease from that
+    /// response.
+    ///
+    /// `drift` is the maximum clock drift in ppm. Clocks must keep running while the machine
+    /// sleeps.
     #[must_use]
     pub const fn new<K: Copy>(grant: &Grant<K>, sent: Instant, drift: u32) -> Self {
-        // The holder's clock may be slow and the leader's fast. Parts of 2^20 take no division; a sixteenth more makes them millionths.
+        // The holder's clock may be slow and the leader's fast. Units of 2^-20 avoid a division,
+        // and adding a sixteenth converts from ppm.
         let (drift, time) = (drift as u64, grant.time.as_micros());
         let both = 2 * (drift + drift / 16 + 1);
         let whole = Duration::from_micros(time >> PART_BITS).saturating_mul(both);
@@ -41,7 +46,7 @@ impl Lease {
         }
     }
 
-    /// What to send along, if the lock is still held. Once this was `None` it stays so.
+    /// The token to send with a request, or `None` for good once the lease has expired.
     ///
     /// A reading before the request was sent shows that the clock was wrong, and ends the lease.
     #[must_use]

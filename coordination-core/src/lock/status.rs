@@ -1,4 +1,4 @@
-//! Which owners hold a lock, as anything but the reply to `acquire` or `renew` may tell it.
+//! Queries for the holders of locks.
 //!
 //! The table knows the time of its latest command only, so it cannot tell a reader how long a grant
 //! still lasts. These answers therefore have no duration, and no [`Lease`](super::Lease) can be

@@ -1,15 +1,16 @@
 //! Choreographed sagas: there is no orchestrator, and each service knows only its two neighbours.
 //!
-//! A service that has done its step tells the next one to go on, and again and again until that one says how it has ended. So no message
-//! needs an acknowledgement of its own, any of them may be lost, doubled or late, and a service that comes back after a crash is told
-//! again.
+//! A service that has done its step sends `Go` to the next one, and repeats it until that one
+//! reports the result. So messages need no acknowledgements and may be lost, duplicated or delayed,
+//! and a service that restarts is told again.
 //!
-//! The first service knows the end of the whole: `Completed`, or `Undone`.
+//! The first service learns the overall result: `Completed` or `Undone`.
 //!
 //! To cancel a saga, call [`Station::cancel`] at any service that has not done its step yet. The last
 //! service accepts until the saga is complete.
 //!
-//! Each service has one [`Station`] for each saga, and keeps it for as long as a late message could begin the saga anew.
+//! Each service has one [`Station`] for each saga, and keeps it for as long as a late message could
+//! restart the saga.
 
 use core::fmt;
 
@@ -18,18 +19,18 @@ use clocks::{Duration, Instant};
 use super::{NotStuck, Outcome, TooLate};
 use crate::countdown::Countdown;
 
-/// What neighbours say to each other.
+/// A message between neighbouring services.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Message {
-    /// To the next one: all steps up to mine are done. Do yours, and say how it ends.
+    /// To the next service: all earlier steps are done, so run yours and report the result.
     Go,
-    /// To the one before: mine and all after it are done.
+    /// To the previous service: the sender's step and all later ones are done.
     Completed,
-    /// To the one before: nothing is left of mine and of those after it.
+    /// To the previous service: the sender's step and all later ones have no remaining effect.
     Undone,
-    /// To the one before: somebody has to help first.
+    /// To the previous service: a compensation has failed, and needs an operator.
     Stuck,
 }
 
@@ -56,35 +57,36 @@ pub enum Place {
     Last,
 }
 
-/// How far a service is. This is also what it stores.
+/// The progress of one service, which is also its stored state.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum State {
-    /// It was not its turn yet.
+    /// Its turn has not come yet.
     Idle,
-    /// It does its step.
+    /// Its step is running.
     Acting,
-    /// It has done it, and waits for those after it.
+    /// Its step is done, and it waits for the later services.
     Waiting,
-    /// It takes it back.
+    /// Its compensation is running.
     Compensating,
-    /// It could not take it back. Somebody has to look at it, and then [`retry`](Station::retry).
+    /// Its compensation failed. An operator must repair the cause and call
+    /// [`retry`](Station::retry).
     Stuck,
     /// All steps from here on are done.
     Completed,
-    /// Nothing is left of them.
+    /// No step from here on has any remaining effect.
     Undone,
 }
 
-/// What the service is to do now.
+/// The next action for the service.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Task {
-    /// Its step.
+    /// Run its step.
     Act,
-    /// Take it back, if it was done.
+    /// Compensate its step, if that took effect.
     Compensate,
 }
 
@@ -109,19 +111,20 @@ pub struct Station {
     place: Place,
     state: State,
     is_stored: bool,
-    /// Somebody is at it.
+    /// Whether `poll_task` has returned the current task.
     is_given: bool,
-    /// One after it is stuck.
+    /// Whether a later service is stuck.
     is_blocked: bool,
-    /// The one before is to hear how it stands.
+    /// Whether a reply to the previous service is due.
     owes_answer: bool,
-    /// The next one is to hear that it can go on.
+    /// Whether a `Go` to the next service is due.
     owes_go: bool,
     countdown: Countdown,
 }
 
 impl Station {
-    /// That of a saga of which nothing was heard, or with what was stored. The next service is told again after each `patience`.
+    /// Restores a station from its stored state, which is [`State::Idle`] for a new saga. `Go` is
+    /// retransmitted after each `patience`.
     #[must_use]
     pub fn restore(now: Instant, place: Place, stored: State, patience: Duration) -> Self {
         Self {
@@ -149,7 +152,7 @@ impl Station {
         Ok(())
     }
 
-    /// A neighbour says something. Late and repeated messages do no harm.
+    /// Handles a message from a neighbour. Late or duplicate ones are harmless.
     pub fn handle_message(&mut self, message: Message) {
         match (message, self.state) {
             (Message::Go, State::Idle) => self.become_next(State::Acting),
@@ -164,7 +167,7 @@ impl Station {
         }
     }
 
-    /// What came of a task. Only that of the present one counts, and once.
+    /// Reports the outcome of the current task. Duplicates and outcomes of other tasks are ignored.
     pub fn handle_outcome(&mut self, task: Task, outcome: Outcome) {
         if !self.is_given || self.task() != Some(task) {
             return;
@@ -203,7 +206,7 @@ impl Station {
         Ok(())
     }
 
-    /// The compensation that has failed can be tried again: somebody has removed the cause.
+    /// Retries the failed compensation, after an operator has removed the cause.
     ///
     /// # Errors
     ///
@@ -216,7 +219,7 @@ impl Station {
         Ok(())
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.countdown.is_due(now) && self.state == State::Waiting {
             self.owes_go = true;
@@ -230,7 +233,7 @@ impl Station {
         (!self.is_stored).then_some(self.state)
     }
 
-    /// This state is stored.
+    /// Reports that this state is durable.
     pub fn handle_persisted(&mut self, now: Instant, stored: State) {
         if stored == self.state && !self.is_stored {
             self.is_stored = true;
@@ -239,7 +242,7 @@ impl Station {
         }
     }
 
-    /// What is to be done now, once.
+    /// The task to run now. Each is returned once.
     pub fn poll_task(&mut self) -> Option<Task> {
         if self.is_given || !self.is_stored {
             return None;
@@ -249,7 +252,7 @@ impl Station {
         Some(task)
     }
 
-    /// The next message. What it says is stored.
+    /// The next message. It is sent only once the state that it reports is durable.
     pub fn poll_transmit(&mut self) -> Option<(Neighbour, Message)> {
         if !self.is_stored {
             return None;
@@ -270,13 +273,13 @@ impl Station {
         goes.then_some((Neighbour::Next, Message::Go))
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         (self.state == State::Waiting).then_some(self.countdown.poll_timeout())
     }
 
-    /// How far it is, for sure. `None` while that is being stored.
+    /// The stored state, or `None` while a write is pending.
     #[must_use]
     pub fn state(&self) -> Option<State> {
         self.is_stored.then_some(self.state)

@@ -55,7 +55,7 @@ impl Retries {
 pub struct Progress {
     /// The number of steps with which the saga began.
     pub steps: u16,
-    /// How far it is.
+    /// Its progress.
     pub state: State,
     /// The attempt of the current task, counted from 1.
     pub attempt: u16,
@@ -172,7 +172,7 @@ impl Orchestrator {
         }
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.countdown.as_ref().is_some_and(|it| it.is_due(now)) {
             self.end_attempt();
@@ -214,7 +214,7 @@ impl Orchestrator {
         Some(Progress::new(self.saga.steps, state, self.attempt))
     }
 
-    /// This record is stored.
+    /// Reports that this record is durable.
     pub fn handle_persisted(&mut self, stored: Progress) {
         if self.poll_persist() == Some(stored) {
             self.saga.handle_persisted(stored.state);
@@ -228,7 +228,7 @@ impl Orchestrator {
         Some(task)
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.countdown.as_ref().map(Countdown::poll_timeout)

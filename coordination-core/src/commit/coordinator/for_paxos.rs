@@ -4,11 +4,11 @@ use clocks::Instant;
 
 use super::{Coordinator, ForgetError, Matter, Phase, Record, Rules, Transaction};
 
-/// For so many times its patience a coordinator tries to answer a question.
+/// The number of timeouts for which a coordinator tries to decide after an inquiry.
 const PATIENCES: u64 = 32;
 
 impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
-    /// What has to be stored of the transaction in this place of the table.
+    /// The pending record of the transaction in this slot.
     pub(in crate::commit) fn record(&self, place: usize) -> Option<Record> {
         self.matters.get(place)?.record(&self.rules)
     }
@@ -18,7 +18,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         matters.any(|it| it.transaction == transaction && matches!(it.phase, Phase::Deciding(_)))
     }
 
-    /// When it stops deciding for a participant that has asked.
+    /// The next deadline of a decision that only an inquiry has triggered.
     pub(in crate::commit) fn give_up_timeout(&self) -> Option<Instant> {
         let matters = self.matters.iter();
         matters.filter_map(|it| give_up_at(it, &self.rules)).min()
@@ -50,8 +50,9 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     }
 }
 
-/// A late question about a deleted transaction begins a second choice, which may never end: it uses ballots again. So an attempt that
-/// only answers a question has a deadline. A participant that is still in doubt asks again.
+/// A late inquiry about a deleted transaction starts a second Paxos instance, which reuses ballots
+/// and may never finish. So an attempt that only answers an inquiry has a deadline. A participant
+/// that is still in doubt asks again.
 fn give_up_at(matter: &Matter, rules: &Rules) -> Option<Instant> {
     let answers = !matter.is_own && matches!(matter.phase, Phase::Deciding(_));
     let span = rules.patience.saturating_mul(PATIENCES);

@@ -78,7 +78,7 @@ pub struct ResourceManager<const TRANSACTIONS: usize> {
     watermark: Option<Transaction>,
     /// The greatest one that may have been answered and is not in the table.
     floor: Option<Transaction>,
-    /// The greatest one whose answers rest on the watermark.
+    /// The greatest one whose answers must wait for the watermark to be stored.
     needed: Option<Transaction>,
     /// The watermark in storage.
     stored: Option<Transaction>,
@@ -102,8 +102,8 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         }
     }
 
-    /// After a restart, before any other call: this was stored. Give the entries in their order, or
-    /// only those that [`Entry`] says to keep. Work that was not prepared is lost; undo it.
+    /// Replays a stored entry after a restart, before any other call. Pass all entries in order, or
+    /// only those that [`Entry`] says to keep. Work that was not prepared is lost; roll it back.
     ///
     /// # Errors
     ///
@@ -140,7 +140,7 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
             JoinError::Known => AdmitError::Known,
         })?;
         self.participant.observe(now);
-        // `until` rests on this reading, so a correction must not move it.
+        // `until` was computed from this reading, so a correction must not move it.
         if let Some(part) = self.participant.find(transaction) {
             part.timer = until;
         }
@@ -149,7 +149,8 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         Ok(())
     }
 
-    /// The work is done, or cannot be done. After [`Vote::Yes`] only the decision can undo it.
+    /// Casts this participant's vote. After [`Vote::Yes`], only the decision can roll the work
+    /// back.
     ///
     /// # Errors
     ///
@@ -163,7 +164,7 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         Ok(())
     }
 
-    /// A message has arrived. A late or repeated one is `Ok` and does no harm.
+    /// Handles a message. Late or duplicate ones are harmless, and return `Ok`.
     ///
     /// # Errors
     ///
@@ -187,12 +188,12 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         Ok(())
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.participant.handle_timeout(now);
     }
 
-    /// This entry is stored, with all that it means. Store entries in the order in which they were
+    /// Reports that an entry and its effects on the data are durable. Store entries in the order
     /// given.
     pub fn handle_persisted(&mut self, now: Instant, stored: Entry) {
         self.participant.observe(now);
@@ -213,8 +214,8 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         }
     }
 
-    /// What has to be stored next. It is the same until [`handle_persisted`](Self::handle_persisted)
-    /// has it, or something later has taken its place.
+    /// The next entry to store. It is repeated until [`handle_persisted`](Self::handle_persisted)
+    /// confirms it or a later one supersedes it.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Entry> {
         let unstored = self.heuristics.iter().find(|it| !it.is_stored);
@@ -236,7 +237,7 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
     /// The next message.
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
         let stored = self.stored;
-        // "I do not know" promises nothing.
+        // `InDoubt` promises nothing, so it need not wait.
         let can_leave =
             |it: &Transmit| Some(it.transaction) <= stored || it.message == Message::InDoubt;
         if let Some(ready) = self.held.iter().copied().find(can_leave) {
@@ -259,7 +260,7 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         }
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.participant.poll_timeout()

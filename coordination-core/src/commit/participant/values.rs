@@ -6,14 +6,14 @@ use quorum::MemberSet;
 
 use crate::commit::{Decision, Parties, Transaction};
 
-/// What a participant has to store, together with what it means for its data.
+/// A record that a participant must store, together with its effects on the data.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Promise {
-    /// Store all that it takes to make the part permanent, and to undo it. Locks stay.
+    /// Store everything needed to commit or roll back the work, and keep its locks.
     Prepared(Transaction, Parties),
-    /// Make it permanent, or undo it. Locks are free.
+    /// Commit or roll back the work, and release its locks.
     Decided(Transaction, Decision),
 }
 
@@ -23,11 +23,12 @@ pub enum Promise {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Standing {
-    /// It has not voted yes, or nobody has heard it: it can still say no.
+    /// It has not sent a yes vote, so it can still abort.
     Working,
     /// It has voted yes, and does not know the outcome.
     InDoubt {
-        /// Other participants that have said that they do not know it either. If these are all, only a coordinator can help.
+        /// The peers that have replied that they do not know it either. If that is all of them,
+        /// only a coordinator can resolve it.
         uncertain: MemberSet,
     },
     /// It knows the outcome.
@@ -36,12 +37,12 @@ pub enum Standing {
     ReadOnly,
 }
 
-/// Why there is no part in this transaction. Nothing changed.
+/// Why the participant could not join a transaction. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum JoinError {
-    /// So many transactions are under way already. Refuse the work.
+    /// Too many transactions are in flight. Refuse the work.
     Full,
     /// It has joined before.
     Known,
@@ -58,12 +59,12 @@ impl fmt::Display for JoinError {
 
 impl core::error::Error for JoinError {}
 
-/// Why a vote does not count. Nothing changed.
+/// Why a vote was rejected. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum VoteError {
-    /// There is no such transaction here: it was never joined, or it is over for long. If there is anything left of the work, undo it.
+    /// The transaction was never joined, or finished long ago. Roll back any remaining work.
     Unknown,
     /// It has voted, or was aborted before it did.
     Over,

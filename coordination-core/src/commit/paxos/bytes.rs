@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 use crate::commit::Decision;
 
-/// A memory is no longer than a message.
+/// A `Memory` encodes to no more bytes than a `Message`.
 const LEN_MAX: usize = Message::<Decision>::LEN_MAX;
 
 pub(super) fn serialize<S: Serializer>(value: &impl Canonical, to: S) -> Result<S::Ok, S::Error> {

@@ -1,4 +1,4 @@
-//! One coordinator's part in the choice for one transaction.
+//! One coordinator's Paxos instance for one transaction.
 
 use clocks::Instant;
 use paxos_core::synod::{self, Synod};
@@ -13,10 +13,10 @@ use crate::commit::{Decision, Transaction, Transmit};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Choice {
     pub(super) transaction: Transaction,
-    /// When it came into RAM.
+    /// When it was loaded into RAM.
     pub(super) since: Instant,
     phase: Phase,
-    /// Its timers may rest on a wrong reading of the clock.
+    /// Whether its timers may stem from a wrong clock reading.
     is_stale: bool,
 }
 
@@ -27,16 +27,17 @@ pub(super) struct Choice {
     reason = "there is no heap, and most choices are in that phase"
 )]
 enum Phase {
-    /// The medium has to be read first. The latest message waits for that.
+    /// Its record is being read from storage. The latest message is held until then.
     Fetching(Option<(Member, synod::Message<Decision>)>),
     Agreeing {
         synod: Synod<Decision, Threshold, Threshold>,
         writing: Option<(Memory, Ticket)>,
     },
-    /// No participant is in doubt, and none ever will be. So it does no harm if late messages begin another choice.
+    /// No participant is or will be in doubt, so it is harmless if late messages start another
+    /// instance.
     Over {
         decision: Decision,
-        /// The coordinators that are to be told.
+        /// The coordinators that still have to be told.
         unsent: MemberSet,
         is_deleted: bool,
     },
@@ -52,7 +53,7 @@ impl Choice {
         }
     }
 
-    /// Proposes, unless it does already. Returns what was chosen, once that is known.
+    /// Proposes a decision, unless it already has. Returns the chosen one, once that is known.
     pub(super) fn propose(&mut self, now: Instant, wanted: Decision) -> Option<Decision> {
         match &mut self.phase {
             Phase::Fetching(_) => None,
@@ -73,7 +74,8 @@ impl Choice {
         match &mut self.phase {
             Phase::Fetching(waiting) => *waiting = Some((from, message)),
             Phase::Agreeing { synod, .. } => {
-                // A second choice for a transaction that is over may contradict the first one. That is nobody's fault.
+                // A second instance for a finished transaction may contradict the first. That is
+                // not an error.
                 let _ = synod.handle_message(now, from, message);
             }
             Phase::Over { unsent, .. } => {
@@ -115,7 +117,7 @@ impl Choice {
             Phase::Fetching(_) => {}
             Phase::Agreeing { synod, writing } => {
                 if let Some((_, ticket)) = writing.take() {
-                    // The ticket is its own.
+                    // This cannot fail, because the ticket came from this synod.
                     let _ = synod.handle_persisted(now, &ticket);
                 }
             }
@@ -169,7 +171,8 @@ impl Choice {
         }
     }
 
-    /// Whether no read and no write is under way. A late one could be taken for that of a later stay in RAM.
+    /// Whether no read or write is in flight. After an eviction, a late completion could be
+    /// mistaken for one of the reloaded instance.
     pub(super) fn is_stored(&self) -> bool {
         self.poll_fetch().is_none() && self.poll_persist().is_none()
     }
