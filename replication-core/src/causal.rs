@@ -1,26 +1,29 @@
 //! Causal broadcast and session guarantees (causal consistency, read-your-writes).
 //!
-//! [`Broadcast`] delivers every message to every member, once, and after all that its sender had delivered. [`Session`] gives one
-//! client that view while it moves between members. Neither needs a leader or a quorum, and neither orders concurrent messages.
+//! [`Broadcast`] delivers every message to every member exactly once, after everything that its
+//! sender had delivered. [`Session`] gives a client the same view while it moves between members.
+//! Neither needs a leader or a quorum, and neither orders concurrent messages.
 //!
 //! # The problem
 //!
-//! A message carries a vector of what its sender had delivered. A receiver holds it back until it has delivered the same
-//! `[Birman91 §5.1]`. In fixed memory the hold-back can fill up. Dropping a message then stops everything that depends on it.
+//! A message carries a vector clock of what its sender had delivered. A receiver holds it back
+//! until it has delivered the same `[Birman91 §5.1]`. In fixed memory the hold-back queue can fill
+//! up, and dropping a message then blocks everything that depends on it.
 //!
 //! # The idea
 //!
-//! Room is checked where a message enters. A member may have `WINDOW` messages that some member has not stored; after that
-//! [`broadcast`](Broadcast::broadcast) refuses and gives the payload back. Every member has `WINDOW` places for each sender, so
-//! whatever arrives has its place. A delivered message stays there until its place is needed, and by then all members have it.
-//! Until then any member can pass it on, so a sender that dies halfway blocks nothing.
+//! Backpressure applies at the sender. A member may have `WINDOW` messages that some member has not
+//! stored; after that, [`broadcast`](Broadcast::broadcast) refuses and returns the payload. Every
+//! member has `WINDOW` slots for each sender, so an arriving message always fits. A delivered
+//! message keeps its slot until that is reused, and by then all members have it. Until then any
+//! member can relay it, so a sender that crashes halfway blocks nothing.
 //!
 //! # Limits
 //!
 //! A member takes `MEMBERS × WINDOW` messages of memory, each with `8 × MEMBERS` bytes of vector. A silent member stops each sender
 //! after `WINDOW` messages, until it answers or is [excluded](Broadcast::exclude). Members cannot be added.
 //!
-//! # The caller's duties
+//! # What the caller must ensure
 //!
 //! - Exclude a member that stays in [`Broadcast::lagging`], for example because its disk hangs. All
 //!   members must exclude the same ones, so the machine cannot decide that alone.
@@ -72,14 +75,15 @@ use quorum::Member;
 pub use broadcast::Broadcast;
 pub use session::{Guarantees, Session};
 
-/// A payload with its place in causal order. This is what is delivered and stored.
+/// A payload with its vector timestamp, as it is delivered and stored.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Stamped<T, const MEMBERS: usize> {
     /// The member that broadcast it.
     pub origin: Member,
-    /// For each member, how many of its messages come before this one. The origin's count includes this one.
+    /// For each member, how many of its messages precede this one. The origin's count includes this
+    /// one.
     pub stamp: Dense<MEMBERS>,
     /// What was broadcast.
     pub payload: T,
@@ -93,12 +97,12 @@ impl<T, const MEMBERS: usize> Stamped<T, MEMBERS> {
     }
 }
 
-/// What travels. Each vector says how many messages of each member the sender has stored.
+/// A protocol message. Each vector counts the messages of each member that the sender has stored.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Message<T, const MEMBERS: usize> {
-    /// A message of the sender, or one that it passes on.
+    /// A broadcast message, which is the sender's own or relayed.
     Data(Stamped<T, MEMBERS>),
     /// Tells an origin that more of its messages are stored.
     Ack(Dense<MEMBERS>),
@@ -133,7 +137,8 @@ impl<T> fmt::Display for Full<T> {
 
 impl<T: fmt::Debug> core::error::Error for Full<T> {}
 
-/// Why a message, a record or a member was refused. Nothing changed. None of these happens in a sound group.
+/// Why a message, a record or a member was refused. Nothing changed. A correctly configured group
+/// with intact storage never gets these.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -142,9 +147,11 @@ pub enum Refused {
     /// the numbering.
     #[doc(alias = "NonMember")]
     Stranger,
-    /// The message lies beyond the window. This member was excluded, or the group does not agree on `WINDOW`.
+    /// The message is beyond the window. This member was excluded, or the members disagree on
+    /// `WINDOW`.
     Beyond,
-    /// The sender knows messages of this member that this member does not know. It has lost its storage and must stop.
+    /// The sender has messages from this member that this member does not have. This member has
+    /// lost its storage and must stop.
     Forgotten,
 }
 

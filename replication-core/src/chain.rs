@@ -2,13 +2,16 @@
 //!
 //! # The idea
 //!
-//! The *head* orders commands. Each member stores a command and then passes it on. A command is committed when the *tail* has
-//! stored it, and the acknowledgement travels back `[Renesse04]`. So each member has all that its successor has. Any member can
-//! answer a read from its own state if no command that it has passed on concerns the read: it is *clean* `[Terrace09]`. The tail
-//! is always clean. With two members this is plain primary and backup.
+//! The *head* orders commands. Each member stores a command and then forwards it, so it has
+//! everything that its successor has. A command is committed when the *tail* has stored it, and the
+//! acknowledgement travels back up the chain `[Renesse04]`. Any member can answer a read from its
+//! own state if it is *clean*, which means that no uncommitted command that it has forwarded
+//! affects the read `[Terrace09]`. The tail is always clean. With two members this is
+//! primary-backup replication.
 //!
-//! A chain cannot decide who has failed. A [`View`] names its members, and is the state of a Raft group: members propose a
-//! [`Change`] there, and get every new view from there. `examples/chain.rs` has the whole arrangement.
+//! A chain cannot decide which members have failed, so a Raft group keeps its membership as a
+//! [`View`]. Members propose each [`Change`] to that group, and get every new view from it.
+//! `examples/chain.rs` has a complete setup.
 //!
 //! ```
 //! use replication_core::chain::*;
@@ -44,17 +47,19 @@
 //!
 //! A member that was removed may not know it. Two rules make it harmless.
 //!
-//! - *Writes.* Every message carries the epoch of its view, and counts only in that epoch. A member stores a view before it acts
-//!   in it. An old head finds no successor that takes its commands, so it commits nothing new.
-//! - *Reads.* A member reads only while it holds a lease from every other member. After a change of view, a member waits until
-//!   the holders of its leases have the new view too, or until the leases have run out. Only reads depend on clocks, and only on
-//!   their rates.
+//! - *Writes.* Every message carries the epoch of its view, and is valid only in that epoch. A
+//!   member stores a view before it acts in it. A deposed head has no successor that accepts its
+//!   commands, so it commits nothing new.
+//! - *Reads.* A member reads only while it holds a lease from every other member. After a view
+//!   change, a member waits until the holders of its leases have the new view too, or until the
+//!   leases have expired. Only reads depend on clocks, and only on their rates.
 //!
 //! # Joining
 //!
-//! A new member joins as the tail. It drops what it holds beyond its committed commands, and gets a [`Snapshot`] if its
-//! predecessor has compacted what it lacks. Until it is confirmed it answers no reads and is never left alone. Writes wait while it
-//! catches up, so give it a snapshot before it is appended if the state is large.
+//! A new member joins as the tail. It drops its uncommitted commands, and gets a [`Snapshot`] if
+//! its predecessor has compacted what it lacks. Until it is confirmed it answers no reads and
+//! cannot become the only member. Writes wait while it catches up, so if the state is large, give
+//! it a snapshot before it is appended.
 //!
 //! # Failures
 //!
@@ -64,7 +69,7 @@
 //! that is too short stop committing. A member whose storage was lost or has stalled withdraws,
 //! proposes its own removal, and reports the reason in [`Node::health`].
 //!
-//! # The caller's duties
+//! # What the caller must ensure
 //!
 //! - Call [`Node::found`] only at the first start. Checksum each record. If a member's storage is
 //!   lost, damaged or restored from a backup, remove the member, and then start it with
@@ -81,9 +86,9 @@
 //!
 //! # Deviations
 //!
-//! A read that is not clean waits for the acknowledgement; `[Terrace09]` asks the tail instead. Both are linearizable, and this
-//! way the application keeps one version of its state. The papers assume that failures are detected without error. The leases
-//! replace that assumption.
+//! A dirty read waits for the acknowledgement, whereas `[Terrace09]` asks the tail. Both are
+//! linearizable, and this way the application keeps only one version of its state. The papers
+//! assume a perfect failure detector, which the leases replace.
 //!
 //! # Limits
 //!
@@ -116,7 +121,7 @@ pub struct Config {
     /// How long a lease lasts, and how long a member may be silent before its removal is proposed. Members ping each other four
     /// times in this span. Choose at least four round trips.
     pub lease: Duration,
-    /// By how many millionths a clock may run fast or slow.
+    /// The maximum clock drift in either direction, in ppm.
     pub drift: u32,
     /// The incarnation: a number that differs at each start, so that a lease that was granted
     /// before a restart does not count.
@@ -124,7 +129,7 @@ pub struct Config {
     pub life: u64,
 }
 
-/// What a message says beside its header.
+/// The payload of a [`Message`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -133,13 +138,13 @@ pub enum Body<C> {
     Entry(u64, C),
     /// Tells the predecessor that more is committed.
     Ack,
-    /// Asks for a lease, in this life and at this time of the sender.
+    /// Requests a lease. It carries the sender's incarnation and clock reading.
     Ping(u64, Instant),
     /// Grants the lease that this ping asked for.
     Pong(u64, Instant),
 }
 
-/// What travels.
+/// A message between members of a chain.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -150,7 +155,7 @@ pub struct Message<C> {
     pub stored: u64,
     /// The index up to which it knows them to be committed.
     pub committed: u64,
-    /// The rest.
+    /// The payload.
     pub body: Body<C>,
 }
 
@@ -165,16 +170,17 @@ pub struct Transmit<C> {
     pub message: Message<C>,
 }
 
-/// What has to be stored, as a whole or not at all, behind the earlier records.
+/// A log record, which must be appended to storage atomically.
 ///
-/// [`Node::poll_persist`] lends the commands as a slice. Read them back into any collection for [`Node::recover`].
+/// [`Node::poll_persist`] borrows the commands as a slice. Read them back into any collection for
+/// [`Node::recover`].
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Record<Commands, const MEMBERS: usize> {
     /// The member's view.
     pub view: View<MEMBERS>,
-    /// The index before the first command. This record replaces all commands behind it.
+    /// The index before the first command. This record replaces all later commands.
     pub after: u64,
     /// The commands, in order.
     pub commands: Commands,
@@ -191,7 +197,7 @@ impl<C, const MEMBERS: usize> Record<&[C], MEMBERS> {
     }
 }
 
-/// Names a record.
+/// Identifies a record for [`Node::handle_persisted`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Ticket {
@@ -199,7 +205,7 @@ pub struct Ticket {
     last: u64,
 }
 
-/// Names a state of the application. The application sends it along with that state.
+/// The metadata of an application snapshot, which the application sends with its state.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -237,7 +243,7 @@ impl<C: fmt::Debug> core::error::Error for ProposeError<C> {}
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReadError {
-    /// It is not in the chain, still joins, or has lost its storage. Ask another member.
+    /// It is not in the chain, is still joining, or has lost its storage. Ask another member.
     Outside,
     /// It has not heard from every member lately, so it may have been removed; or it has not caught
     /// up with its predecessor since it started. Try again, here or at another member.
@@ -255,7 +261,7 @@ impl fmt::Display for ReadError {
 
 impl core::error::Error for ReadError {}
 
-/// Why a stored record does not fit. Nothing changed, and the member must not go on.
+/// Why a stored record was rejected. Nothing changed, and the member must not continue.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

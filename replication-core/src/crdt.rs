@@ -8,13 +8,15 @@
 //!
 //! # The idea
 //!
-//! Each replica has a place, its [`Member`] index below `N`, and writes to that place only. In the sets and the map a place has room for
-//! `Q` entries, its *quota*. A replica refuses its own change when its place is full, while the client can still be told.
+//! Each replica has a slot, which is its [`Member`] index below `N`, and writes only to that. In
+//! the sets and the map a slot has room for `Q` entries, its *quota*. A replica refuses a local
+//! change when its slot is full, while the client can still be told.
 //!
-//! Every change gets the next number of its replica, and a state says up to which number it has seen each replica. An entry that
-//! is missing although its number was seen has been removed, so removal leaves no tombstone `[Bieniusa12]`. Of two states, one has
-//! seen at least as much of a given replica as the other, and the join keeps only entries that this one has. So a place never
-//! overflows, and [`Crdt::join`] has no error.
+//! Every change gets its replica's next sequence number, and a state records the highest number
+//! that it has seen from each replica. An entry that is missing although its number was seen has
+//! been removed, so removal needs no tombstone `[Bieniusa12]`. Of any two states, one has seen at
+//! least as much of a given replica, and the join keeps only entries that this one has. So a slot
+//! never overflows, and [`Crdt::join`] cannot fail.
 //!
 //! | type | holds | after concurrent changes |
 //! |---|---|---|
@@ -46,22 +48,22 @@
 //! # Ok::<(), Box<dyn core::error::Error>>(())
 //! ```
 //!
-//! # What the caller has to do
+//! # What the caller must ensure
 //!
-//! - Give each replica its own place, the same on all replicas and for the whole life of the data.
+//! - Give each replica its own slot, the same on all replicas and for the whole life of the data.
 //! - Store a changed state before you send it or answer the client. A replica that forgets a change
 //!   uses its number again. Changes with that number are then lost, and an [`Escrow`] can be
 //!   overdrawn. Replicas still converge if they exchange whole states whenever a hash of their
 //!   bytes differs. Their contexts can be equal although their states are not.
 //! - Checksum what you store. Give a replica whose storage is lost, damaged or rolled back a new
-//!   place. It may keep the old one only if it first joins the state of every other replica, and no
+//!   slot. It may keep the old one only if it first joins the state of every other replica, and no
 //!   message of its earlier incarnation is in flight. [`DetectLoss`] notices a loss of which a peer
 //!   has the evidence.
-//! - Retire the place of a replica that is gone for good, with [`RemoveWins::retire`] and
-//!   [`Escrow::retire`]. The other types wait for no replica. A place is never used again.
+//! - Retire the slot of a replica that is gone for good, with [`RemoveWins::retire`] and
+//!   [`Escrow::retire`]. The other types wait for no replica. A slot is never used again.
 //! - Keep the states of other groups away: a state does not name its group.
 //!
-//! With `serde`, equal states have equal bytes and unused places at the end take none. A type with a larger `N` or `Q` reads what a
+//! With `serde`, equal states have equal bytes and unused slots at the end take none. A type with a larger `N` or `Q` reads what a
 //! smaller one wrote.
 //!
 //! # What this does not do
@@ -100,14 +102,15 @@ pub trait Crdt {
     /// The difference between two states. With `serde` its size follows the changes, plus a few bytes for each replica.
     type Delta;
 
-    /// Takes over all changes that `other` has, and says whether any was new. It cannot fail.
+    /// Merges `other` into this state, and returns whether anything was new. It cannot fail.
     fn join(&mut self, other: &Self) -> bool;
 
     /// What this state has and `before` lacks. `before` can be any state, such as an earlier one or that of a peer.
     fn since(&self, before: &Self) -> Self::Delta;
 
-    /// Takes over a delta, and says whether anything in it was new. If this state includes the `before` of the delta, the result is
-    /// that of a join with the whole state. A repeated or late delta does no harm.
+    /// Merges a delta, and returns whether anything in it was new. If this state includes the
+    /// delta's `before`, the result equals a join with the whole state. Late or duplicate deltas
+    /// are harmless.
     ///
     /// # Errors
     ///
@@ -115,7 +118,7 @@ pub trait Crdt {
     fn apply(&mut self, delta: &Self::Delta) -> Result<bool, Gap>;
 }
 
-/// A state with a place for each replica, which can notice that its replica has lost changes.
+/// A state with a slot for each replica, which can notice that its replica has lost changes.
 ///
 /// ```
 /// use replication_core::{Member, crdt::{DetectLoss, GrowCounter}};
@@ -128,8 +131,8 @@ pub trait Crdt {
 /// ```
 pub trait DetectLoss {
     /// Whether `peer` proves that this state of replica `me` lacks a change of `me`, or that the
-    /// place was retired or is used twice. Ask before the join, which erases the evidence. If so,
-    /// make no more changes as `me`, and go on in a new place.
+    /// slot was retired or is used twice. Ask before the join, which erases the evidence. If so,
+    /// make no more changes as `me`, and go on in a new slot.
     ///
     /// `false` proves nothing: new changes can hide the lost ones, and the peer may not have them.
     fn has_lost_changes(&self, me: Member, peer: &Self) -> bool;
@@ -161,8 +164,8 @@ pub enum ChangeError {
     NoPlace,
     /// This replica already holds `Q` entries. Remove one of them, make the change on another replica, or use a larger `Q`.
     Quota,
-    /// A number of this replica would not fit into 64 bits. Use a smaller amount, or another place.
-    /// A [retired](RemoveWins::retire) place has no numbers left.
+    /// A number of this replica would not fit into 64 bits. Use a smaller amount, or another slot.
+    /// A [retired](RemoveWins::retire) slot has no numbers left.
     Overflow,
 }
 

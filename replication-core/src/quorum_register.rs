@@ -2,8 +2,9 @@
 //!
 //! # The problem
 //!
-//! If every read quorum meets every write quorum (`R + W > N`), a read sees every write that has ended. That is not yet
-//! linearizable. While a write is under way, one reader can see the new value and a later reader the old one.
+//! If every read quorum intersects every write quorum (`R + W > N`), a read sees every completed
+//! write. That is not yet linearizable: while a write is in flight, one reader can see the new
+//! value and a later reader the old one.
 //!
 //! # The idea
 //!
@@ -15,17 +16,19 @@
 //! | write | find the highest tag | store the value under a higher tag |
 //! | read | find the value with the highest tag | store that value again: the *write-back* |
 //!
-//! After the write-back no later read can see an older value. A read skips it if the first round shows that a write quorum has
-//! stored the value already. Operations end as long as both quorums answer; a crash needs no election.
+//! After the write-back no later read can see an older value. A read skips it if the first round
+//! shows that a write quorum has stored the value already. Operations complete as long as both
+//! quorums respond, and a crash needs no election.
 //!
-//! [`sloppy`] has the other choice: it answers while any few members do, and is not linearizable.
+//! [`sloppy`] makes the opposite trade: it is available while any few members are, but is not
+//! linearizable.
 //!
 //! # Limits
 //!
 //! A register cannot compare and swap, or count: that takes consensus. The members are fixed. For many keys, keep a replica for
 //! each key and send the key beside each message.
 //!
-//! # The caller's duties
+//! # What the caller must ensure
 //!
 //! A replica cannot know what it has lost, and a message names neither its register nor its
 //! process. So checksum each record, and never start a replica or a stand-in under its old index
@@ -74,7 +77,8 @@ use quorum::{Member, MemberSet};
 pub use client::Client;
 pub use replica::Replica;
 
-/// Names one life of one client. No two may be equal: take 64 random bits, or a node number and a count of starts.
+/// Identifies one incarnation of a client. It must be unique: use 64 random bits, or a node number
+/// and a count of starts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -96,13 +100,13 @@ pub struct Tag {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Version<V> {
-    /// Its place among the values of the register.
+    /// Its position in the register's order of writes.
     pub tag: Tag,
     /// What was written.
     pub value: V,
 }
 
-/// Names one operation, so that a late answer to an earlier one does not count.
+/// Identifies one operation, so that late replies to earlier ones are ignored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -113,7 +117,8 @@ pub struct Round {
     pub number: u64,
 }
 
-/// What travels. Hand each message to every machine of the receiving member: a machine ignores what is meant for another.
+/// A register message. Pass it to every state machine of the receiving member; each ignores what is
+/// not for it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -150,7 +155,7 @@ pub struct Transmit<V> {
     pub message: Message<V>,
 }
 
-/// How an operation has ended.
+/// The result of an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -161,11 +166,13 @@ pub enum Outcome<V> {
     Written,
     /// Too few members answered in time. A write may still take effect, at any later time.
     TimedOut,
-    /// A replica holds the highest counter there is, so nothing was written. Only a faulty member can cause this.
+    /// A replica holds the maximum counter, so nothing was written. Only a faulty member can cause
+    /// this.
     Exhausted,
 }
 
-/// The client has not handed out the outcome of its last operation. Nothing changed, and the value is given back.
+/// The previous operation's outcome has not been polled yet. Nothing changed, and the value is
+/// returned.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -179,7 +186,7 @@ impl<V> fmt::Display for Busy<V> {
 
 impl<V: fmt::Debug> core::error::Error for Busy<V> {}
 
-/// No value is older than every value.
+/// The tag of a version. `None` sorts before every tag.
 fn tag_of<V>(version: &Option<Version<V>>) -> Option<Tag> {
     version.as_ref().map(|version| version.tag)
 }

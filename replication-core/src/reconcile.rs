@@ -3,8 +3,9 @@
 //!
 //! # The problem
 //!
-//! Two replicas hold 100,000 keys, and a few differ. To send all keys costs megabytes. A Merkle tree costs memory and work at every
-//! write, and it only finds the leaves that differ. A large message does not pass a small link at all.
+//! Two replicas hold 100,000 keys, and a few differ. Sending all keys costs megabytes. A Merkle
+//! tree costs memory and work at every write, and only finds the leaves that differ. And a
+//! constrained link cannot carry large messages at all.
 //!
 //! # The idea
 //!
@@ -12,8 +13,9 @@
 //! range and sends the summaries of the parts, or lists the keys if they are few `[Meyer23]`. Summaries are computed from the
 //! caller's own [`Store`] when they are needed, so nothing is kept between two exchanges.
 //!
-//! The asking side runs a [`Session`], which reports each key that differs once, in order. The other side calls [`answer()`] and has
-//! no state. The caller moves the values: it sends or fetches each key that is reported.
+//! The initiator runs a [`Session`], which reports each differing key once, in order. The responder
+//! calls [`answer()`] and has no state. The caller transfers the values, by sending or fetching
+//! each reported key.
 //!
 //! ```
 //! use replication_core::reconcile::{Range, Session, Side, Step, answer, digest};
@@ -41,7 +43,7 @@
 //! # Bounds
 //!
 //! A frame fits the buffer that the caller offers, from [`Session::FRAME_MIN`] bytes up. Use one size on both sides. One question is
-//! under way at a time. A call reads each key of the store at most three times, and searches it for each range. To keep calls
+//! in flight at a time. A call reads each key of the store at most three times, and searches it for each range. To keep calls
 //! short on a large store, give each session a part of the keys, or keep a [`Tree`].
 //!
 //! Both stores may change meanwhile. The result is exact for every key that neither side changes during the session; the next
@@ -49,8 +51,8 @@
 //!
 //! # Deviations
 //!
-//! The paper splits until a range is small. Here a summary is two sums, and their differences name the key if only one differs in a
-//! range. That ends the search several levels earlier.
+//! The paper splits until a range is small. Here a summary is two sums, whose differences identify
+//! the key if only one in a range differs. That ends the search several levels earlier.
 //!
 //! # What this does not do
 //!
@@ -108,11 +110,12 @@ impl fmt::Display for Malformed {
 
 impl core::error::Error for Malformed {}
 
-/// Why there is no next step, or no answer. Nothing is lost: a session goes on once the cause is gone.
+/// Why a step or an answer failed. Nothing is lost, and a session continues once the cause is
+/// fixed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-// With a whole word as its tag, results are copied without a call of `memcpy`.
+// A word-sized tag lets results be copied without a call of `memcpy`.
 #[repr(u32)]
 pub enum Error<E> {
     /// The store could not be read. Try again.

@@ -24,7 +24,7 @@ impl Timer {
         self.latest.now()
     }
 
-    /// Takes a reading, and says whether it corrects the clock. The timer is then due at once.
+    /// Takes a reading, and returns whether it corrects the clock. The timer is then due at once.
     pub(crate) fn observe(&mut self, now: Instant) -> bool {
         let is_corrected = matches!(self.latest.observe(now), Reading::Corrected { .. });
         if is_corrected {
@@ -53,7 +53,7 @@ impl Timer {
         self.latest.poll_timeout().is_none() && timeout.is_some_and(|it| it <= self.now())
     }
 
-    /// Handles a timeout of a machine without other deadlines, and says whether the timer fired.
+    /// Handles a timeout of a machine without other deadlines, and returns whether the timer fired.
     #[cfg(any(feature = "causal", feature = "quorum_register", feature = "reconcile"))]
     pub(crate) fn fire(&mut self, now: Instant, timeout: Option<Instant>) -> bool {
         if self.is_early(now, timeout) {

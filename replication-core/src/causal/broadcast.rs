@@ -7,42 +7,43 @@ use quorum::{Member, MemberSet};
 use super::{Full, Message, Refused, Stamped, Transmit, count, set};
 use crate::timer::Timer;
 
-/// What a member knows of another one, and owes to it.
+/// The replication progress of a peer, and the messages that are due to it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Peer<const MEMBERS: usize> {
-    /// What it has said that it has stored.
+    /// The messages that it has reported as stored.
     stored: Dense<MEMBERS>,
-    /// What need not be sent to it now.
+    /// The messages that it has, or that are in flight to it.
     sent: Dense<MEMBERS>,
     is_ack_due: bool,
     is_ask_due: bool,
     is_answer_due: bool,
-    /// It has answered since the last timeout, so what it lacks is passed on.
+    /// Whether it has answered since the last timeout, so that missing messages are relayed to it.
     has_answered: bool,
 }
 
 /// One member of a group of `MEMBERS`, at most 64. Each member may be `WINDOW` messages ahead of the slowest one.
 ///
-/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
+/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted).
-/// - *The application wants*: [`broadcast`](Self::broadcast), [`exclude`](Self::exclude).
-/// - *The machine wants, once*: [`poll_deliver`](Self::poll_deliver), [`poll_transmit`](Self::poll_transmit).
-/// - *The machine needs, until met*: [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`delivered`](Self::delivered), [`stable`](Self::stable), [`lagging`](Self::lagging).
+/// - *Commands*: [`broadcast`](Self::broadcast), [`exclude`](Self::exclude).
+/// - *Outputs, returned once*: [`poll_deliver`](Self::poll_deliver), [`poll_transmit`](Self::poll_transmit).
+/// - *Outputs, repeated until handled*: [`poll_timeout`](Self::poll_timeout).
+/// - *Queries*: [`delivered`](Self::delivered), [`stable`](Self::stable), [`lagging`](Self::lagging).
 ///
 /// Store each delivered message, in order and together with its effect, and then call `handle_persisted`. Until then the message
 /// is neither sent nor acknowledged. After a restart hand the stored messages to [`recover`](Self::recover). A member that never
 /// restarts stores nothing and calls `handle_persisted` at once.
 ///
-/// It owes another member at most `MEMBERS × WINDOW` messages and three vectors. When all have everything, it is silent.
+/// At most `MEMBERS × WINDOW` messages and three vectors are pending for each peer. Once all
+/// members have every message, it sends nothing.
 #[doc(alias("CBCAST", "causal broadcast"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Broadcast<T, const MEMBERS: usize, const WINDOW: usize> {
     me: Member,
     others: MemberSet,
-    /// For each origin, message `n` has the place `n % WINDOW`.
+    /// For each origin, message `n` is in slot `n % WINDOW`.
     places: [[Option<Stamped<T, MEMBERS>>; WINDOW]; MEMBERS],
     /// How many messages it has broadcast.
     own: u64,
@@ -50,14 +51,16 @@ pub struct Broadcast<T, const MEMBERS: usize, const WINDOW: usize> {
     stored: Dense<MEMBERS>,
     /// What was stored when the timer was set.
     recent: Dense<MEMBERS>,
-    /// What was stored a whole patience ago. Only this is sent again: the rest may still be on its way.
+    /// What was stored a full timeout ago. Only this is retransmitted, as the rest may be in
+    /// flight.
     overdue: Dense<MEMBERS>,
     peers: [Peer<MEMBERS>; MEMBERS],
     timer: Timer,
 }
 
 impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, WINDOW> {
-    /// The member `me`, which asks a silent member again after `patience`: a few round trips with a write each.
+    /// Creates the member `me`. `patience` is the retransmission timeout, and should cover a few
+    /// round trips with a write each.
     ///
     /// # Errors
     ///
@@ -82,7 +85,8 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         })
     }
 
-    /// After a restart, before anything else: this message was delivered and stored. The last `WINDOW` of each origin are enough.
+    /// Replays a stored message after a restart, before any other call. The last `WINDOW` of each
+    /// origin are enough.
     ///
     /// # Errors
     ///
@@ -102,7 +106,8 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         Ok(())
     }
 
-    /// Broadcasts a payload, after all that was delivered here, and returns its number. It is delivered here too.
+    /// Broadcasts a payload, causally after everything delivered here, and returns its number. It
+    /// is delivered here too.
     ///
     /// # Errors
     ///
@@ -122,13 +127,14 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         Ok(self.own)
     }
 
-    /// Stops waiting for a member, for good. Do so on all other members, and again after each restart. Its messages that any of
-    /// them has delivered still reach all of them.
+    /// Permanently stops waiting for a member. Call it on all other members, and again after each
+    /// restart. A message of the excluded member that any of them has delivered still reaches them
+    /// all.
     pub fn exclude(&mut self, member: Member) {
         self.others.remove(member);
     }
 
-    /// A message has arrived. A late, early or repeated one does no harm.
+    /// Handles a message. Late, early or duplicate ones are harmless.
     ///
     /// # Errors
     ///
@@ -168,7 +174,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         Ok(())
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         if !self.timer.fire(now, self.poll_timeout()) {
             return;
@@ -198,7 +204,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         }
     }
 
-    /// The next message whose causes were all delivered.
+    /// The next message whose causal predecessors have all been delivered.
     pub fn poll_deliver(&mut self) -> Option<&Stamped<T, MEMBERS>> {
         let (origin, number, next) = MemberSet::first(MEMBERS).iter().find_map(|origin| {
             let mut next = self.delivered.clone();
@@ -219,7 +225,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         })
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next; `None` when all members have all that this one has.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next, or `None` if no member lags.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         (!self.lagging().is_empty()).then(|| self.timer.timeout(self.timer.due))
@@ -295,7 +301,7 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
                 false if peer.has_answered => count(&self.overdue, origin),
                 false => return None,
             };
-            // A message whose place was taken is stored everywhere.
+            // A message whose slot was reused is stored everywhere.
             let sent = count(&peer.sent, origin).max(last.saturating_sub(WINDOW as u64));
             (sent..last).find_map(|before| self.held(origin, before + 1).cloned())
         })?;

@@ -44,8 +44,9 @@ impl BitOr for Guarantees {
 
 /// What one client has read and written, as two vectors. The client keeps it and sends it along, for example in a cookie.
 ///
-/// A member serves a request if it [can](Self::can_read). Otherwise the client waits or asks another member. The two guarantees
-/// about writes also need members that pass writes on in causal order, as [`Broadcast`](super::Broadcast) does.
+/// A member serves a request only if it [is recent enough](Self::can_read). Otherwise the client
+/// waits or tries another member. The two write guarantees also need members to propagate writes in
+/// causal order, as [`Broadcast`](super::Broadcast) does.
 ///
 /// ```
 /// use replication_core::Member;
@@ -78,12 +79,13 @@ impl<const MEMBERS: usize> Session<MEMBERS> {
         }
     }
 
-    /// The client has read at a member that had `delivered` this. Answer a client only from what is durable.
+    /// Records a read at a member that had `delivered` these messages. Answer clients only from
+    /// durable state.
     pub fn handle_read(&mut self, delivered: &Dense<MEMBERS>) {
         self.read.merge(delivered);
     }
 
-    /// The client's write is message `number` of `origin`, and is durable there.
+    /// Records a write, which is message `number` of `origin` and is durable there.
     pub fn handle_written(&mut self, origin: Member, number: u64) {
         let number = number.max(count(&self.written, origin));
         set(&mut self.written, origin, number);

@@ -1,4 +1,4 @@
-//! The commands that a member holds, and how far each has come.
+//! A member's log window and its progress indexes.
 
 use heapless::Vec;
 
@@ -39,7 +39,7 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
         sent.min(self.stored).max(self.committed)
     }
 
-    /// The commands behind `index`; all of them if `index` lies before the window.
+    /// The commands after `index`, or all of them if `index` is before the window.
     pub(super) fn after(&self, index: u64) -> &[C] {
         self.commands.get(self.count_to(index)..).unwrap_or(&[])
     }
@@ -56,7 +56,7 @@ impl<C, const WINDOW: usize> Log<C, WINDOW> {
         self.committed = self.committed.max(index.min(self.stored));
     }
 
-    /// Drops the commands behind `index`, but none that is committed.
+    /// Drops the uncommitted commands after `index`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn truncate(&mut self, index: u64) {
         self.commands

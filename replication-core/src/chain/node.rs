@@ -17,16 +17,17 @@ use crate::timer::Timer;
 
 /// One member of a chain of up to `MEMBERS`. It holds up to `WINDOW` commands of type `C` that are not yet compacted.
 ///
-/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_view`](Self::handle_view),
+/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_view`](Self::handle_view),
 ///   [`handle_timeout`](Self::handle_timeout), [`handle_persisted`](Self::handle_persisted),
 ///   [`handle_installed`](Self::handle_installed).
-/// - *The application wants*: [`propose`](Self::propose), [`read`](Self::read), [`compact`](Self::compact).
-/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit), [`poll_committed`](Self::poll_committed),
+/// - *Commands*: [`propose`](Self::propose), [`read`](Self::read), [`compact`](Self::compact).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit), [`poll_committed`](Self::poll_committed),
 ///   [`poll_change`](Self::poll_change), [`poll_snapshot`](Self::poll_snapshot).
-/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`view`](Self::view), [`health`](Self::health), [`snapshot`](Self::snapshot), [`can_install`](Self::can_install).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
+/// - *Queries*: [`view`](Self::view), [`health`](Self::health), [`snapshot`](Self::snapshot), [`can_install`](Self::can_install).
 ///
-/// After any call it owes at most `WINDOW` commands, one acknowledgement, and a ping and a pong to each member.
+/// After any call, at most `WINDOW` commands, one acknowledgement, and a ping and a pong to each
+/// member are pending.
 /// The [module](super) shows the loop.
 #[doc(alias("CRAQ", "chain replication"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -37,13 +38,14 @@ pub struct Node<C, const MEMBERS: usize, const WINDOW: usize> {
     is_view_stored: bool,
     log: Log<C, WINDOW>,
     leases: Leases<MEMBERS>,
-    /// `None` until the successor has spoken in this view.
+    /// `None` until the successor has sent a message in this view.
     successor: Option<Progress>,
-    /// What a member must store to have caught up: all that its predecessor had when it first granted a lease in this view.
+    /// The index that it must store to have caught up: its predecessor's, at the first pong of this
+    /// view.
     goal: Option<u64>,
     /// Whether it has reached that goal, and so was allowed to ask for its confirmation.
     has_caught_up: bool,
-    /// The commit that the predecessor was told.
+    /// The commit index last sent to the predecessor.
     acked: u64,
     is_change_due: bool,
     is_snapshot_due: bool,
@@ -63,7 +65,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         node
     }
 
-    /// A member that has stored nothing. It waits for a view in which it [was appended](Step::Append).
+    /// Creates a member with empty storage. It waits for a view in which it
+    /// [was appended](Step::Append).
     #[must_use]
     pub fn join(config: Config, now: Instant) -> Self {
         Self {
@@ -87,7 +90,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     /// A member after a restart. The application's state holds the commands up to `applied`, which is at least what was
     /// [compacted](Self::compact). Hand the stored records to [`recover`](Self::recover) next.
     ///
-    /// It passes no command on for one lease, because it has forgotten which leases it granted.
+    /// It forwards no command for one lease, because it has forgotten which leases it granted.
     #[must_use]
     pub fn restore(config: Config, applied: u64, now: Instant) -> Self {
         let mut node = Self::join(config, now);
@@ -96,7 +99,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         node
     }
 
-    /// After [`restore`](Self::restore), before anything else: this record was stored. Give the records in their order.
+    /// Replays a stored record. Pass all records in order, directly after
+    /// [`restore`](Self::restore).
     ///
     /// # Errors
     ///
@@ -137,8 +141,9 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
 
     /// Puts a command at the end of the log and returns its index.
     ///
-    /// It has taken effect when [`poll_committed`](Self::poll_committed) gives it. If this member leaves the chain before that, another
-    /// command may get its index. So recognise a command by what it holds, and treat its outcome as unknown in that case.
+    /// It has taken effect when [`poll_committed`](Self::poll_committed) returns it. If this member
+    /// leaves the chain before that, the outcome is unknown and another command may get the index.
+    /// So recognise a command by its contents.
     ///
     /// # Errors
     ///
@@ -166,7 +171,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
         // A tail may have lost commands that only it knew to be committed. Its predecessor has them.
         let is_complete = self.is_complete();
-        // A clock that has run back says nothing about the end of a lease.
+        // A clock that has gone back cannot show that a lease is still valid.
         let has_lease = now >= self.heartbeat.now() && self.leases.holds_all(now, self.others());
         if !(is_complete && has_lease && self.is_view_stored) {
             return Err(ReadError::NoLease);
@@ -189,7 +194,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
-    /// The Raft group has committed this view. Views may be skipped; an old one does no harm.
+    /// Applies a view that the Raft group has committed. Views may be skipped, and old ones are
+    /// ignored.
     ///
     /// # Errors
     ///
@@ -212,7 +218,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         Ok(())
     }
 
-    /// A message has arrived. A late or repeated one does no harm; one of another epoch is ignored.
+    /// Handles a message. Late or duplicate ones are harmless, and those of another epoch are
+    /// ignored.
     pub fn handle_message(&mut self, now: Instant, from: Member, message: &Message<C>) {
         if message.epoch != self.view.epoch() || !self.others().contains(from) {
             return;
@@ -245,7 +252,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         self.maybe_commit();
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.heartbeat.is_early(now, self.poll_timeout()) {
             return;
@@ -283,7 +290,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
-    /// What has to be stored. Begin a write only when the one before it has ended; what arrives meanwhile shares the next one.
+    /// The next record to store. Keep one write in flight; commands that arrive meanwhile are
+    /// batched into the next.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Record<&[C], MEMBERS>> {
         let (after, commands) = (self.log.stored, self.log.after(self.log.stored));
@@ -299,7 +307,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if !self.is_view_stored || self.storage.is_stalled() {
             return None;
         }
-        // A pong tells a joining member what it must store, so of the others only a complete copy sends one.
+        // A pong tells a joining member how much it must store, so while one joins, the others send
+        // pongs only if their copy is complete.
         let may_grant = self.is_complete() || self.view.joining().is_none_or(|it| it == self.me);
         let lease = self.leases.poll(self.heartbeat.now(), may_grant);
         let (to, body) = lease
@@ -314,7 +323,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         Some(Transmit { to, message })
     }
 
-    /// The next command to apply, with its index. After a restart it goes on behind `applied`.
+    /// The next command to apply, with its index. After a restart it resumes after `applied`.
     pub fn poll_committed(&mut self) -> Option<(u64, &C)> {
         let before = self.log.delivered;
         if before >= self.log.committed {
@@ -348,7 +357,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         self.view.successor(self.me).filter(|_| lags)
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let heartbeat = (!self.others().is_empty()).then_some(self.heartbeat.due);
@@ -377,7 +386,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         &self.view
     }
 
-    /// The name of the application's state, when it has applied all that [`poll_committed`](Self::poll_committed) gave.
+    /// The snapshot metadata for the application's state, once that has applied everything from
+    /// [`poll_committed`](Self::poll_committed).
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         Snapshot {
@@ -445,7 +455,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if let Body::Entry(index, command) = body
             && Some(*index) == self.log.last().checked_add(1)
         {
-            // Without room it is sent again after a heartbeat.
+            // If the window is full, the predecessor retransmits after a heartbeat.
             let is_full = self.log.push(command.clone()).is_err();
             self.storage.is_window_blocked = is_full && self.log.committed == self.log.last();
         }
@@ -454,7 +464,7 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     fn on_heartbeat(&mut self) {
         self.heartbeat.restart();
         self.leases.mark_pings(self.others());
-        // At the last instant there is, every call is a heartbeat although no time passes.
+        // At `Instant::MAX`, every call is a heartbeat although no time passes.
         if self.heartbeat.due != Instant::MAX {
             let is_writing = !self.is_view_stored || self.log.stored < self.log.last();
             self.storage.on_heartbeat(is_writing);

@@ -1,14 +1,14 @@
-//! What a member has sent to its successor, and what it sends again.
+//! Replication progress and retransmission to the successor.
 
 use core::mem;
 
-/// How far the successor is, in this view.
+/// The successor's progress in this view.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Progress {
     pub(super) stored: u64,
     pub(super) sent: u64,
-    /// What was sent at the last heartbeat. What is not stored by the next one is sent again.
+    /// The index sent by the last heartbeat. Commands not stored by the next one are retransmitted.
     expected: u64,
     /// The most that it has reported as stored since the last heartbeat.
     reported: Option<u64>,

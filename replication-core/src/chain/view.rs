@@ -1,40 +1,41 @@
-//! Who is in the chain: the state that a Raft group keeps.
+//! The chain's membership, which a Raft group replicates.
 
 use core::fmt;
 
 use heapless::Vec;
 use quorum::{Member, MemberSet};
 
-/// What a change does.
+/// A membership operation.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Step {
-    /// Takes a member out. The others keep their order.
+    /// Removes a member. The others keep their order.
     Remove(Member),
-    /// Adds a member behind the tail. It joins until it is confirmed.
+    /// Appends a member after the tail. It is joining until it is confirmed.
     Append(Member),
     /// The joining member has caught up. Only [`Node::poll_change`](super::Node::poll_change) can tell.
     Confirm,
 }
 
-/// A command for the Raft group. It counts only for the view that it was made for, so it may be proposed any number of times.
+/// A command for the Raft group. It applies only to the view that it was made for, so it may be
+/// proposed any number of times.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Change {
     /// The epoch of that view.
     pub epoch: u64,
-    /// What shall happen.
+    /// The operation.
     pub step: Step,
 }
 
-/// Why there is no such view. Nothing changed.
+/// Why a view or a change was rejected. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ViewError {
-    /// The change was made for another view. Look at the present one.
+    /// The change was made for another view. Check the current one.
     Stale,
     /// A non-member: it is not in the chain, or not below `MEMBERS`; or no member is joining that
     /// could be confirmed.
@@ -42,7 +43,7 @@ pub enum ViewError {
     Stranger,
     /// The member is in the chain already.
     Twice,
-    /// Another member still joins. Try again when it is confirmed or removed.
+    /// Another member is still joining. Try again when it is confirmed or removed.
     Joining,
     /// No confirmed member would be left, and so no complete copy.
     Last,
@@ -93,7 +94,7 @@ pub struct View<const MEMBERS: usize> {
 }
 
 impl<const MEMBERS: usize> View<MEMBERS> {
-    /// What a member knows before it is given a view.
+    /// The placeholder of a member that has no view yet.
     pub(super) const UNKNOWN: Self = Self {
         epoch: 0,
         members: Vec::new(),
@@ -125,7 +126,7 @@ impl<const MEMBERS: usize> View<MEMBERS> {
     ///
     /// # Errors
     ///
-    /// [`ViewError`]. The log goes on with the next command.
+    /// [`ViewError`]. Continue with the log's next command.
     pub fn apply(&mut self, change: Change) -> Result<(), ViewError> {
         let mut next = self.clone();
         let epoch = self.epoch.checked_add(1);
@@ -211,7 +212,7 @@ impl<const MEMBERS: usize> View<MEMBERS> {
         backwards.skip_while(|it| **it != member).nth(1).copied()
     }
 
-    /// A view that was read from bytes may be anything.
+    /// Validates a view, which may have been decoded from arbitrary bytes.
     pub(super) fn check(&self) -> Result<(), ViewError> {
         let set = self.set();
         if !set.is_subset(MemberSet::first(MEMBERS)) {

@@ -50,7 +50,7 @@ impl<const N: usize> GrowCounter<N> {
         self.totals.iter().map(|total| u128::from(*total)).sum()
     }
 
-    /// The total of one place; zero if there is no such place.
+    /// The total of one slot; zero if there is no such slot.
     pub(super) fn total(&self, place: usize) -> u64 {
         self.totals.get(place).copied().unwrap_or(0)
     }

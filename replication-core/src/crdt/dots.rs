@@ -1,15 +1,17 @@
-//! Numbered entries under a quota: what sets, flags, the map and the register of many values are made of.
+//! The dot store behind the sets, flags, map and multi-value register.
 //!
-//! The place and the number of an entry are its *dot* `[Almeida18]`. A dot is first unseen, then holds a value, then is gone, and a
-//! join takes the latest of these stages. Entries are sorted by number, so a join is one pass and never searches for a value.
+//! An entry's slot and sequence number are its *dot* `[Almeida18]`. A dot is first unseen, then
+//! holds a value, then is removed, and a join takes the latest of these stages. Entries are sorted
+//! by number, so a join is one pass and never searches for a value.
 //!
 //! # Deviations
 //!
-//! In the paper a removal takes no dot. Here it does, so that the numbers seen tell exactly which changes a state includes. A delta
-//! can then be checked against them, and what was seen never has holes that would need memory.
+//! In the paper a removal takes no dot. Here it does, so that the causal context tells exactly
+//! which changes a state includes. A delta can then be checked against it, and the context never
+//! has gaps that would need memory.
 //!
-//! Two values under one dot can only come from a replica that forgot a change. Both are dropped, so the join keeps its laws for all
-//! states that can be decoded.
+//! Two values under one dot can only come from a replica that forgot a change. Both are dropped, so
+//! the join stays commutative, associative and idempotent for all states that can be decoded.
 
 use clocks::vector::Dense;
 use heapless::Vec;
@@ -17,10 +19,10 @@ use heapless::Vec;
 use super::{ChangeError, Gap};
 use crate::Member;
 
-/// What was seen of a retired place: every number, so no entry that is still unknown can arrive.
+/// The `seen` of a retired slot. It covers every number, so no unknown entry can arrive.
 pub(super) const RETIRED: u64 = u64::MAX;
 
-/// The name of one change.
+/// The unique id of a change.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Dot {
     pub(super) place: usize,
@@ -42,7 +44,7 @@ pub(super) struct Dots<T, const N: usize, const Q: usize> {
     lanes: [Lane<T, Q>; N],
 }
 
-/// What is known of one replica.
+/// The entries and the causal context of one replica.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -86,7 +88,8 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
         Ok(())
     }
 
-    /// Drops the entries that are meant, as a change of `me` if there are any, and says whether there were.
+    /// Drops the matching entries, as a change of `me` if there are any. Returns whether there
+    /// were.
     pub(super) fn remove(
         &mut self,
         me: Member,
@@ -101,7 +104,7 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
         Ok(was_there)
     }
 
-    /// Closes `place`, as a change of `me`, and says whether it was open.
+    /// Retires a slot, as a change of `me`. Returns whether it was still in use.
     pub(super) fn retire(&mut self, me: Member, place: Member) -> Result<bool, ChangeError> {
         let seen = |member: Member| self.lanes.get(member.index()).map(|lane| lane.seen);
         let (own, theirs) = seen(me).zip(seen(place)).ok_or(ChangeError::NoPlace)?;
@@ -117,7 +120,7 @@ impl<T, const N: usize, const Q: usize> Dots<T, N, Q> {
         Ok(true)
     }
 
-    /// Drops entries, and says whether there were any. The caller counts this as a change.
+    /// Drops entries, and returns whether there were any. The caller counts this as a change.
     pub(super) fn discard(&mut self, is_meant: impl Fn(Dot, &T) -> bool) -> bool {
         let mut has_changed = false;
         for (place, lane) in self.lanes.iter_mut().enumerate() {
@@ -215,7 +218,7 @@ impl<T, const Q: usize> Lane<T, Q> {
         entries: Vec::new(),
     };
 
-    /// Says whether an entry was dropped.
+    /// Keeps the matching entries, and returns whether any was dropped.
     ///
     /// `Vec::retain` would bring `memmove` into the program, which is larger than a whole set on a Cortex-M0.
     fn retain(&mut self, mut stays: impl FnMut(&(u64, T)) -> bool) -> bool {
@@ -239,8 +242,8 @@ impl<T, const Q: usize> Lane<T, Q> {
 }
 
 impl<T: Clone + Eq, const Q: usize> Lane<T, Q> {
-    /// Says for the entries of another lane, asked in their order, whether they survive a join with this one. Up to `base` this
-    /// lane lists nothing, and `removed` says what is gone.
+    /// A predicate for whether another state's entries, passed in order, survive a join with this
+    /// one. Up to `base` this one lists no entries, and `removed` has the numbers that are gone.
     fn keeps<'a>(&'a self, base: u64, removed: &'a [u64]) -> impl FnMut(&(u64, T)) -> bool {
         let mut entries = self.entries.as_slice();
         move |entry| {
@@ -259,7 +262,8 @@ impl<T: Clone + Eq, const Q: usize> Lane<T, Q> {
     fn merge(&mut self, other: &Self, base: u64, removed: &[u64]) -> bool {
         let has_changed = self.retain(other.keeps(base, removed)) || other.seen > self.seen;
         for entry in other.after(self.seen) {
-            // If the other lane has seen more, all that stays here is in it too, so there is room. `apply` has counted.
+            // This fits. If the other side has seen more, it also has every entry that stays here,
+            // and for a delta `apply` has checked the count.
             let _: Result<(), _> = self.entries.push(entry.clone());
         }
         self.seen = self.seen.max(other.seen);
@@ -267,7 +271,8 @@ impl<T: Clone + Eq, const Q: usize> Lane<T, Q> {
     }
 }
 
-/// What was added to and removed from a set, a flag, a map or a register of many values: see [`Crdt::since`](super::Crdt::since).
+/// The delta of a set, a flag, a map or a multi-value register; see
+/// [`Crdt::since`](super::Crdt::since).
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(transparent))]
@@ -282,7 +287,7 @@ pub struct Delta<T, const N: usize, const Q: usize> {
     steps: [Step<T, Q>; N],
 }
 
-/// How one lane has changed.
+/// The part of a delta that concerns one replica.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -303,7 +308,7 @@ impl<T, const Q: usize> Step<T, Q> {
     };
 }
 
-/// Each value once, at its first occurrence. Quadratic, for it needs no memory.
+/// Yields each value at its first occurrence. It takes quadratic time, but no memory.
 pub(super) fn distinct<'a, T: Eq + 'a>(
     all: impl Iterator<Item = &'a T> + Clone,
 ) -> impl Iterator<Item = &'a T> {
@@ -379,7 +384,7 @@ mod formats {
         entries: Vec<(u64, T), Q>,
     }
 
-    /// The bound of a join rests on the order of the entries, so a lane without it is refused.
+    /// Rejects unsorted entries, because the size bound of a join depends on their order.
     impl<'de, T: Deserialize<'de>, const Q: usize> Deserialize<'de> for Lane<T, Q> {
         fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
             let Unchecked { seen, entries } = Unchecked::deserialize(from)?;

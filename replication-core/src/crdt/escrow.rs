@@ -7,9 +7,10 @@ use crate::Member;
 
 /// A stock that replicas spend without asking each other (bounded counter). `8 * N * (N + 2)` bytes.
 ///
-/// A replica has the *rights* to what it has added and what it was given. It spends or gives away only those, so the sum stays at or
-/// above zero whatever the others do meanwhile. The price: a replica may have to refuse while others still have stock. For an upper
-/// limit, count the free room.
+/// A replica has the *rights* to what it has added or been given. It spends or transfers only
+/// those, so the total never falls below zero, whatever the others do concurrently. In return, a
+/// replica may have to refuse while others still have stock. To enforce an upper limit, count the
+/// free capacity.
 ///
 /// ```
 /// use replication_core::{Member, crdt::{Crdt, Escrow, SpendError}};
@@ -44,7 +45,7 @@ pub struct Escrow<const N: usize> {
 struct Account<const N: usize> {
     added: u64,
     spent: u64,
-    /// By receiver.
+    /// The totals transferred to each replica.
     given: GrowCounter<N>,
 }
 
@@ -73,7 +74,8 @@ impl<const N: usize> super::places::Place for Account<N> {
 }
 
 impl<const N: usize> Escrow<N> {
-    /// What one replica may add in its whole life, 2^57 - 1. So the stock of 64 replicas fits into an `i64`.
+    /// The total that one replica may ever add, 2^57 - 1, so that the stock of 64 replicas fits an
+    /// `i64`.
     pub const ADDED_MAX: u64 = u64::MAX >> 7;
 
     /// Zero.
@@ -165,12 +167,12 @@ impl<const N: usize> Escrow<N> {
         at_least_zero(self.balance(place).wrapping_neg())
     }
 
-    /// In two's complement; zero if there is no such place.
+    /// In two's complement; zero if there is no such slot.
     fn balance(&self, place: usize) -> u64 {
         let Some(own) = self.accounts.get(place) else {
             return 0;
         };
-        // Rights can go round and round, so the sums may wrap. The result fits.
+        // Rights can be transferred in circles, so the sums may wrap. The result still fits.
         let mut balance = own.added.wrapping_sub(own.spent);
         for (other, account) in self.accounts.iter().enumerate() {
             balance = balance.wrapping_add(account.given.total(place));
@@ -231,7 +233,7 @@ impl<const N: usize> Crdt for Escrow<N> {
     fn since(&self, before: &Self) -> EscrowDelta<N> {
         let mut delta = before.clone();
         for (account, own) in delta.accounts.iter_mut().zip(&self.accounts) {
-            // An account travels whole: half of one could show rights that are spent already.
+            // Send whole accounts, because part of one could show rights that are already spent.
             if !account.join(own) {
                 *account = Account::BLANK;
             }
@@ -242,7 +244,7 @@ impl<const N: usize> Crdt for Escrow<N> {
     fn apply(&mut self, delta: &EscrowDelta<N>) -> Result<bool, Gap> {
         let mut joined = self.clone();
         let has_changed = joined.join(&delta.0);
-        // An overdraft that a whole state has brought is no sign of a missing delta.
+        // An overdraft that was already here is no sign of a missing delta.
         if (0..N).any(|place| joined.debt(place) > self.debt(place)) {
             return Err(Gap);
         }
@@ -261,7 +263,7 @@ pub enum SpendError {
         /// What it could spend.
         rights: u64,
     },
-    /// One of the two members has no place, or a total would overflow.
+    /// One of the two members has no slot, or a total would overflow.
     Change(ChangeError),
 }
 

@@ -4,7 +4,7 @@ use super::dots::{Delta, forward};
 use super::{AddWins, ChangeError, RemoveWins};
 use crate::Member;
 
-/// A flag that is on after one replica has enabled it and another has disabled it at the same time. It begins off.
+/// An enable-wins flag: it is on after a concurrent enable and disable. It is initially off.
 #[doc(alias = "EWFlag")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -45,7 +45,7 @@ impl<const N: usize> EnableWins<N> {
 
 forward!([const N: usize] EnableWins<N>, Delta<(), N, 1>);
 
-/// A flag that is off after one replica has enabled it and another has disabled it at the same time. It begins off.
+/// A disable-wins flag: it is off after a concurrent enable and disable. It is initially off.
 #[doc(alias = "DWFlag")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]

@@ -1,7 +1,7 @@
 //! A map whose values are counters, registers, flags and sets (observed-remove map) `[Almeida18]`.
 //!
-//! All values share the numbers of one dot store. If each had its own, a key that is removed and used again would count from 1 once
-//! more, and a join would take its new changes for old ones.
+//! All values share one dot store. If each had its own, a key that is removed and reused would
+//! count from 1 again, and a join would mistake its new changes for old ones.
 
 use clocks::hybrid::Time;
 use clocks::vector::Dense;
@@ -18,7 +18,7 @@ use crate::Member;
 /// | value | change | read | entries that it takes of a replica's `Q` |
 /// |---|---|---|---|
 /// | counter | [`add`](Self::add) | [`count`](Self::count) | one, once the replica has counted |
-/// | register of many values | [`write`](Self::write) | [`values`](Self::values) | one, until it is overwritten |
+/// | multi-value register | [`write`](Self::write) | [`values`](Self::values) | one, until it is overwritten |
 /// | register, last writer wins | [`write_at`](Self::write_at) | [`latest`](Self::latest) | one, until it is overwritten |
 /// | flag, enable wins | [`enable`](Self::enable), [`disable`](Self::disable) | [`is_enabled`](Self::is_enabled) | one while it is on |
 /// | set, add wins | [`insert`](Self::insert), [`discard`](Self::discard) | [`contains`](Self::contains), [`elements`](Self::elements) | one for each element |
@@ -61,9 +61,9 @@ pub struct Map<K, T, const N: usize, const Q: usize>(Dots<(K, Field<T>), N, Q>);
 pub enum Field<T> {
     /// All that one replica has added to the counter.
     Share(i64),
-    /// A value of the register of many values.
+    /// A value of the multi-value register.
     Value(T),
-    /// A value of the register in which the last writer wins.
+    /// A value of the last-writer-wins register.
     Stamped(Time, T),
     /// The flag is on.
     Enabled,
@@ -103,13 +103,13 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         self.put(me, key, share)
     }
 
-    /// Replaces the values of the register of many values.
+    /// Replaces the values of the multi-value register.
     pub fn write(&mut self, me: Member, key: &K, value: &T) -> Result<(), ChangeError> {
         self.put(me, key, Field::Value(value.clone()))
     }
 
-    /// Replaces the value of the register in which the last writer wins. It replaces what `me` has seen whatever `time` is. The time,
-    /// and then the place, decide among concurrent writes.
+    /// Writes the last-writer-wins register. This replaces every value that `me` has seen, whatever
+    /// `time` is. Concurrent writes are ordered by time and then by slot.
     pub fn write_at(
         &mut self,
         me: Member,
@@ -125,7 +125,7 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         self.put(me, key, Field::Enabled)
     }
 
-    /// Switches the flag off, and says whether it was on.
+    /// Switches the flag off, and returns whether it was on.
     pub fn disable(&mut self, me: Member, key: &K) -> Result<bool, ChangeError> {
         self.take(me, key, &Field::Enabled)
     }
@@ -135,17 +135,17 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         self.put(me, key, Field::Element(element.clone()))
     }
 
-    /// Removes an element from the set, and says whether it was there.
+    /// Removes an element from the set, and returns whether it was there.
     pub fn discard(&mut self, me: Member, key: &K, element: &T) -> Result<bool, ChangeError> {
         self.take(me, key, &Field::Element(element.clone()))
     }
 
-    /// Removes a key with all its values, and says whether it was there.
+    /// Removes a key with all its values, and returns whether it was there.
     pub fn remove(&mut self, me: Member, key: &K) -> Result<bool, ChangeError> {
         self.retain(me, |own| own != key)
     }
 
-    /// Removes all keys but those that stay, and says whether there were any.
+    /// Removes the keys for which `stays` is false, and returns whether there were any.
     pub fn retain(&mut self, me: Member, stays: impl Fn(&K) -> bool) -> Result<bool, ChangeError> {
         self.0.remove(me, |(key, _)| !stays(key))
     }
@@ -161,7 +161,7 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         self.shares(key).map(|(_, share)| i128::from(share)).sum()
     }
 
-    /// The different values of the register of many values. More than one is a conflict.
+    /// The different values of the multi-value register. More than one is a conflict.
     pub fn values<'a>(&'a self, key: &'a K) -> impl Iterator<Item = &'a T> {
         distinct(self.fields(key).filter_map(|(_, field)| match field {
             Field::Value(value) => Some(value),
@@ -169,7 +169,7 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         }))
     }
 
-    /// The value of the register in which the last writer wins, and its time.
+    /// The value of the last-writer-wins register, and its time.
     #[must_use]
     pub fn latest<'a>(&'a self, key: &'a K) -> Option<(Time, &'a T)> {
         let writes = self.fields(key).filter_map(|(_, field)| match field {

@@ -1,4 +1,4 @@
-//! An array with a place for each replica in the formats of `serde`: a list without the unused places at its end.
+//! Serialises a per-replica array as a list without its trailing unused slots.
 
 use core::fmt;
 use core::marker::PhantomData;

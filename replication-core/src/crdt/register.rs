@@ -10,7 +10,7 @@ use crate::Member;
 
 /// A register in which the write with the latest hybrid stamp wins (LWW). Concurrent writes are lost without notice.
 ///
-/// Writers need no place, only different identifiers `I`, so there may be any number of them. Let the
+/// Writers need no slot, only different identifiers `I`, so there may be any number of them. Let the
 /// [clock](clocks::hybrid::Clock) observe the other [`stamp`](Self::stamp) before a join, and skip
 /// the join if the clock rejects it. Then a write beats all that its writer has seen, even if its
 /// wall clock is behind. Only [`overwrite`](Self::overwrite) gets past a stamp far in the future.
@@ -125,7 +125,8 @@ impl fmt::Display for Stale {
 
 impl core::error::Error for Stale {}
 
-/// A register that keeps all concurrent writes, at most one of each replica, until the next write replaces them (multi-value).
+/// A multi-value register. It keeps all concurrent writes, at most one per replica, until a later
+/// write replaces them.
 ///
 /// The replica itself is the writer here. If clients read on one replica and write through another, take
 /// `clocks::version::Siblings`, which replaces exactly what the client had read.
@@ -166,7 +167,7 @@ impl<T: Clone + Eq, const N: usize> ManyValues<T, N> {
         self.0.change(me, |_, _| true, Some(value.clone()))
     }
 
-    /// Removes all values that replica `me` has seen, and says whether there were any.
+    /// Removes all values that replica `me` has seen, and returns whether there were any.
     ///
     /// # Errors
     ///
@@ -175,7 +176,7 @@ impl<T: Clone + Eq, const N: usize> ManyValues<T, N> {
         self.0.remove(me, |_| true)
     }
 
-    /// The different current values, by the place of their writer. More than one is a conflict.
+    /// The different current values, by the slot of their writer. More than one is a conflict.
     pub fn values(&self) -> impl Iterator<Item = &T> {
         distinct(self.0.values())
     }

@@ -1,4 +1,4 @@
-//! Sets, with the two answers to an element that is added and removed at the same time `[Almeida18]`.
+//! Add-wins and remove-wins sets `[Almeida18]`.
 
 use clocks::vector::Dense;
 
@@ -8,9 +8,9 @@ use crate::Member;
 
 /// A set in which a removal affects only the additions that it has seen (observed-remove set, ORSWOT).
 ///
-/// Each of `N` replicas may have added `Q` of the current elements. A removal on any replica frees the place, and leaves nothing
-/// behind. Memory is `N * Q` elements with 8 bytes each. Every operation is one pass over the elements. The [module](super) has an
-/// example.
+/// Each of `N` replicas may have added up to `Q` of the current elements. A removal on any replica
+/// frees the entry, and leaves no tombstone. The set takes `N * Q` elements plus 8 bytes for each.
+/// Every operation is one pass over the elements. The [module](super) has an example.
 #[doc(alias("ORSet", "ORSWOT", "AWSet"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -51,7 +51,7 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> AddWins<T, N, Q> {
         self.0.change(me, |_, old| old == element, new)
     }
 
-    /// Removes an element on replica `me`, and says whether it was there.
+    /// Removes an element on replica `me`, and returns whether it was there.
     ///
     /// # Errors
     ///
@@ -60,7 +60,7 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> AddWins<T, N, Q> {
         self.0.remove(me, |old| old == element)
     }
 
-    /// Removes all elements that replica `me` has seen, and says whether there were any.
+    /// Removes all elements that replica `me` has seen, and returns whether there were any.
     ///
     /// # Errors
     ///
@@ -85,10 +85,11 @@ forward!([T, const N: usize, const Q: usize] AddWins<T, N, Q>, Delta<T, N, Q>, w
 
 /// A set in which a removal also beats the additions that it has not seen, as a revoked permission should.
 ///
-/// A removal leaves a mark, which takes one of the `Q` entries of its replica. The next addition of the element replaces the mark.
-/// [`forget`](Self::forget) frees marks that every replica has seen. Without it, a replica that removes `Q` different elements has
-/// used its quota, and only [`revoke`](Self::revoke) still removes. [`retire`](Self::retire) a
-/// replica that is gone for good, or `forget` waits for it.
+/// A removal leaves a tombstone (a *mark*), which takes one of its replica's `Q` entries. The next
+/// addition of the element replaces the mark. [`forget`](Self::forget) frees marks that every
+/// replica has seen. Without it, a replica that removes `Q` different elements has used its quota,
+/// and only [`revoke`](Self::revoke) still removes. [`retire`](Self::retire) a replica that is gone
+/// for good, or `forget` waits for it.
 ///
 /// ```
 /// use replication_core::{Member, crdt::{Crdt, RemoveWins}};
@@ -161,7 +162,7 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
         self.put(me, element, (element.clone(), ADDED))
     }
 
-    /// Removes an element on replica `me`. It leaves a mark even if the element is not there, since an addition may be under way.
+    /// Removes an element on replica `me`. It leaves a mark even if the element is not there, since an addition may be in flight.
     ///
     /// # Errors
     ///
@@ -187,7 +188,7 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
         }
     }
 
-    /// Retires the place of a replica that is gone for good, as a change of `me`, and says whether
+    /// Retires the slot of a replica that is gone for good, as a change of `me`, and returns whether
     /// it was still open. [`forget`](Self::forget) no longer waits for it.
     ///
     /// Its changes that are known here stay. A change that arrives later loses its own entry, so
@@ -205,10 +206,10 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
     /// Frees the entries of removed elements whose changes every replica has seen, and returns the number of these elements. The
     /// elements of the set stay the same.
     ///
-    /// `contexts` has the [`context`](Self::context) of a state that was joined from each replica of the group, by place, with that
+    /// `contexts` has the [`context`](Self::context) of a state that was joined from each replica of the group, by slot, with that
     /// of `me`. Old contexts are safe and free less. Nothing is freed if the list lacks a replica that has made a change, or if a
     /// replica had made changes that are missing here. A timeout cannot replace this: it would bring removed elements back.
-    /// The context of a [retired](Self::retire) place is ignored, and may be missing at the end.
+    /// The context of a [retired](Self::retire) slot is ignored, and may be missing at the end.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! Reads and writes that are linearizable.
+//! The ABD client, whose reads and writes are linearizable.
 
 use core::mem;
 
@@ -24,20 +24,22 @@ enum Phase<V> {
 
 /// Reads and writes one register, one operation at a time. It stores nothing.
 ///
-/// `R` and `W` are any two rules of the crate `quorum` that [always meet](ReadWrite): majorities, sizes, grids, weights.
+/// `R` and `W` are any two quorum systems that [always intersect](ReadWrite), such as majorities,
+/// fixed sizes, grids or weights.
 ///
-/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout).
-/// - *The application wants*: [`read`](Self::read), [`write`](Self::write).
-/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit), [`poll_outcome`](Self::poll_outcome).
-/// - *The machine needs, until met*: [`poll_timeout`](Self::poll_timeout).
+/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout).
+/// - *Commands*: [`read`](Self::read), [`write`](Self::write).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit), [`poll_outcome`](Self::poll_outcome).
+/// - *Outputs, repeated until handled*: [`poll_timeout`](Self::poll_timeout).
 ///
-/// After any call it owes each member one message at most. The [module](super) shows the loop.
+/// After any call, at most one message is pending for each member. The [module](super) shows the
+/// loop.
 #[doc(alias = "ABD")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Client<V, R, W> {
     quorums: ReadWrite<R, W>,
-    // Fields that are cleared together stand apart: a run of zeros would link `memclr`.
+    // Fields that are cleared together are kept apart, because a run of zeros would link `memclr`.
     /// The counter of its last write. That write may have timed out, and its tag must not be used for another value.
     counter: u64,
     /// Members that have answered the query.
@@ -55,7 +57,8 @@ pub struct Client<V, R, W> {
 }
 
 impl<V: Clone, R: System, W: System> Client<V, R, W> {
-    /// A client that asks silent members again after `patience`: a few round trips with a write each.
+    /// Creates a client. `patience` is the retransmission timeout, and should cover a few round
+    /// trips with a write each.
     #[must_use]
     pub fn new(writer: Writer, quorums: ReadWrite<R, W>, patience: Duration) -> Self {
         Self {
@@ -98,7 +101,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
         Ok(())
     }
 
-    /// A message about this register has arrived. A late or repeated one does no harm.
+    /// Handles a message about this register. Late or duplicate ones are harmless.
     pub fn handle_message(&mut self, now: Instant, from: Member, message: &Message<V>) {
         self.timer.observe_until(now, &mut self.until);
         match (message, &self.phase) {
@@ -132,7 +135,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
         }
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.timer.is_early(now, self.poll_timeout()) {
             return;
@@ -157,7 +160,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
         Some(Transmit { to, message })
     }
 
-    /// How the operation has ended. After that the next one can begin.
+    /// The operation's outcome. Once it is taken, the next operation can begin.
     pub fn poll_outcome(&mut self) -> Option<Outcome<V>> {
         match mem::replace(&mut self.phase, Phase::Idle) {
             Phase::Over(outcome) => {
@@ -172,7 +175,7 @@ impl<V: Clone, R: System, W: System> Client<V, R, W> {
         }
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     #[inline(never)]
     pub fn poll_timeout(&self) -> Option<Instant> {

@@ -1,4 +1,4 @@
-//! The member that keeps a copy.
+//! The ABD replica, which stores one copy of the register.
 
 use quorum::{Member, MemberSet};
 
@@ -6,12 +6,12 @@ use super::{Message, Round, Tag, Transmit, Version, pop, tag_of};
 
 /// One copy of a register. It answers the members with an index below `MEMBERS`, and ignores all others.
 ///
-/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_persisted`](Self::handle_persisted).
-/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
-/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist).
-/// - *Questions*: [`version`](Self::version).
+/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_persisted`](Self::handle_persisted).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist).
+/// - *Queries*: [`version`](Self::version).
 ///
-/// It has no timer: clients ask again. It owes each member two messages at most.
+/// It has no timer, because clients retransmit. At most two messages are pending for each member.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Replica<V, const MEMBERS: usize> {
@@ -21,7 +21,7 @@ pub struct Replica<V, const MEMBERS: usize> {
     queries: [Option<Round>; MEMBERS],
     /// Members that wait for a write.
     pub(super) waiting: MemberSet,
-    /// Members that are to be told what is stored.
+    /// Members to which a `Stored` reply is due.
     pub(super) due: MemberSet,
 }
 
@@ -44,7 +44,7 @@ impl<V: Clone, const MEMBERS: usize> Replica<V, MEMBERS> {
         }
     }
 
-    /// A message has arrived. A late or repeated one does no harm.
+    /// Handles a message. Late or duplicate ones are harmless.
     pub fn handle_message(&mut self, from: Member, message: &Message<V>) {
         let Some(query) = self.queries.get_mut(from.index()) else {
             return;
@@ -74,7 +74,7 @@ impl<V: Clone, const MEMBERS: usize> Replica<V, MEMBERS> {
         }
     }
 
-    /// What has to be stored in place of the last version. Begin a write only when the one before it has ended.
+    /// The version to store, replacing the previous one. Keep only one write in flight.
     #[must_use]
     pub fn poll_persist(&self) -> Option<&Version<V>> {
         self.held.as_ref().filter(|it| Some(it.tag) != self.stored)

@@ -3,20 +3,21 @@
 //!
 //! The *owners* of the register are [`Replica`](super::Replica)s. Three things keep it available `[DeCandia07 §4.6]`:
 //!
-//! - *Sloppy quorums.* The [`Client`] asks a [`StandIn`] in the place of each silent owner.
-//! - *Hinted hand-off.* A stand-in stores for which owners it holds the value, and offers it to them until they have it.
+//! - *Sloppy quorums.* The [`Client`] asks a [`StandIn`] instead of each silent owner.
+//! - *Hinted handoff.* A stand-in stores for which owners it holds the value, and offers it to them until they have it.
 //! - *Read repair.* A read answers first, and then sends the latest value to the owners that showed an older one.
 //!
-//! # What holds
+//! # Guarantees
 //!
-//! A write that has ended is durable on `write` members. When the faults end, `write` owners get that value or a later one. A
-//! read returns only what was written.
+//! A completed write is durable on `write` members. When the faults end, `write` owners get that
+//! value or a later one. A read returns only values that were written.
 //!
-//! # What does not hold
+//! # Limits
 //!
-//! A read can miss a write that has ended, whatever `R + W > N` says: the two need not have asked the same members. A write
-//! takes one round and is ordered by the stamp that its caller gives, so the last writer wins and the other value is lost. Take
-//! the stamps from a hybrid clock. Never let a linearizable [`Client`](super::Client) and a sloppy one share a register.
+//! A read can miss a completed write even if `R + W > N`, because the two may have asked different
+//! members. A write takes one round and is ordered by the caller's stamp, so the last writer wins
+//! and the other value is lost. Take the stamps from a hybrid clock. Never let a linearizable
+//! [`Client`](super::Client) and a sloppy one share a register.
 
 mod client;
 mod stand_in;
@@ -38,7 +39,8 @@ pub struct Quorums {
 }
 
 impl Quorums {
-    /// Any `sizes` of the owners and the stand-ins are enough. An owner is never a stand-in.
+    /// Creates quorums of the given `sizes` among the owners and stand-ins. An owner is never a
+    /// stand-in.
     ///
     /// # Errors
     ///

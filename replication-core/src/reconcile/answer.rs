@@ -1,15 +1,15 @@
-//! The side that answers. It keeps no state, so it serves any number of peers and may restart at any time.
+//! The responder. It keeps no state, so it serves any number of peers and may restart at any time.
 
 use super::frame::{ANSWER, Claim, QUESTION, Reader, Writer, check, len_min};
 use super::key::Range;
 use super::scan::{Stop, Verdict, compare, scan};
 use super::{Error, Side, Store};
 
-/// A range with up to this many keys is listed: that takes about as many bytes as to split it.
+/// A range with up to this many keys is listed, which takes about as many bytes as splitting it.
 pub(super) const LISTED_MAX: u8 = 16;
 /// A larger one is split into up to `2^3` parts. More parts need more bytes, fewer need more round trips.
 const HALVINGS_MAX: u32 = 3;
-/// What a part takes in a frame, roughly.
+/// The approximate encoded size of a part, in bytes.
 const PART_LEN: usize = 21;
 
 /// Answers a question of a [`Session`](super::Session) from `store`, and returns the frame to send back.
@@ -71,8 +71,8 @@ fn split(len: usize, room: usize) -> Stop<'static> {
     Stop::After((len >> halvings) + 1)
 }
 
-/// Writes the parts of a range but the last, and returns what to say about that one. It is left open if the frame is full, or if
-/// the session has no `room` for more.
+/// Writes all parts of a range but the last, and returns the claim for that one. The claim is
+/// `Open` if the frame is full or the session has no `room` for more.
 fn describe<S: Store, const KEY: usize>(
     store: &mut S,
     range: &Range<KEY>,

@@ -1,7 +1,7 @@
 //! The bytes of questions and answers; `docs/WIRE.md` has the table.
 //!
-//! A frame is a header, a first key and a row of ranges. Each range says something about itself and gives its end, where the next one
-//! begins. So a frame can stop after any range, and a full buffer needs no special case.
+//! A frame is a header, a first key and a sequence of adjacent ranges, each with a claim and its
+//! end key. So a frame can stop after any range, and a full buffer needs no special case.
 
 use super::key::{Key, Range, is_before, shared_len};
 use super::{Malformed, Summary};
@@ -9,7 +9,7 @@ use super::{Malformed, Summary};
 /// The first byte has the version in its high four bits, and the kind in its low four.
 pub(super) const QUESTION: u8 = 0x10;
 pub(super) const ANSWER: u8 = 0x11;
-/// In the tag of a range that has no end.
+/// The tag bit of a range without an upper bound.
 const ENDLESS: u8 = 0x80;
 const HEADER_LEN: usize = 6;
 
@@ -27,23 +27,23 @@ pub fn is_question(frame: &[u8]) -> bool {
 #[derive(Clone, Copy)]
 pub(super) struct Header {
     pub(super) kind: u8,
-    /// An answer repeats that of its question.
+    /// The request id, which an answer echoes.
     pub(super) ticket: u32,
     /// How many keys the asking side can take in one list.
     pub(super) room: u8,
 }
 
-/// What is known about a range, or said about it by the sender of a frame.
+/// What the sender of a frame says about a range.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Claim {
-    /// Nothing.
+    /// No information.
     Open,
     /// The sender has no key in it.
     Empty,
     /// The summary of the sender's keys.
     Summary(Summary),
-    /// The sender has its first key, with this digest, and no other.
+    /// The sender has only the range's first key, with this digest.
     Only(u64),
     /// Both sides have the same.
     Same,
@@ -124,7 +124,7 @@ impl<'a, const KEY: usize> Writer<'a, KEY> {
         self.buffer.get(..self.len).unwrap_or(&[])
     }
 
-    /// A key leaves out what it shares with the one before.
+    /// Writes a key with prefix compression against the previous one.
     fn put_key(&mut self, key: &Key<KEY>) {
         let shared = shared_len(&self.at, key);
         let rest = key.get(shared..).unwrap_or(&[]);
@@ -145,7 +145,7 @@ impl<'a, const KEY: usize> Writer<'a, KEY> {
     }
 }
 
-/// Checks a whole frame, so that nothing is done about one that is damaged further on.
+/// Validates a whole frame first, so that a damaged one is never partly applied.
 pub(super) fn check<const KEY: usize>(frame: &[u8], expected: u8) -> Result<Header, Malformed> {
     let &[kind, a, b, c, d, room] = frame.first_chunk().ok_or(Malformed)?;
     let mut reader = Reader::<KEY>::new(frame);
@@ -164,7 +164,7 @@ pub(super) fn check<const KEY: usize>(frame: &[u8], expected: u8) -> Result<Head
 
 pub(super) struct Reader<'a, const KEY: usize> {
     rest: &'a [u8],
-    /// The range that was read last; before the first one an empty range at its beginning.
+    /// The latest range read. Initially it is an empty range at the first key.
     pub(super) range: Range<KEY>,
 }
 

@@ -4,18 +4,19 @@ use core::fmt;
 use core::num::NonZeroU32;
 use core::ops::Deref;
 
-/// Up to `KEY` bytes, at most 255. Keys sort as their bytes do, so write numbers with the highest byte first.
+/// A key of up to `KEY` bytes, at most 255. Keys sort bytewise, so encode numbers big-endian.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Key<const KEY: usize> {
-    /// One more than the length. With this word a key and an `Option` of it are copied as words, and not by a call of `memcpy`.
+    /// The length plus one. As a non-zero word, it lets a key and an `Option` of it be copied
+    /// without `memcpy`.
     end: NonZeroU32,
     /// Zero after the key.
     bytes: [u8; KEY],
 }
 
 impl<const KEY: usize> Key<KEY> {
-    /// No bytes: the first of all keys.
+    /// The empty key, which sorts before all others.
     pub const FIRST: Self = {
         assert!(KEY <= 255, "a frame gives the length of a key in one byte");
         Self {
@@ -101,7 +102,7 @@ pub(super) fn is_before(key: &[u8], end: Option<&[u8]>) -> bool {
     })
 }
 
-/// How many bytes at their beginning two keys have in common.
+/// The length of two keys' common prefix.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 #[cfg_attr(not(target_pointer_width = "32"), inline)]
 pub(super) fn shared_len(one: &[u8], other: &[u8]) -> usize {

@@ -1,4 +1,4 @@
-//! One pass over a range of the store. Everything that reads the store goes through here, so a program has this loop once.
+//! One pass over a range of the store. All reads go through here, so the loop is compiled once.
 
 use super::key::{Key, Range, is_before, shared_len};
 use super::summary::{Summary, digest};
@@ -9,17 +9,17 @@ use super::{Error, Side, Store};
 pub(super) enum Stop<'a> {
     /// At the first key after the beginning of the range.
     Next,
-    /// After so many keys, at the shortest bound before the next one.
+    /// After this many keys, at the shortest bound before the next one.
     After(usize),
-    /// At the key that explains this difference of two summaries alone.
+    /// At the key that alone accounts for this difference of two summaries.
     Named(&'a Summary),
 }
 
 /// What a pass has found.
 pub(super) struct Part<const KEY: usize> {
-    /// Of the keys before the stop.
+    /// The summary of the keys before the stop.
     pub(super) summary: Summary,
-    /// How many these are.
+    /// The number of those keys.
     pub(super) len: usize,
     /// The digest of the last of them, or of the key that was named.
     pub(super) digest: Option<u64>,
@@ -91,7 +91,8 @@ pub(super) enum Verdict<const KEY: usize> {
     Same,
     /// Only this key differs, and this store has it.
     One(Key<KEY>, Side),
-    /// More keys differ, or one that only the peer has. With the summary and the number of the keys here.
+    /// Several keys differ, or one that only the peer has. It holds the local summary and key
+    /// count.
     Unknown(Summary, usize),
 }
 

@@ -1,7 +1,8 @@
-//! The side that asks: a short list of the ranges that are not settled yet.
+//! The initiator, whose state is a short list of unsettled ranges.
 //!
-//! Differences are reported from the front of the list only. So all keys before the front are done, and one key is enough to resume.
-//! If the list is full, its last two ranges become one about which nothing is known. That costs a repeated question, never a result.
+//! Differences are reported only from the front of the list. So all earlier keys are done, and one
+//! key is enough to resume. If the list is full, its last two ranges merge into an unknown one.
+//! That costs a repeated question, but never a result.
 
 use core::mem;
 
@@ -16,16 +17,17 @@ use super::{Error, Malformed, Side, Store, Summary};
 use crate::timer::Timer;
 use crate::{Duration, Instant};
 
-/// What the answer about one range takes, roughly. A question has no more ranges than a frame has room to answer.
+/// The approximate size of the answer for one range. A question has no more ranges than a frame can
+/// answer.
 const ANSWER_LEN: usize = 96;
 
-/// One comparison of the own store with that of a peer, for keys of up to `KEY` bytes.
+/// One comparison of the local store with a peer's, for keys of up to `KEY` bytes.
 ///
 /// | | |
 /// |---|---|
-/// | something happened | [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout) |
-/// | the session wants something | [`poll_step`](Self::poll_step) until it gives `None`, then [`poll_timeout`](Self::poll_timeout) |
-/// | questions | [`is_done`](Self::is_done), [`rest`](Self::rest) |
+/// | inputs | [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout) |
+/// | outputs | [`poll_step`](Self::poll_step) until it gives `None`, then [`poll_timeout`](Self::poll_timeout) |
+/// | queries | [`is_done`](Self::is_done), [`rest`](Self::rest) |
 ///
 /// It remembers up to `RANGES` ranges of about `2 * KEY + 32` bytes each. Any number from 2 up finds all differences. With 32 few
 /// questions are repeated, and with 256 a question asks about many ranges at once, which saves round trips. The [module](super) shows the
@@ -34,7 +36,7 @@ const ANSWER_LEN: usize = 96;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Session<const KEY: usize, const RANGES: usize> {
-    /// Of the next answer. A repeated question keeps it, so a slow answer still counts.
+    /// The id of the expected answer. A retransmission keeps it, so a slow answer still counts.
     ticket: u32,
     /// When the question is repeated, if one is in flight.
     timer: Timer,
@@ -53,7 +55,7 @@ struct Span<const KEY: usize> {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum State {
-    /// The peer has to be asked. With the own summary, once it is computed.
+    /// The peer must be asked. It caches the local summary once that is computed.
     Open(Option<Summary>),
     /// The peer has this summary, which is not compared yet.
     Summed(Summary),
@@ -65,7 +67,7 @@ enum State {
     Settled,
 }
 
-/// What a [`Session`] wants of its caller.
+/// An output of a [`Session`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -82,8 +84,9 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
 
     /// Begins to compare a range, usually [`Range::ALL`].
     ///
-    /// `seed` must differ for each session with a peer: it tells late answers to an earlier session from those to this one. A
-    /// question is repeated after `patience`, without end; drop the session to give up.
+    /// `seed` must differ for each session with a peer, so that late answers to an earlier session
+    /// are ignored. A question is retransmitted after each `patience`, indefinitely; drop the
+    /// session to give up.
     #[must_use]
     pub fn new(range: Range<KEY>, seed: u64, patience: Duration) -> Self {
         const { assert!(RANGES >= 2, "a range cannot be split without room for two") };
@@ -101,7 +104,7 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         session
     }
 
-    /// An answer has arrived. One that is late, repeated or for another session is ignored.
+    /// Handles an answer. One that is late, duplicated or for another session is ignored.
     ///
     /// # Errors
     ///
@@ -127,7 +130,7 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         Ok(())
     }
 
-    /// Time has passed. If the answer is overdue, the next step repeats the question.
+    /// Handles the timer. If the answer is overdue, the next step repeats the question.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.timer.fire(now, self.poll_timeout()) {
             self.is_asking = false;
@@ -183,7 +186,8 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         self.rest().is_none()
     }
 
-    /// The range that is still to be compared. A new session over it goes on where this one broke off, also after a restart.
+    /// The range that is still to be compared. A new session over it resumes this one, even after a
+    /// restart.
     #[must_use]
     pub fn rest(&self) -> Option<Range<KEY>> {
         let first = self.spans.iter().find(|it| it.state != State::Settled)?;
@@ -193,7 +197,8 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         })
     }
 
-    /// Takes what the peer says about the beginning of an open range. Anything else was not asked, or has lost its place in the list.
+    /// Applies the peer's claim about a prefix of an open range. Any other claim was not requested,
+    /// or its range was merged away.
     fn on_claim(&mut self, range: &Range<KEY>, state: State) {
         if self.spans.is_full() {
             self.drop_settled();
@@ -229,7 +234,7 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         self.spans.retain(|span| span.state != State::Settled);
     }
 
-    /// Makes one open range of the last two, unless the one at `index` is the last.
+    /// Merges the last two ranges into an open one, unless the one at `index` is the last.
     fn fold_after(&mut self, index: usize) -> bool {
         let Some([.., before, last]) = self.spans.get_mut(index..) else {
             return false;
@@ -239,7 +244,7 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         true
     }
 
-    /// There is room. `Vec::insert` would bring a panic into the program.
+    /// Inserts into a list that has room. `Vec::insert` would link a panic.
     fn insert(&mut self, index: usize, mut span: Span<KEY>) {
         for later in self.spans.iter_mut().skip(index) {
             mem::swap(later, &mut span);
@@ -247,7 +252,7 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         let _: Result<(), _> = self.spans.push(span);
     }
 
-    /// Asks about as many open ranges as the frame and the list have room to take the answers of.
+    /// Writes a question about as many open ranges as the answer frame and the list have room for.
     fn ask<'a, S: Store>(
         &mut self,
         store: &mut S,

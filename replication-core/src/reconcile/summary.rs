@@ -1,4 +1,4 @@
-//! The fingerprint of a range: two sums that name the key if only one key differs.
+//! The fingerprint of a range: two sums that identify the key if only one key differs.
 //!
 //! Each key has a hash `g`, and a hash `h` of key and digest together. A summary is `Σ h` and `Σ h·g`, modulo 2^64. If two ranges differ
 //! in one key, the first sums differ by some `d` and the second by `d·g`. One pass over the keys finds the `g` that fits. This works for
@@ -18,20 +18,20 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Of no keys.
+    /// The summary of no keys.
     pub const EMPTY: Self = Self {
         sum: 0,
         weighted: 0,
     };
 
-    /// Of one key with the digest of its value.
+    /// The summary of one key, given the digest of its value.
     #[inline]
     #[must_use]
     pub fn of(key: &[u8], value: u64) -> Self {
         Self::weighing(digest(key), value)
     }
 
-    /// Of the key whose hash is `weight`.
+    /// The summary of the key whose hash is `weight`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(super) fn weighing(weight: u64, value: u64) -> Self {
@@ -40,7 +40,7 @@ impl Summary {
         Self { sum, weighted }
     }
 
-    /// Of the keys of both.
+    /// The summary of the keys of both.
     #[inline]
     #[must_use]
     pub const fn plus(self, other: Self) -> Self {
@@ -50,7 +50,7 @@ impl Summary {
         }
     }
 
-    /// Without the keys of `other`.
+    /// This summary without the keys of `other`.
     #[inline]
     #[must_use]
     pub const fn minus(self, other: Self) -> Self {
@@ -67,7 +67,7 @@ impl Summary {
     }
 }
 
-/// A hash of bytes, for the digest of a value. It is the same on every processor and in every release. It is not cryptographic.
+/// A hash of bytes, for the digest of a value. It is the same on every CPU and in every release. It is not cryptographic.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 #[cfg_attr(not(target_pointer_width = "32"), inline)]
 #[must_use]
@@ -77,7 +77,7 @@ pub fn digest(bytes: &[u8]) -> u64 {
     for word in words {
         state = mix(state ^ u64::from_be_bytes(*word));
     }
-    // The leading 1 tells apart rests that differ only in their leading zeros.
+    // The leading 1 distinguishes tails that differ only in their leading zeros.
     let last = rest.iter().fold(1, |last, it| last << 8 | u64::from(*it));
     mix(state ^ last)
 }

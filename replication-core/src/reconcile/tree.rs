@@ -84,12 +84,13 @@ impl<const LEAVES: usize> Tree<LEAVES> {
         }
     }
 
-    /// The store has got a key with this digest. When a value changes, [`remove`](Self::remove) the old digest too.
+    /// Adds a key with this digest. When a value changes, [`remove`](Self::remove) the old digest
+    /// too.
     pub fn insert(&mut self, position: u64, key: &[u8], digest: u64) {
         self.add(position, self.amount(key, digest));
     }
 
-    /// The store has lost a key that was inserted with this position and digest.
+    /// Removes a key that was inserted with this position and digest.
     pub fn remove(&mut self, position: u64, key: &[u8], digest: u64) {
         self.add(position, self.amount(key, digest).wrapping_neg());
     }

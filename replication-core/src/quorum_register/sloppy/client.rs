@@ -19,10 +19,11 @@ enum Task {
 
 /// Reads and writes one sloppy register, one operation at a time. It stores nothing.
 ///
-/// It is driven like the linearizable [`Client`](crate::quorum_register::Client). An operation goes on after its outcome, to
-/// bring the value to every owner. It stops when that is done, when its time is up, or when the next operation begins.
+/// It is driven like the linearizable [`Client`](crate::quorum_register::Client). An operation
+/// continues after its outcome, to bring the value to every owner. It stops when that is done, when
+/// it times out, or when the next operation begins.
 ///
-/// After any call it owes two messages at most for each owner.
+/// After any call, at most two messages are pending for each owner.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Client<V> {
@@ -43,7 +44,7 @@ pub struct Client<V> {
     covered: MemberSet,
     /// Owners that are to be asked now.
     unsent: MemberSet,
-    /// Owners in whose place a stand-in is to be asked now.
+    /// Owners for which a stand-in is to be asked now.
     replaced: MemberSet,
     /// Stand-ins that this operation has not tried yet.
     untried: MemberSet,
@@ -74,7 +75,8 @@ impl<V: Clone> Client<V> {
         }
     }
 
-    /// A failure detector takes these members for dead. Later operations ask stand-ins for them at once.
+    /// Sets the members that a failure detector suspects. Later operations use stand-ins for them
+    /// at once.
     pub fn handle_suspected(&mut self, suspected: MemberSet) {
         self.suspected = suspected;
     }
@@ -120,7 +122,7 @@ impl<V: Clone> Client<V> {
         Ok(())
     }
 
-    /// A message about this register has arrived. A late or repeated one does no harm.
+    /// Handles a message about this register. Late or duplicate ones are harmless.
     pub fn handle_message(&mut self, from: Member, message: &Message<V>) {
         let Quorums {
             owners, stand_ins, ..
@@ -152,7 +154,7 @@ impl<V: Clone> Client<V> {
         self.maybe_over();
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.timer.is_early(now, self.poll_timeout()) {
             return;
@@ -201,12 +203,13 @@ impl<V: Clone> Client<V> {
         Some(Transmit { to, message })
     }
 
-    /// How the operation has ended. After that the next one can begin.
+    /// The operation's outcome. Once it is taken, the next operation can begin.
     pub fn poll_outcome(&mut self) -> Option<Outcome<V>> {
         self.outcome.take()
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next; `None` when the operation has nothing more to do.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next, or `None` if the operation has
+    /// finished.
     #[must_use]
     #[inline(never)]
     pub fn poll_timeout(&self) -> Option<Instant> {
@@ -235,7 +238,7 @@ impl<V: Clone> Client<V> {
         self.timer.restart();
     }
 
-    /// A stand-in to ask, and the owner that it stands for.
+    /// The next stand-in to ask, and the owner that it replaces.
     fn next_stand_in(&mut self) -> Option<(Member, Member)> {
         self.untried = self.untried - self.answered;
         let uncovered = (self.replaced - self.covered).iter().next();
@@ -278,7 +281,8 @@ impl<V: Clone> Client<V> {
                 Task::Reading if read.is_enough(self.answered) => {
                     Some(Outcome::Read(self.latest.clone().map(|it| it.value)))
                 }
-                // An owner and its stand-in are two copies now, but one after the hand-off: so owners are counted too.
+                // An owner and its stand-in are two copies now but one after the handoff, so count
+                // owners too.
                 Task::Writing
                     if write.is_enough(self.answered) && write.strict().is_quorum(self.covered) =>
                 {

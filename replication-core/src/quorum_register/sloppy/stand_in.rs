@@ -1,4 +1,4 @@
-//! Hinted hand-off.
+//! Hinted handoff.
 
 use clocks::{Duration, Instant};
 use quorum::{Member, MemberSet};
@@ -20,13 +20,13 @@ pub struct Hint<V> {
 /// A fallback node for hinted handoff: it keeps a value for owners that could not be reached, and
 /// hands it to them. It serves the members below `MEMBERS`.
 ///
-/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
+/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted).
-/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
-/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`owners`](Self::owners).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
+/// - *Queries*: [`owners`](Self::owners).
 ///
-/// It owes each member three messages at most.
+/// At most three messages are pending for each member.
 #[doc(alias("hinted handoff", "fallback"))]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -40,7 +40,8 @@ pub struct StandIn<V, const MEMBERS: usize> {
 }
 
 impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
-    /// A stand-in with what it stored last, if anything. It offers its value to the owners every `patience`.
+    /// Restores a stand-in from its stored hint, if any. It offers the value to the owners after
+    /// each `patience`.
     #[must_use]
     pub fn restore(stored: Option<Hint<V>>, patience: Duration) -> Self {
         let owners = stored.as_ref().map_or(MemberSet::EMPTY, |it| it.owners);
@@ -53,7 +54,7 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
         }
     }
 
-    /// A message has arrived. A late or repeated one does no harm.
+    /// Handles a message. Late or duplicate ones are harmless.
     pub fn handle_message(&mut self, from: Member, message: &Message<V>) {
         match message {
             Message::Query(_) => self.replica.handle_message(from, message),
@@ -77,7 +78,7 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
         }
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.timer.fire(now, self.poll_timeout()) {
             self.unsent = self.owners & self.stored_owners;
@@ -97,7 +98,7 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
         }
     }
 
-    /// What has to be stored in place of the last hint. Begin a write only when the one before it has ended.
+    /// The hint to store, replacing the previous one. Keep only one write in flight.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Hint<V>> {
         let version = self.replica.version().filter(|_| !self.is_stored())?;
@@ -120,7 +121,7 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
         Some(Transmit { to, message })
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         (!(self.owners & self.stored_owners).is_empty()).then(|| self.timer.timeout(self.timer.due))
