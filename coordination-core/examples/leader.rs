@@ -1,18 +1,21 @@
-//! One of three programs shall lead: `cargo run -p coordination-core --example leader --features lock`.
+//! Leader election among three programs, on a lock table.
 //!
-//! The recipe of ZooKeeper: each candidate puts an entry into a queue, which vanishes with it. The first one leads, and each watches only
-//! the one before it, so that a leader that falls wakes one candidate and not all. Here the entries are claims on a lock. The table of
-//! locks is the state of a replicated log; this program is the log, and has nobody else to agree with.
+//! Run it with `cargo run -p coordination-core --example leader --features lock`.
+//!
+//! This is ZooKeeper's recipe: each candidate adds an ephemeral entry to a queue. The first one
+//! leads, and each watches only its predecessor, so a leader's failure wakes just one candidate.
+//! Here the entries are claims on a lock. The lock table would be the state of a replicated log,
+//! and this program plays that log alone.
 
 use coordination_core::fence::{Fence, Mark, Refused, Token};
 use coordination_core::lock::{Holder, Lease, Mode, Owner, Stamp, Standing, Table};
 use coordination_core::{Duration, Instant};
 
 const TIME: Duration = Duration::from_secs(10);
-/// Clocks are wrong by so many millionths at most.
+/// The maximum clock drift, in ppm.
 const DRIFT: u32 = 200;
 
-/// What leaders write, and the guard before it.
+/// The resource that leaders write to, with its fence.
 pub(crate) struct Journal {
     fence: Fence,
     pub(crate) lines: Vec<String>,
@@ -56,7 +59,7 @@ pub(crate) fn run() -> Journal {
         .write(anna, "anna: begin")
         .expect("nobody before her");
 
-    // Anna is paused. The others repeat their wishes, and her time ends.
+    // Anna is paused. The others repeat their requests, and her lease expires.
     let mut told = Some(anna);
     for at in (8..20).step_by(4).map(second) {
         table.handle_time(Stamp { term: 1, at });

@@ -1,8 +1,11 @@
-//! Does a transaction wait for a coordinator that has crashed? `cargo run -p coordination-core --example paxos_commit --features paxos`.
+//! Shows whether a transaction blocks when its coordinator crashes.
 //!
-//! Two banks take part in a payment, and both agree to it. The first coordinator crashes, once after each message that it gets. With one
-//! coordinator that is two-phase commit, and the banks may be left in doubt. With three, each decision is a value on which they agree by
-//! Paxos, so any two of them are enough: Paxos Commit. The banks run the same machine in both cases.
+//! Run it with `cargo run -p coordination-core --example paxos_commit --features paxos`.
+//!
+//! Two banks vote yes on a payment. The first coordinator crashes, after a different number of
+//! messages in each run. With one coordinator this is two-phase commit, and the banks may be left
+//! in doubt. With three it is Paxos Commit, and any two coordinators can finish. The banks run the
+//! same code in both cases.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,7 +17,7 @@ const PAYMENT: Transaction = Transaction(4711);
 const PATIENCE: Duration = Duration::from_millis(100);
 const BANKS: usize = 2;
 
-/// A coordinator, and what stands for its disk.
+/// A coordinator and its simulated disk.
 struct Chair {
     coordinator: Coordinator<4>,
     medium: BTreeMap<Transaction, Memory>,
@@ -49,7 +52,8 @@ impl Chair {
     }
 }
 
-/// How the payment stands at both banks, ten seconds after the first coordinator has got so many messages and crashed.
+/// The payment's status at both banks, ten seconds after the first coordinator has received
+/// `lives_for` messages and crashed.
 pub(crate) fn run(chairs: usize, lives_for: usize) -> [Option<Standing>; BANKS] {
     let mut now = Instant::ZERO;
     let until = now.saturating_add(Duration::from_secs(1));

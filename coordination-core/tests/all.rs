@@ -39,17 +39,17 @@ use coordination_core::{Duration, Instant};
 use proof_kit::search::small::Bounds;
 use proof_kit::{Fault, Judge, Process, Seeds, Word, laws, noticed, run};
 
-/// So many milliseconds after the beginning.
+/// The instant `millis` after the start.
 pub(crate) const fn at(millis: u64) -> Instant {
     Instant::from_micros(millis * 1_000)
 }
 
-/// So many milliseconds.
+/// A duration in milliseconds.
 pub(crate) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// Visits every state that can come of this one, and says how many there are, or what is wrong.
+/// Visits every state reachable from `first`. Returns their number, or the first violation.
 pub(crate) fn explore<S: Clone + Eq + Hash>(
     first: S,
     next: impl Fn(&S) -> Result<Vec<S>, String>,
@@ -66,7 +66,7 @@ pub(crate) fn explore<S: Clone + Eq + Hash>(
     Ok(seen.len())
 }
 
-/// So many storms, in which every law holds and every case happens.
+/// Simulates `count` seeds. Every invariant must hold, and every coverage case must be reached.
 pub(crate) fn storms<P: Process, J: Judge<P>>(count: u64) {
     let seeds = harness::fault_table::seeds(count);
     let report = run::<P, J>(&Word::Storms(seeds), &[]).unwrap_or_else(|found| panic!("{found}"));
@@ -77,7 +77,7 @@ pub(crate) fn storms<P: Process, J: Judge<P>>(count: u64) {
     }
 }
 
-/// Each law notices its fault when it judges alone.
+/// Checks that each invariant alone detects its injected fault.
 pub(crate) fn faults<P: Process, J: Judge<P>>() {
     for law in laws::<P, J>() {
         let is_seeded = law.seeded != Fault::None;
@@ -88,7 +88,7 @@ pub(crate) fn faults<P: Process, J: Judge<P>>() {
     }
 }
 
-/// Crashes at every write of some histories.
+/// Tests a crash at every write of `count` runs.
 pub(crate) fn crash_points<P: Process, J: Judge<P>>(count: u64) {
     let seeds = Seeds {
         seeds: Some(count),
@@ -99,7 +99,7 @@ pub(crate) fn crash_points<P: Process, J: Judge<P>>(count: u64) {
     println!("{}", report.unwrap_or_else(|found| panic!("{found}")));
 }
 
-/// Every state of a small world, until there is none left.
+/// Model-checks a small cluster, and asserts that all its states were visited.
 pub(crate) fn search<P: Process, J: Judge<P>>(
     name: &'static str,
     group: (usize, P::Plan),

@@ -1,4 +1,4 @@
-//! Transactions step by step: what they cost, and the traps into which others fell.
+//! Step-by-step tests of two-phase commit: its costs, and known pitfalls.
 
 use coordination_core::commit::*;
 use coordination_core::{Instant, Member, MemberSet};
@@ -12,14 +12,14 @@ fn member(index: usize) -> Member {
     Member::new(index).unwrap()
 }
 
-/// A coordinator, which is member 0, and two participants. Whatever is to be stored is stored at once.
+/// A coordinator (member 0) and two participants, whose writes complete at once.
 struct Group {
     coordinator: Coordinator<2>,
     participants: [Participant<2>; 2],
-    /// Members that nothing reaches, and that say nothing.
+    /// Members that neither send nor receive.
     gone: MemberSet,
     messages: usize,
-    /// Writes for which somebody has to wait.
+    /// The number of writes on the critical path.
     writes: usize,
 }
 
@@ -48,7 +48,7 @@ impl Group {
         }
     }
 
-    /// Until nobody has anything to do.
+    /// Runs until all nodes are idle.
     fn settle(&mut self, now: Instant) {
         loop {
             let mut sent = Vec::new();
@@ -131,16 +131,17 @@ fn prepared_participant_voted_no_before_its_abort_was_stored() {
     }
 }
 
-/// The table at the top of the module, counted. Each participant writes once when it promises, and once when it hears the outcome.
+/// Checks the cost table in the module's docs. Each participant writes once to prepare, and once
+/// for the outcome.
 #[test]
 fn rules_cost_what_they_say() {
     use Decision::{Abort, Commit};
     use Vote::{No, ReadOnly, Yes};
     let cases = [
-        // Stored by the coordinator: the decision, and that it is over.
+        // The coordinator stores `Decided` and `Over`.
         (Presumption::Nothing, [Yes, Yes], Commit, 8, 4 + 2),
         (Presumption::Abort, [Yes, Yes], Commit, 8, 4 + 2),
-        // That it begins, and that it is over: which is the commit.
+        // It stores `Began` and `Over`, which is the commit.
         (Presumption::Commit, [Yes, Yes], Commit, 6, 4 + 2),
         (Presumption::Nothing, [Yes, No], Abort, 6, 3 + 2),
         (Presumption::Abort, [Yes, No], Abort, 5, 3),
@@ -175,7 +176,7 @@ fn rules_cost_what_they_say() {
 fn what_blocks_says_so() {
     let mut group = Group::new(Presumption::Abort);
     group.begin([Vote::Yes; 2]);
-    // The coordinator asks both, and is gone.
+    // The coordinator sends both `Prepare`s and crashes.
     for _ in 0..2 {
         let it = group.coordinator.poll_transmit().unwrap();
         let participant = &mut group.participants[it.to.index() - 1];
@@ -191,12 +192,12 @@ fn what_blocks_says_so() {
         }
         group.settle(at(round * 100));
     }
-    // Each has heard that the other one does not know it either. So it is the coordinator for whom all wait.
+    // Each has learned that the other is in doubt too, so both wait for the coordinator.
     let uncertain = [2, 1].map(|other| MemberSet::single(member(other)));
     let blocked = uncertain.map(|uncertain| Some(Standing::InDoubt { uncertain }));
     assert_eq!(group.standings(), blocked);
 
-    // It comes back without a trace of the transaction, which was aborted therefore.
+    // It restarts with no record of the transaction, which is therefore presumed aborted.
     group.coordinator = Coordinator::new(Presumption::Abort, ms(100));
     group.gone = MemberSet::EMPTY;
     for participant in &mut group.participants {
@@ -215,7 +216,8 @@ fn who_has_heard_the_outcome_tells_the_others() {
     group.begin([Vote::Yes; 2]);
     group.gone.insert(member(2));
     group.settle(at(0));
-    // The vote of participant 2 is all that is missing. It gets through, and then the coordinator tells only participant 1.
+    // Only participant 2's vote is missing. It arrives, and then the decision reaches only
+    // participant 1.
     let prepare = group.participants[1].handle_message(member(0), PAYMENT, Message::Prepare);
     assert_eq!(prepare, Ok(()));
     let promise = group.participants[1].poll_persist().unwrap();
@@ -261,7 +263,7 @@ fn a_participant_that_has_not_voted_frees_those_in_doubt() {
             wants_answer
         })
     );
-    // It keeps to that.
+    // The abort is final.
     assert_eq!(one.vote(PAYMENT, Vote::Yes), Err(VoteError::Over));
     one.handle_message(member(0), PAYMENT, Message::Prepare)
         .unwrap();
@@ -280,7 +282,8 @@ fn a_promise_is_stored_before_it_is_made() {
     };
     one.join(PAYMENT, parties, LATE).unwrap();
     one.vote(PAYMENT, Vote::Yes).unwrap();
-    // If a commit is presumed, a promise before the question could be kept for a transaction that nobody has begun.
+    // Under presumed commit, preparing before `Prepare` could commit a transaction that never
+    // began.
     assert_eq!(one.poll_persist(), None);
     one.handle_message(member(0), PAYMENT, Message::Prepare)
         .unwrap();
@@ -293,7 +296,7 @@ fn a_promise_is_stored_before_it_is_made() {
         Some(Message::Voted(Vote::Yes))
     );
 
-    // After a crash it asks what has become of it.
+    // After a crash it asks for the outcome.
     let mut again = Participant::<1>::new(ms(100));
     again.recover(at(0), promise).unwrap();
     assert_eq!(
@@ -337,7 +340,7 @@ fn what_is_refused_changes_nothing() {
     assert_eq!(coordinator.abort(at(0), Transaction(8)), Err(TooLate));
     assert_eq!(coordinator, before);
 
-    // Who lies, or has forgotten.
+    // A Byzantine or amnesiac coordinator contradicts the known outcome.
     let mut one = Participant::<1>::new(ms(100));
     one.recover(at(0), Promise::Decided(PAYMENT, Decision::Abort))
         .unwrap();
@@ -359,7 +362,8 @@ fn what_is_refused_changes_nothing() {
 #[path = "../examples/paxos_commit.rs"]
 mod paxos_commit;
 
-/// Whenever the first coordinator crashes: with one the banks may wait for ever, with three they never do.
+/// Wherever the first coordinator crashes, the banks can block with one coordinator but never with
+/// three.
 #[test]
 fn with_three_coordinators_nobody_waits_for_one() {
     let outcomes = |coordinators| {

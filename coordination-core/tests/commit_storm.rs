@@ -1,6 +1,6 @@
 //! Two-phase commit and Paxos Commit in the simulations and the model checker of `proof-kit`.
 //!
-//! The driver keeps only the documented duties. It stores its transaction counter and the retired
+//! The driver does only what the docs require. It stores its transaction counter and the retired
 //! participants, queues clients in order, and hands every request for work to the participant.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -16,7 +16,7 @@ use proof_kit::*;
 use crate::commit_laws::{Fact, HASTY, Laws, Request, Work};
 use crate::commit_node::{Node, Protocol, Stored, TIMEOUT, member};
 
-/// A planted bug: a Paxos coordinator says of every record that there is none.
+/// A planted bug: a Paxos coordinator's storage reports every record as missing.
 const UNREAD: &str = "unread";
 
 const JOURNAL: u8 = 0;
@@ -314,7 +314,7 @@ fn each_law_of_commit_notices_its_fault_alone() {
     }
 }
 
-/// One transaction, every order of events, two crashes. Timers end at any moment.
+/// One transaction, every order of events, two crashes. Timers fire at any moment.
 #[test]
 fn laws_of_commit_hold_in_every_state_of_small_worlds() {
     for (name, presumption) in [

@@ -1,4 +1,4 @@
-//! Three processes that wait for each other, in every order of events; and the rules that let nobody wait in a circle.
+//! Exhaustive tests of deadlock detection among three processes, and of the prevention rules.
 
 use std::collections::BTreeSet;
 
@@ -14,38 +14,38 @@ const MEMBERS: usize = 3;
 #[derive(Clone, Copy, PartialEq)]
 enum Flaw {
     None,
-    /// A probe that has come back is believed.
+    /// A cycle is reported after the first round, without confirmation.
     OneRound,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Packet {
     Request(u32),
-    /// Granted, or confirmed that nothing is wanted any more.
+    /// The request was granted, or its withdrawal confirmed.
     Answer(u32),
-    /// Not wanted any more.
+    /// The request is withdrawn.
     Withdraw(u32),
     Probe(Probe<MEMBERS>),
 }
 
-/// Who waits, for whom, and by which number.
+/// The waiting process, the one that it waits for, and the wait's number.
 type Edge = (usize, usize, u32);
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct State {
     detectors: [Detector<MEMBERS>; MEMBERS],
     wires: Vec<(usize, usize, Packet)>,
-    /// As the waiting ones know it.
+    /// The edges as the waiting processes see them.
     waits: BTreeSet<Edge>,
-    /// As those know it that keep them waiting.
+    /// The edges as the awaited processes see them.
     open: BTreeSet<Edge>,
-    /// All circles that there ever were, from the highest member on.
+    /// Every cycle that ever existed, starting at its highest member.
     circles: BTreeSet<Vec<(usize, u32)>>,
-    /// So many more waits begin.
+    /// The number of waits that may still begin.
     begins: u8,
-    /// So many more end, because somebody gives up or is served.
+    /// The number of waits that may still end, by withdrawal or by a grant.
     ends: u8,
-    /// Who may still look for a circle.
+    /// The members that may still start a search.
     looks: [bool; MEMBERS],
 }
 
@@ -63,7 +63,7 @@ impl State {
             circles: BTreeSet::new(),
             begins,
             ends: 1,
-            // Only the probe of the highest one can come round.
+            // Only the highest member's probe can return.
             looks: [false, false, true],
         }
     }
@@ -74,7 +74,7 @@ impl State {
         self.wires.push((from, to, Packet::Request(number)));
     }
 
-    /// The circles that there are now.
+    /// The current cycles.
     fn present(&self) -> BTreeSet<Vec<(usize, u32)>> {
         let edges: Vec<&Edge> = self.waits.intersection(&self.open).collect();
         let mut paths: Vec<Vec<&Edge>> = edges.iter().map(|edge| vec![*edge]).collect();
@@ -118,7 +118,7 @@ impl State {
         }
     }
 
-    /// What the detectors say now.
+    /// Polls the detectors, and checks their reports.
     fn look(mut self, flaw: Flaw) -> Result<(Self, usize), String> {
         self.circles.extend(self.present());
         let mut reports = 0;
@@ -145,7 +145,7 @@ impl State {
         Ok((self, reports))
     }
 
-    /// If nothing else happens any more, a circle is reported by one of its members, once in each round of timers.
+    /// Checks that a lasting cycle is reported by one of its members, once per round of timeouts.
     fn is_found(&self) -> Result<(), String> {
         let circles = self.present();
         let mut state = self.clone();
@@ -289,7 +289,7 @@ fn a_late_copy_of_a_request_keeps_nobody_waiting() {
     assert_eq!(detector.poll_probe(), None);
 }
 
-/// Whoever may wait by one of the rules: there is no circle among any processes, in any order.
+/// Under either rule, the waits that are allowed can form no cycle.
 #[test]
 fn prevention_lets_nobody_wait_in_a_circle() {
     const AGES: u32 = 5;
@@ -298,7 +298,7 @@ fn prevention_lets_nobody_wait_in_a_circle() {
         |asks, holds| wound_wait(asks, holds) == WoundWait::Wait,
     ];
     for may_wait in rules {
-        // Whom each can reach by waiting for somebody, who waits for somebody, and so on.
+        // The transitive closure of the allowed waits.
         let mut reach: BTreeSet<(u32, u32)> = (0..AGES)
             .flat_map(|asks| (0..AGES).map(move |holds| (asks, holds)))
             .filter(|(asks, holds)| asks != holds && may_wait(asks, holds))

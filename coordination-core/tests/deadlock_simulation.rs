@@ -44,9 +44,9 @@ enum Fact {
     Requested(Edge),
     Served(Edge),
     Stopped(Edge),
-    /// The timer was set anew.
+    /// The timer was restarted.
     Period,
-    /// To whom, for which initiator, and in which round.
+    /// The receiver, the initiator and the round.
     Probed(Member, Member, Round),
     Reported(Vec<Wait>),
 }

@@ -1,4 +1,4 @@
-//! Elections of the textbooks: they end, and under partition they have two winners.
+//! The bully and ring elections terminate, and elect two leaders under a partition.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +42,7 @@ struct Peer {
     members: MemberSet,
     machine: Machine,
     writing: Option<Token>,
-    /// The reign that the laws know of.
+    /// The latest leadership that was reported to the checkers.
     told: Option<Token>,
 }
 
@@ -271,7 +271,7 @@ impl Judge<Peer> for Laws {
     }
 }
 
-/// What one would like to have, and cannot.
+/// The single-leader invariant, which these elections cannot keep.
 #[derive(Clone, Default)]
 struct OneLeader;
 
@@ -317,7 +317,7 @@ fn storms_find_two_leaders() {
     assert!(noticed::<Peer, OneLeader>(&law, 100).is_some());
 }
 
-/// Three members, until nothing is left to do for two seconds. Nothing passes between those in `cut` and the others.
+/// Runs three members for two seconds, with those in `cut` partitioned from the others.
 fn run(members: &mut [Bully], cut: MemberSet, now: &mut Instant) {
     for _ in 0..200 {
         *now = now.saturating_add(ms(10));
@@ -364,7 +364,8 @@ fn bully_must_fail_under_partition_and_a_fence_makes_it_harmless() {
     };
     assert!(enter(other.token) && enter(one.token) && !enter(other.token));
 
-    // Together again, the highest one leads with a greater token than both.
+    // After the partition heals, the highest member leads with a greater token than both leaders
+    // had.
     run(&mut members, MemberSet::EMPTY, &mut now);
     let leader = members[0].leader().unwrap();
     assert!(leader.member.index() == 2 && leader.token > one.token);
@@ -407,6 +408,7 @@ fn a_ring_elects_the_highest_with_few_messages() {
         (members[7].leader(), members[7].poll_transmit()),
         (Some(leader), None)
     );
-    // Each of those above member 3 replaces the bid by its own; the last one goes round, and then the news.
+    // Each member above 3 replaces the bid with its own. The last bid goes round the ring, and then
+    // the announcement.
     assert_eq!(messages, 4 + MEMBERS + MEMBERS);
 }

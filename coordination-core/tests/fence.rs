@@ -1,4 +1,4 @@
-//! What a resource lets pass.
+//! Which tokens a fence admits.
 
 use coordination_core::fence::{Fence, Mark, Refused, Token};
 use proptest::prelude::*;
@@ -11,7 +11,7 @@ fn shared(number: u64) -> Token {
     Token::new(number << 1 | 1).unwrap()
 }
 
-/// Stores at once whatever has to be stored.
+/// Shows a token to the fence, and completes any write at once.
 fn enter(fence: &mut Fence, token: Token) -> bool {
     if let Err(Refused::Unstored(next)) = fence.admit(token) {
         fence.handle_persisted(next);
@@ -35,7 +35,7 @@ fn nobody_passes_before_the_token_is_stored() {
     assert_eq!(fence.admit(exclusive(5)), Ok(()));
 }
 
-/// Two writes are under way, and the medium keeps the later one: it must not be that of the older token.
+/// With two writes in flight, storage keeps the later one, so that must not hold the older token.
 #[test]
 fn the_latest_write_has_the_greatest_token() {
     let mut fence = Fence::restore(Mark::BLANK);
@@ -68,7 +68,7 @@ fn a_writer_ends_the_time_of_all_readers_before() {
 }
 
 proptest! {
-    /// Whatever comes: after an exclusive holder, nobody passes who had the lock before it.
+    /// Once an exclusive holder has passed, no earlier holder passes.
     #[test]
     fn nobody_passes_after_a_successor(tokens in prop::collection::vec((1..12u64, any::<bool>()), 0..40)) {
         let mut fence = Fence::restore(Mark::BLANK);

@@ -46,7 +46,8 @@ pub(crate) fn check<P: Process, J: Judge<P>>(name: &str, seeds: u64) {
     harness::fault_table::verify::<P, J>(&format!("`coordination-core`: {name}"), seeds);
 }
 
-/// For a process that stands for several machines: each of them needs every duty.
+/// For a process that wraps several machines: each must fail under every hazard that is left to the
+/// caller.
 pub(crate) fn each_plan_needs_the_duties<P, J>(plans: &[P::Plan])
 where
     P: Process<Plan: PartialEq>,

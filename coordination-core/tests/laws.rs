@@ -1,6 +1,6 @@
-//! The laws that every machine of the family keeps, for all that have timers here.
+//! The shared invariants of ARCHITECTURE.md, for this crate's machines with timers.
 //!
-//! `persist_before_promise` and `progress` are judged in storms, with a crash at each write.
+//! `persist_before_promise` and `progress` are checked in simulation, with a crash at each write.
 
 use coordination_core::commit::paxos;
 use coordination_core::commit::{
@@ -20,7 +20,7 @@ use crate::ms;
 const PATIENCE: Duration = ms(10);
 const TRANSACTIONS: usize = 3;
 
-/// One of each, which all hear the same noise.
+/// One machine of each kind. All get the same random inputs.
 #[derive(Clone, PartialEq, Debug)]
 struct Machines {
     now: Instant,
@@ -32,7 +32,7 @@ struct Machines {
     bully: Bully,
     ring: Ring,
     detector: Detector<4>,
-    /// How much was said at most after one call.
+    /// The most messages sent after one call.
     loudest: usize,
 }
 
@@ -173,7 +173,7 @@ impl Machines {
         self.detector.handle_timeout(now);
     }
 
-    /// Does all that there is to do.
+    /// Drains all outputs.
     fn poll(&mut self) {
         let now = self.now;
         let mut said = 0;
@@ -235,7 +235,7 @@ impl Machines {
     fn after(steps: &[(u8, u8, u64)]) -> Self {
         let mut machines = Self::new();
         steps.iter().for_each(|step| machines.step(*step));
-        // All that was due is done.
+        // Fire the timers that are due.
         machines.handle_timeout(machines.now);
         machines.poll();
         machines
@@ -249,7 +249,7 @@ fn steps() -> impl Strategy<Value = Vec<(u8, u8, u64)>> {
 proptest! {
     #[test]
     fn no_change_on_error(steps in steps()) {
-        // Each step looks.
+        // Every step asserts this invariant.
         Machines::after(&steps);
     }
 
@@ -291,7 +291,7 @@ proptest! {
         prop_assert_eq!(Machines::after(&steps), Machines::after(&steps));
     }
 
-    /// No more than a message to each member for each transaction, and a few of the others.
+    /// At most one message to each member for each transaction, plus a few from the other machines.
     #[test]
     fn bounded_work(steps in steps()) {
         let most = 2 * (TRANSACTIONS * 8 + 1) + 20;

@@ -1,4 +1,4 @@
-//! What a table of locks does, and the traps into which others fell.
+//! Step-by-step tests of the lock table, and of known pitfalls.
 
 use coordination_core::Instant;
 use coordination_core::fence::{Fence, Mark, Refused, Token};
@@ -36,11 +36,11 @@ fn a_lock_without_a_fence_lets_two_write() {
     let token = lease
         .token(at(99))
         .expect("it is hers for another millisecond");
-    // Here she is paused, after she has looked. Meanwhile:
+    // She is paused right after checking her lease. Meanwhile:
     table.handle_time(stamp(100));
     let ben = granted(table.acquire(0, BEN, Mode::Exclusive, TIME).unwrap());
     let mut writes = vec![(BEN, ben.token)];
-    // She wakes up and writes. Nothing that she could look at before has told her.
+    // She wakes up and writes. No earlier check could have warned her.
     writes.push((ANNA, token));
 
     let unguarded: Vec<Owner> = writes.iter().map(|(owner, _)| *owner).collect();
@@ -137,7 +137,7 @@ fn a_counted_lock_has_so_many_holders() {
         matches!(standing, Ok(Standing::Granted(_)))
     });
     assert_eq!(claims, [true, true, true, false]);
-    // Another lock is another matter.
+    // Other locks are independent.
     assert!(matches!(
         table.acquire(1, ANNA, Mode::Counted(0), TIME),
         Ok(Standing::Granted(_))
@@ -183,7 +183,7 @@ fn a_refused_claim_changes_nothing() {
         table.acquire(1, CARL, Mode::Shared, TIME),
         Err(AcquireError::Full)
     );
-    // Two that hold a lock and wait for more of it wait for each other.
+    // Two holders that both waited for an upgrade would deadlock.
     assert_eq!(
         table.acquire(0, ANNA, Mode::Exclusive, TIME),
         Err(AcquireError::OtherMode)

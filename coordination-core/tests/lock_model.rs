@@ -1,4 +1,4 @@
-//! The table beside one that is written as one would explain it.
+//! Compares the lock table with a naive model.
 
 use coordination_core::lock::{Mode, Owner, Stamp, Status, Table};
 use coordination_core::{Duration, Instant};
@@ -16,7 +16,7 @@ struct Claim {
     grant: Option<u64>,
 }
 
-/// Every rule by itself, and none in a hurry.
+/// A direct, unoptimised statement of the rules.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Model {
     claims: Vec<Claim>,
@@ -44,7 +44,7 @@ impl Model {
             && holders().all(|it| will_hold <= it.limit)
     }
 
-    /// Grants one after the other while there is anything to grant.
+    /// Grants locks one at a time until no claim fits.
     fn settle(&mut self) {
         while let Some(place) = (0..self.claims.len()).find(|place| self.fits(*place)) {
             self.grants += 1;
@@ -165,7 +165,8 @@ proptest! {
                 });
                 prop_assert_eq!(table.predecessor(lock, Owner(owner)), before);
             }
-            // Grants of one lock have the order of the model. Those of different locks may change places when several leases end at once.
+            // The grants of one lock are in the model's order. Those of different locks may be
+            // swapped when several leases end at once.
             for lock in 0..2 {
                 let mut of_lock: Vec<&Claim> = model.claims.iter().filter(|it| it.lock == lock).collect();
                 of_lock.sort_by_key(|it| it.grant);
@@ -175,7 +176,7 @@ proptest! {
                 });
                 prop_assert!(tokens.is_sorted());
             }
-            // Whoever has to be told is told in the order of the grants.
+            // New holders are reported in the order of their grants.
             tokens.sort_unstable();
             let (mut told, mut after) = (Vec::new(), None);
             while let Some(grant) = table.next_holder(after) {

@@ -6,7 +6,7 @@ use raft_core::session::{Outcome, Request, SessionId, Sessions};
 
 use crate::{at, ms};
 
-/// The state machine of a replicated log: what clients want, and the table.
+/// The state machine of a replicated log: client sessions and the lock table.
 #[derive(Default)]
 struct Locks {
     sessions: Sessions<4, 4, 8>,
@@ -20,7 +20,7 @@ enum Want {
 }
 
 impl Locks {
-    /// The token that the owner has afterwards, as it was answered the first time.
+    /// Applies a request, and returns the token of its first response.
     fn apply(&mut self, index: u64, request: Request, want: Want) -> Option<u64> {
         self.table.handle_time(Stamp {
             term: 1,

@@ -1,4 +1,5 @@
-//! Every state of two clients, a table and a resource, while requests, answers and writes are on their way for as long as they like.
+//! Exhaustive search of two clients, a lock table and a resource, with arbitrary delays of
+//! requests, responses and writes.
 
 use coordination_core::fence::{Fence, Mark, Refused, Token};
 use coordination_core::lock::{Grant, Lease, Mode, Owner, Stamp, Standing, Table};
@@ -6,19 +7,19 @@ use coordination_core::{Duration, Instant};
 
 use crate::{at, explore, ms};
 
-/// In milliseconds, as all times here.
+/// The lease's duration. All times here are in milliseconds.
 const TIME: Duration = ms(3);
 const LAST: u64 = 6;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Flaw {
     None,
-    /// The lease counts from when the answer comes.
+    /// The lease counts from the response instead of the request.
     CountsFromAnswer,
     Unfenced,
 }
 
-/// A client, and what it has under way.
+/// A client and its messages in flight.
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 struct Client {
     /// When it asked.

@@ -1,7 +1,8 @@
-//! Clients of a lock that write under it, in storms of the proof kit.
+//! Simulation of clients that write to a resource under a lock.
 //!
-//! Member 0 has the table. Its log is a disk that it waits for; each start is another leader, with another clock. The last member is the
-//! resource. The others want the lock, write while they believe that they have it, and give it back now and then.
+//! Member 0 has the lock table. Its log is a synchronous disk, and each restart is a new leader
+//! with a new clock. The last member is the resource. The others acquire the lock, write while they
+//! believe that they hold it, and sometimes release it.
 
 use std::collections::BTreeMap;
 
@@ -19,21 +20,22 @@ use crate::ms;
 const TIME: Duration = ms(100);
 /// From one request of a client to its next.
 const PAUSE: Duration = ms(30);
-/// In millionths, as far as the kit lets clocks be wrong.
+/// The kit's maximum clock drift, in ppm.
 const DRIFT: u32 = 50_000;
-/// An owner is a member and its start: who comes back is somebody else, or late words of its earlier life would count.
+/// An owner encodes a member and its incarnation, so that late requests from before a restart do
+/// not count.
 const PLACES: usize = 16;
-/// The resource takes whatever comes.
+/// A planted bug: the resource accepts every token.
 const UNFENCED: &str = "unfenced";
-/// A client writes with the token of the next grant.
+/// A planted bug: a client writes with the token of the next grant.
 const GUESSES: &str = "guesses";
 
 #[derive(Serialize, Deserialize, Debug)]
 enum Say {
-    /// By whom, and the number of the question.
+    /// The owner, and the request's number.
     Acquire(Owner, u64),
     Granted(u64, Grant<u8>),
-    /// Whoever has waited asks again.
+    /// Tells a waiting client to ask again.
     Turn,
     Release(Token),
     Write(Token),
@@ -41,13 +43,13 @@ enum Say {
 
 #[derive(Clone, PartialEq, Debug)]
 enum Fact {
-    /// The table lends the lock.
+    /// The table grants the lock.
     Lent(Token, Owner),
     /// A client believes that it has the lock, and writes.
     Wrote,
-    /// The resource has taken what was written under this token.
+    /// The resource has accepted a write with this token.
     Taken(Token),
-    /// It has refused that.
+    /// The resource has rejected a stale write.
     TooLate,
 }
 
@@ -63,12 +65,12 @@ enum Role {
         asked: (u64, Instant),
         lease: Option<Lease>,
         writes: u8,
-        /// A wish for the lock can overtake its release, and is answered with the old grant.
+        /// An acquire can overtake this token's release, and then gets the old grant.
         released: Option<Token>,
     },
     Resource {
         fence: Fence,
-        /// What waits for a write of the fence.
+        /// Writes that wait for the fence's mark to be stored.
         waits: Vec<(Token, Mark)>,
     },
 }
@@ -319,7 +321,7 @@ impl Process for Peer {
 struct Laws {
     lent: BTreeMap<Token, Owner>,
     taken: Option<Token>,
-    /// Who has had the lock since the storm.
+    /// The members that have held the lock since the faults stopped.
     served: u64,
     /// How often each member has written under the lock.
     writes: [u64; PLACES],
@@ -443,7 +445,7 @@ fn a_fence_needs_its_mark_too() {
     }
 }
 
-/// With clocks that keep their bound, and with any clocks for what the resource takes.
+/// Checks all invariants with clocks within their bound, and fencing with arbitrary clocks.
 #[test]
 #[ignore = "200 million events: cargo test --release -p coordination-core --all-features million -- --ignored"]
 fn no_two_use_the_resource_in_a_hundred_million_events() {

@@ -1,4 +1,4 @@
-//! What several coordinators keep, on their media and in RAM.
+//! What Paxos Commit coordinators keep in storage and in RAM.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ impl Group {
         }
     }
 
-    /// The participant says something to a coordinator.
+    /// The participant sends a message to a coordinator.
     fn say(&mut self, to: usize, transaction: u64, message: commit::Message) {
         let (chair, _) = &mut self.chairs[to];
         let message = Message::Commit(message);
@@ -46,7 +46,7 @@ impl Group {
         self.say(at, transaction, commit::Message::Voted(Vote::Yes));
     }
 
-    /// Lets them talk, and ask again, until nothing more happens.
+    /// Delivers messages and fires timers until nothing more happens.
     fn settle(&mut self) {
         for round in 0..100 {
             let now = crate::at(round * 20);
@@ -86,7 +86,7 @@ fn records_stay_until_every_participant_has_confirmed_the_outcome() {
     let mut group = Group::new();
     group.begin(0, 1);
     group.settle();
-    // Another coordinator answers a question, and knows nothing of other participants.
+    // Another coordinator answers an inquiry, without knowing the other participants.
     group.say(1, 1, commit::Message::Inquire);
     group.settle();
     group.say(1, 1, commit::Message::Acknowledged);
@@ -115,7 +115,7 @@ fn choice_that_has_left_ram_is_read_back() {
     let mut group = Group::new();
     group.begin(0, 0);
     group.settle();
-    // Questions about transactions that nobody began take all places.
+    // Inquiries about unknown transactions fill the cache.
     for unknown in 1..9 {
         group.say(1, unknown, commit::Message::Inquire);
         group.settle();
@@ -157,7 +157,7 @@ fn coordinator_that_only_helps_has_no_timer() {
     assert_eq!(chair.poll_timeout(), None);
 }
 
-/// After a deletion, a late question can begin a choice that never ends.
+/// After a deletion, a late inquiry can start a Paxos instance that never ends.
 #[test]
 fn attempt_to_answer_a_question_is_given_up() {
     let mut group = Group::new();

@@ -5,7 +5,8 @@ use coordination_core::saga::{NotStuck, Outcome, Saga, State, Task};
 
 use crate::{at, ms};
 
-/// Goes on until there is nothing to do, with these outcomes, and is restarted with what it has stored before each step if it `crashes`.
+/// Runs a saga to its end with these outcomes. If `crashes`, it is restored from storage before
+/// each step.
 fn run(
     saga: &mut Saga,
     steps: u16,
@@ -87,7 +88,7 @@ fn a_late_outcome_changes_nothing() {
     let first = saga.poll_persist().unwrap();
     saga.handle_persisted(first);
     let before = saga.clone();
-    // Nobody has asked for anything yet.
+    // No task has been issued yet.
     saga.handle_outcome(Task::Act(0), Outcome::Done);
     assert_eq!(saga, before);
     let task = saga.poll_task().unwrap();

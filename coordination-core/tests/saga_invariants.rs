@@ -155,7 +155,7 @@ fn each_law_of_sagas_notices_its_fault_alone() {
     crate::faults::<Peer, (Laws, Timely)>();
 }
 
-/// Two sagas, every order of events, two crashes. The first one is stuck on its way back.
+/// Two sagas, every order of events, two crashes. The first saga gets stuck while it compensates.
 #[test]
 fn laws_of_sagas_hold_in_every_state_of_small_worlds() {
     let both = vec![Want::Begin, Want::Help, Want::Begin];

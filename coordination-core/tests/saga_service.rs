@@ -1,4 +1,4 @@
-//! A service that takes part in sagas, with its memory.
+//! A simulated service that takes part in sagas.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ pub(crate) enum Fact {
     Cancelled(u64),
 }
 
-/// A service with its memory. It answers the same question in the same way.
+/// A service and its state. It gives the same reply to a repeated task.
 #[derive(Serialize, Deserialize, Clone, Default, Hash)]
 pub(crate) struct Service {
     barriers: BTreeMap<u64, Barrier>,

@@ -1,7 +1,8 @@
-//! Sagas in storms and small worlds of the proof kit, with and without a conductor.
+//! Simulation and model checking of orchestrated and choreographed sagas.
 //!
-//! With one, member 0 conducts, and the others are the services. Without, all are services. A service refuses some steps, and some
-//! compensations fail until an operator has had a look.
+//! In an orchestrated saga, member 0 orchestrates and the others are services. In a choreography,
+//! all are services. A service refuses some steps, and some compensations fail until an operator
+//! retries them.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +18,11 @@ use crate::ms;
 use crate::saga_service::{Fact, Service};
 
 const PATIENCE: Duration = ms(100);
-/// Who hears nothing of a step takes it for refused.
+/// A planted bug: a step without a reply counts as refused.
 pub(crate) const HOPEFUL: &str = "hopeful";
-/// All steps are taken back at once.
+/// A planted bug: all steps are compensated at once.
 pub(crate) const HASTY: &str = "hasty";
-/// A cancellation is confirmed before it is stored.
+/// A planted bug: a cancellation is confirmed before it is stored.
 pub(crate) const EAGER: &str = "eager";
 const RETRIES: Retries = Retries::new(PATIENCE);
 
@@ -55,7 +56,7 @@ pub(crate) struct Peer {
     members: usize,
     seed: u64,
     service: Service,
-    /// The latest one, and what it waits for: since when, and how often it has asked.
+    /// The latest saga. `asked` has its pending task, with the time and the number of attempts.
     saga: Option<(u64, Saga)>,
     asked: Option<(Task, Instant, u8)>,
     orchestrator: Option<(u64, Orchestrator)>,
@@ -95,7 +96,7 @@ impl Peer {
         station.or_insert_with(|| Station::restore(now, place, idle, PATIENCE))
     }
 
-    /// The conductor calls services, and does not wait for their answers for ever.
+    /// Drives a plain `Saga`: calls the services, and times out their replies.
     fn conduct(&mut self, now: Instant, out: &mut Out<Fact>) {
         let (unknown, fault) = (self.unknown(), self.fault);
         let Some((number, saga)) = &mut self.saga else {
@@ -132,7 +133,7 @@ impl Peer {
         }
     }
 
-    /// The latest saga of a conductor, and its stored state.
+    /// The orchestrator's latest saga, and its stored state.
     fn conducted(&self) -> Option<(u64, Option<State>)> {
         let plain = self.saga.as_ref().map(|it| (it.0, it.1.state()));
         plain.or(self.orchestrator.as_ref().map(|it| (it.0, it.1.state())))
@@ -180,7 +181,8 @@ impl Peer {
         for (saga, station) in &mut self.stations {
             if let Some(task) = station.poll_task() {
                 let outcome = self.service.serve(task, *saga, me, out);
-                // Now and then a service does not hear of what it has done itself, and after a restart it may.
+                // Sometimes a service loses the outcome of its own step. After a restart it may
+                // not.
                 let is_lost = task == choreography::Task::Act && (saga ^ seed) % 5 == me as u64;
                 station.handle_outcome(task, if is_lost { unknown } else { outcome });
             }

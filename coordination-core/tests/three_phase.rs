@@ -1,6 +1,8 @@
-//! Three-phase commit in every history of three members: without a cut it is right, and with one it must fail.
+//! Exhaustive search of three-phase commit with three members. It is correct without a partition,
+//! and fails with one.
 //!
-//! Time goes on when nothing is on its way any more: so whoever does not answer in time has crashed, unless a link is cut.
+//! Time advances only when no message is in flight. So a member that does not answer in time has
+//! crashed, unless a link is cut.
 
 use coordination_core::commit::three_phase::{self, Message, Site};
 use coordination_core::commit::{Decision, Vote};
@@ -14,11 +16,11 @@ const SITES: usize = 3;
 struct State {
     now: Instant,
     sites: [Option<Site>; SITES],
-    /// From whom, to whom, what.
+    /// Sender, receiver and message.
     wires: Vec<(usize, usize, Message)>,
     decided: [Option<Decision>; SITES],
     crashes: u8,
-    /// Nothing passes between this one and the others any more.
+    /// The member that is partitioned from the others.
     cut: Option<usize>,
     can_cut: bool,
 }
@@ -131,7 +133,7 @@ fn what_one_member_knows_commits_for_all_that_are_left() {
     let member = |me| Member::new(me).unwrap();
     let [mut second, mut third] =
         [1, 2].map(|me| Site::new(at(0), member(me), all, Vote::Yes, ms(100)));
-    // The first one has told the third that all have said yes, and crashes.
+    // The first member has pre-committed the third, and crashes.
     third.handle_message(
         at(0),
         member(0),

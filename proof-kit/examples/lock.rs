@@ -1,4 +1,4 @@
-//! A lock that is lent for a while. Member 0 lends it, each time with a higher token.
+//! A lock with leases. Member 0 grants it, each time with a higher fencing token.
 
 use proof_kit::{draw::State, search::small::Bounds, *};
 const TERM: Duration = Duration::from_millis(100);
@@ -14,11 +14,11 @@ pub(crate) enum Say {
 pub(crate) struct Lock {
     me: usize,
     token: u64,
-    /// A holder has it until then; the lender lends it to nobody before.
+    /// When the lease ends: a holder has the lock until then, and the server grants none before.
     until: Instant,
-    /// Who gets it once the token is stored.
+    /// The client that gets the lock once the token is stored.
     next: Option<(usize, u64)>,
-    /// The latest question, and until when an answer counts.
+    /// The latest request, and until when its response is valid.
     asked: (u64, Instant),
 }
 
@@ -32,7 +32,7 @@ impl Process for Lock {
     }
 
     fn start(seat: Seat<'_, ()>) -> Self {
-        // Whom it was lent to is forgotten, so wait as long as that could last.
+        // A restart forgets the current holder, so wait for the longest possible lease.
         let wait = if seat.me == 0 { LENT } else { Duration::ZERO };
         Lock {
             me: seat.me,
@@ -81,7 +81,7 @@ impl Process for Lock {
     fn print(&self, print: &mut Print<'_>) {
         let (to, question) = self.next.unzip();
         print.value(&(self.token, question, self.asked.0));
-        // The others are alike, so a search may give them other numbers.
+        // The clients are symmetric, so the model checker may permute their ids.
         print.member(to.unwrap_or(self.me));
         print.time(self.until);
         print.time(self.asked.1);

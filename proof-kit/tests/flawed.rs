@@ -1,4 +1,4 @@
-//! The lock of the example, and four copies of it that are broken on purpose.
+//! The example's lock, and four variants with planted bugs.
 
 use proof_kit::draw::State;
 use proof_kit::search::small::Bounds;
@@ -7,20 +7,20 @@ use proof_kit::*;
 use crate::lock::{Laws, Lock, Say};
 
 pub(crate) const SOUND: u8 = 0;
-/// An answer to an old question counts.
+/// A client accepts the response to an old request.
 pub(crate) const TAKES_ANY_ANSWER: u8 = 1;
-/// The lender lends at once after a restart.
+/// The server grants the lock right after a restart.
 pub(crate) const DOES_NOT_WAIT: u8 = 2;
-/// The lender waits exactly as long as a holder has the lock by its own clock.
+/// The server allows no margin for clock drift.
 pub(crate) const TRUSTS_CLOCKS: u8 = 3;
-/// The lender lends before the token is stored.
+/// The server grants the lock before the token is stored.
 pub(crate) const LENDS_EARLY: u8 = 4;
 
-/// The lock with a flaw, one of those above.
+/// The lock with one of the bugs above.
 #[derive(Clone)]
 pub(crate) struct Flawed<const FLAW: u8> {
     lock: Lock,
-    /// The latest one.
+    /// The number of the latest request.
     question: u64,
 }
 
@@ -63,7 +63,7 @@ impl<const FLAW: u8> Process for Flawed<FLAW> {
             }
             _ => self.lock.handle(now, input, out),
         }
-        // With each question the timer is set anew.
+        // Each request restarts the timer.
         let has_asked = self.lock.poll_timeout() != before;
         self.question = self.question.wrapping_add(has_asked.into());
     }
@@ -85,7 +85,7 @@ impl<const FLAW: u8> Process for Flawed<FLAW> {
     }
 }
 
-/// The first storm in which a law is broken, as a story.
+/// The trace of the first simulation that violates an invariant.
 pub(crate) fn storm<const FLAW: u8>(seeds: u64) -> Option<Story<()>> {
     let options = storm::Options {
         keeps_story: true,
@@ -97,7 +97,7 @@ pub(crate) fn storm<const FLAW: u8>(seeds: u64) -> Option<Story<()>> {
         .find(|story| story.expect.is_some())
 }
 
-/// All that can happen to three members while time goes on four times and one of them crashes; or the story of what went wrong.
+/// Model-checks three members with four timeouts and one crash. The error is the counterexample.
 pub(crate) fn search<const FLAW: u8>() -> Result<String, Story<()>> {
     let mut bounds = Bounds::in_time(4, 50_000);
     (bounds.crashes, bounds.alike) = (1, Members(0b110));

@@ -1,4 +1,4 @@
-//! Whoever is broken is found, and nobody else.
+//! The kit finds each planted bug of the lock, and passes the correct one.
 
 use proof_kit::law::{ENDS, laws};
 use proof_kit::{Breach, Fault, noticed};
@@ -15,7 +15,7 @@ fn sound_members_are_not_accused() {
     assert!(report.contains("all 28156 states"), "{report}");
 }
 
-/// Storms and a search find it, and what they found is a story in which the same law is broken.
+/// Simulation and model checking both find the bug, and their traces replay the violation.
 fn assert_found<const FLAW: u8>(seeds: u64) {
     let storm = storm::<FLAW>(seeds).expect("a storm finds it");
     let found = search::<FLAW>().expect_err("the search finds it");

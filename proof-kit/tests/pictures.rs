@@ -1,4 +1,5 @@
-//! What is seen of a story. `UPDATE=1 cargo test -p proof-kit --test all pictures` writes the picture; look at it.
+//! Diagrams of traces. `UPDATE=1 cargo test -p proof-kit --test all pictures` rewrites `lock.svg`;
+//! check it by eye.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +11,8 @@ use crate::flawed::{DOES_NOT_WAIT, Flawed};
 use crate::lock::Laws;
 use crate::synod::{Agreement, Synod};
 
-/// The lender forgets whom it lent the lock to, and lends it again. Packets that change nothing come and go.
+/// The server forgets the holder in a restart, and grants the lock again. Some packets have no
+/// effect.
 const STORY: &str = "
     seed 0
     expect one-holder

@@ -1,4 +1,4 @@
-//! The example of the README: what stands there is this code, and what it says.
+//! The README's example. A test checks that the README shows this code and its output.
 
 use std::collections::BTreeMap;
 

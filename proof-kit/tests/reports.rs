@@ -1,4 +1,4 @@
-//! What the checks say when a protocol is wrong in a beginner's way, and what can be done with it.
+//! The kit's reports on common mistakes in a protocol, and their use as traces.
 
 use std::collections::HashSet;
 use std::fs;

@@ -1,4 +1,4 @@
-//! The engine of the exhaustive search counts what others count.
+//! The model checker's state counts match those of other checkers.
 
 use crate::textbook::abd::Abd;
 use crate::textbook::paxos::Paxos;
@@ -31,8 +31,8 @@ fn two_phase_commit_has_8832_states_with_five_managers() {
     assert_eq!((report.states, report.end), (8_832, End::Closed));
 }
 
-/// Depth first, the last step first, going on from the state that was met and not from the one
-/// that stands for it: how stateright counts.
+/// Counts as stateright does: depth first, last step first, and continuing from the state that was
+/// reached instead of its canonical representative.
 fn depth_first(mut space: impl Space) -> usize {
     let mut pending = vec![space.initial()];
     let mut seen = std::collections::HashSet::from([space.fingerprint(&pending[0])]);
@@ -46,8 +46,8 @@ fn depth_first(mut space: impl Space) -> usize {
     seen.len()
 }
 
-/// Sorting by state alone leaves ties as they are, so what is met depends on the way: 665 is the
-/// count of a depth-first search, and with ties broken the count is the same on every way.
+/// Sorting by state alone does not break ties, so the count depends on the search order: 665 is
+/// that of a depth-first search. With ties broken, every order gives the same count.
 #[test]
 fn two_phase_commit_has_665_states_with_five_managers_sorted_by_state() {
     assert_eq!(depth_first(two_phase(5, Symmetry::SortedByState)), 665);
@@ -86,10 +86,10 @@ fn a_manager_that_aborts_after_its_yes_is_caught_with_its_history() {
     assert_eq!(caught.history.len() as u32, caught.depth);
 }
 
-/// Our space in the hands of another checker, which keeps whole states and no fingerprints of ours.
+/// Adapts our state space to stateright, which keeps whole states.
 struct Crossed<S>(S);
 
-/// A state, told apart by the words that the space gives for it.
+/// A state, identified by the hash that the space gives for it.
 #[derive(Clone, Debug)]
 struct Known<T>(T, u64);
 

@@ -1,4 +1,4 @@
-//! The exhaustive search of any protocol: what it finds happens in a world too.
+//! Model checking of a `Process`. Its counterexamples must replay in a simulation.
 
 use proof_kit::search::explore::{Caught, End, Limits, Report, explore};
 use proof_kit::search::small::{Bounds, Small, Timers};
@@ -7,7 +7,7 @@ use proof_kit::*;
 use crate::flawed::{DOES_NOT_WAIT, Flawed, SOUND};
 use crate::lock::{Laws, Lock};
 
-/// Two records that belong together, each in a file of its own: a mistake, if anything fails between them.
+/// Writes two related records to separate files, which is a bug if anything fails between them.
 #[derive(Clone)]
 struct Pair {
     left: [bool; 2],
@@ -67,7 +67,7 @@ impl Process for Pair {
     }
 }
 
-/// Which of the two records can be there alone.
+/// Detects either record being stored without the other.
 #[derive(Clone, Default)]
 struct Together;
 
@@ -88,7 +88,7 @@ impl Judge<Pair> for Together {
     fn print(&self, _: &mut Print<'_>) {}
 }
 
-/// Explores, and plays what is caught.
+/// Explores the model, and replays any counterexample.
 fn search<P: Process<Plan = ()>, J: Judge<P>>(
     members: usize,
     bounds: &Bounds<P::Wish>,
@@ -111,7 +111,7 @@ fn search<P: Process<Plan = ()>, J: Judge<P>>(
     (report, Some(invariant))
 }
 
-/// The law that the story breaks in a world, written down and read again.
+/// The invariant that the trace violates in a simulation, after it was printed and parsed.
 fn played<P: Process<Plan = ()>, J: Judge<P>>(
     members: usize,
     bounds: &Bounds<P::Wish>,

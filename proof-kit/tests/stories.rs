@@ -1,4 +1,4 @@
-//! Stories as people write them, and as failing seeds become them.
+//! Parsing, printing and shrinking of traces.
 
 use proof_kit::storm::{self, Options};
 use proof_kit::{Decision, Story};

@@ -1,4 +1,4 @@
-//! The power of the simulation: single-decree Paxos with six planted bugs, each of which it finds.
+//! Single-decree Paxos with six planted bugs, each of which the simulation must find.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -55,7 +55,7 @@ pub(crate) struct Synod {
     promises: Option<BTreeMap<usize, Option<Vote>>>,
     acceptors: BTreeSet<usize>,
     retry: Option<Instant>,
-    /// One packet for each write that is under way.
+    /// One packet for each pending write.
     held: VecDeque<(usize, Message)>,
 }
 

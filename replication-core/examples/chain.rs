@@ -1,9 +1,12 @@
-//! A Raft group decides who is in a chain: `cargo run -p replication-core --example chain --features chain,serde`.
+//! A chain whose membership a Raft group manages.
+//!
+//! Run it with `cargo run -p replication-core --example chain --features chain,serde`.
 //!
 //! Three hosts each run a member of the chain and a member of the Raft group. The head is cut off, and does not know that the
 //! others replace it. It commits nothing and answers no read. When it is back, it drops the command that it took meanwhile.
 //!
-//! All of it is one process: the network is a list, every write is durable at once, and a step takes a millisecond.
+//! Everything runs in one process: the network is a list, writes are durable at once, and a step
+//! takes a millisecond.
 
 use std::error::Error;
 
@@ -15,7 +18,7 @@ use replication_core::{Duration, Instant, Member};
 type Done<T = ()> = Result<T, Box<dyn Error>>;
 
 const FRAME_BYTES_MAX: usize = 1_500;
-/// A minute: whatever is waited for here takes less.
+/// One minute, which is longer than any wait in this example.
 const STEPS_MAX: u32 = 60_000;
 const NO_SNAPSHOTS: &str = "logs this short need no snapshots";
 
@@ -74,7 +77,7 @@ impl Host {
             let Committed::Command(entry) = committed else {
                 return Err(NO_SNAPSHOTS.into());
             };
-            // Of several changes for one view the first counts, on all hosts alike.
+            // Only the first change for a view applies, and it is the same one on all hosts.
             if self
                 .view
                 .apply(postcard::from_bytes(entry.payload)?)

@@ -72,7 +72,8 @@ const FOUR: [Guarantees; 4] = [
     Guarantees::MONOTONIC_WRITES,
 ];
 
-/// A client wanders among three servers that hold sets of writes. Returns the guarantees that were broken.
+/// A client moves at random among three servers that hold sets of writes. Returns which guarantees
+/// were violated.
 fn wander(guarantees: Guarantees, seed: u64) -> [bool; 4] {
     let mut chance = Random::new(seed, Stream::Workload);
     // A write is a bit: 20 for each server.

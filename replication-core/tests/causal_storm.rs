@@ -1,4 +1,4 @@
-//! Causal broadcast in storms and small worlds of the proof kit.
+//! Simulation and model checking of causal broadcast.
 
 use proof_kit::search::small::{Bounds, Timers};
 use proof_kit::*;
@@ -7,15 +7,16 @@ use replication_core::causal::{Broadcast, Dense, Message, Refused, Stamped};
 use crate::proof::{self, PATIENCE, member};
 
 const MEMBERS: usize = 4;
-/// Messages lose their vector on the way: only the order of each sender is left.
+/// A planted bug: messages lose their vector clocks, which leaves only FIFO order.
 const FIFO: &str = "only-fifo";
-/// The machine is not given the messages of others after a restart.
+/// A planted bug: other members' messages are not recovered after a restart.
 const NO_RECOVERY: &str = "recovers-too-little";
-/// Members pass nothing on for others.
+/// A planted bug: members do not relay messages.
 const NO_RELAY: &str = "no-relay";
 const MESSAGES_MAX: u32 = 40;
 
-/// A bit that names the message, and the bits of all that its sender had delivered: causality without any vector.
+/// A bit that identifies the message, and the bits of all that its sender had delivered. This
+/// tracks causality without vector clocks.
 type Payload = (u64, u64);
 type Log = Vec<Stamped<Payload, MEMBERS>>;
 
@@ -35,7 +36,8 @@ pub(crate) enum Fact {
 pub(crate) struct Peer {
     me: usize,
     fault: &'static str,
-    /// Members 0 and 1 never hear each other, so others have to pass their messages on.
+    /// Whether members 0 and 1 are cut off from each other, so that others must relay their
+    /// messages.
     is_split: bool,
     machine: Broadcast<Payload, MEMBERS, 2>,
     log: Log,
@@ -207,7 +209,7 @@ impl Judge<Peer> for Laws {
             Event::Told(me, Fact::Full) => {
                 court.meet("senders that are pushed back", 1);
                 self.accepted[me] -= 1;
-                // An overload would use up the names at once, so a refused one is used again.
+                // An overload would use up the message bits at once, so a refused one is reused.
                 self.wishes -= u32::from(matches!(group.struck(), Some((Hazard::Overload, _))));
             }
             Event::Told(me, Fact::Refused(why)) => {
@@ -234,7 +236,8 @@ impl Judge<Peer> for Laws {
         self.accepted[..group.len()].to_vec()
     }
 
-    /// All have stored the same messages. They are silent too, unless two of them cannot hear that.
+    /// All have stored the same messages. They are quiescent too, unless two are cut off from each
+    /// other.
     fn is_well(&self, group: &Group<'_, Peer>) -> bool {
         let healthy = || group.members().filter(|it| !group.is_faulty(it.0));
         let all = healthy().fold(0, |all, (_, it, _)| all | bits(&it.log));
@@ -279,7 +282,7 @@ fn causal_order_holds_in_every_state_of_small_worlds() {
         proof::search::<Peer, Laws>((members, false), bounds)
     };
     small_world(3, &[&[0], &[1]], 1, Fault::None).unwrap();
-    // The third message needs the place of the first.
+    // The third message reuses the slot of the first.
     small_world(2, &[&[0, 1, 2], &[3]], 1, Fault::None).unwrap();
     let story = small_world(3, &[&[0], &[1]], 0, Fault::Own(FIFO)).unwrap_err();
     assert!(story.contains("causes-first"), "{story}");

@@ -1,4 +1,4 @@
-//! A chain, one stimulus at a time.
+//! Step-by-step tests of chain replication.
 
 mod failures;
 
@@ -22,7 +22,7 @@ fn config(me: usize) -> Config {
     }
 }
 
-/// Stores, and returns what is sent then.
+/// Completes the pending write, and returns the messages that the node then sends.
 fn work(node: &mut Chain, millis: u64) -> Vec<Transmit<char>> {
     node.handle_timeout(at(millis));
     if let Some(ticket) = node.poll_persist().map(|it| it.ticket()) {
@@ -35,7 +35,7 @@ fn applied(node: &mut Chain) -> String {
     std::iter::from_fn(|| node.poll_committed().map(|it| *it.1)).collect()
 }
 
-/// These members talk until all is said.
+/// Delivers messages among these members until they are quiet.
 fn settle(nodes: &mut [Chain; 3], among: &[usize], millis: u64) {
     for &from in among.iter().cycle().take(8 * among.len()) {
         for it in work(&mut nodes[from], millis) {
@@ -102,7 +102,8 @@ fn a_new_view_commits_nothing_while_a_removed_member_may_still_read() {
         settle(&mut nodes, &rest, 398);
         assert_eq!(nodes[removed].read(at(398), |_| true), Ok(0));
         assert_eq!(applied(&mut nodes[rest[1]]), "");
-        // The holder's lease ends earlier than the promise, by more than both clocks can be wrong.
+        // The lease ends earlier at its holder than at its grantor, by more than the drift of both
+        // clocks.
         assert_eq!(
             nodes[removed].read(at(399), |_| true),
             Err(ReadError::NoLease)

@@ -1,4 +1,5 @@
-//! A chain in storms and small worlds of the proof kit. Member 0 stands for the Raft group: it alone changes the view.
+//! Simulation and model checking of a chain. Member 0 models the Raft group, and alone changes the
+//! view.
 
 mod judge;
 mod search;
@@ -15,13 +16,13 @@ use crate::proof::{self, PATIENCE, member};
 
 const MEMBERS: usize = 5;
 const LEASE: Duration = PATIENCE.saturating_mul(4);
-/// A member reads from its state although it has no lease.
+/// A planted bug: a member serves reads without a lease.
 const NO_LEASE: &str = "reads-without-lease";
-/// A member reads from its state although a command that concerns the read is under way.
+/// A planted bug: a member serves a dirty read without waiting for the commit.
 const DIRTY: &str = "reads-when-dirty";
-/// A member removes a silent one by itself, without the group.
+/// A planted bug: a member removes a silent peer without the Raft group.
 const SELF_MADE: &str = "decides-alone";
-/// A member does not require the copies that the plan asks for.
+/// A planted bug: a member does not require the configured number of copies.
 const ANY_LENGTH: &str = "requires-no-copies";
 /// No fault: member 1 is never removed, so it stays the head. No disk hazard strikes it.
 const HEAD_STAYS: &str = "head-stays";
@@ -38,7 +39,8 @@ type Chain = Node<u32, MEMBERS, 4>;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
-    /// In a small world only wishes remove and append members, and time moves by whole leases.
+    /// In model checking, only requests remove and append members, and time advances by whole
+    /// leases.
     is_small: bool,
     copies_min: usize,
 }
@@ -56,7 +58,7 @@ enum Packet {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) enum Wish {
     Write(u32),
-    /// Of this key.
+    /// Reads this key.
     Read(u32),
     Change(Step),
 }
@@ -65,7 +67,7 @@ pub(crate) enum Wish {
 pub(crate) enum Fact {
     Applied(u64, u32),
     Reads,
-    /// The key, and how many commands the state held that answered.
+    /// The key, and the number of commands applied to the state that was read.
     Read(u32, usize),
     /// The node reports that it has lost something.
     Lost(String),

@@ -1,4 +1,4 @@
-//! CRDTs: single cases here, and their laws in the modules.
+//! Scenario tests of the CRDTs. The submodules check their algebraic properties.
 
 mod decoded;
 mod histories;
@@ -157,7 +157,7 @@ fn mark_stays_until_no_concurrent_addition_can_arrive() {
     let before = here.clone();
     assert_eq!(here.forget(A, &[]), Ok(0));
     assert_eq!(here.forget(A, &[here.context(), Dense::new()]), Ok(0));
-    // The peer has seen the mark, but its addition from before is still under way.
+    // The peer has seen the mark, but its earlier addition is still in flight.
     there.join(&here);
     assert_eq!(here.forget(A, &[here.context(), there.context()]), Ok(0));
     assert_eq!(here, before);

@@ -1,4 +1,4 @@
-//! The vectors that boards check too.
+//! The golden vectors that the microcontroller tests check too.
 
 use golden::replication::check;
 

@@ -1,4 +1,4 @@
-//! The runs of a register, a chain and a broadcast that boards check too.
+//! Golden runs of a register, a chain and a broadcast, which the microcontroller tests check too.
 
 use golden::copies::check;
 

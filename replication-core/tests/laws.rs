@@ -1,4 +1,4 @@
-//! The laws of ARCHITECTURE.md, for the registers, the chain and causal broadcast.
+//! The shared invariants of ARCHITECTURE.md, for the registers, the chain and causal broadcast.
 
 use harness::replication_machines::Machine;
 use proof_kit::random::Stream;
@@ -12,8 +12,8 @@ use crate::{causal_storm, chain_storm, quorum_register_storm};
 
 const DAYS: Duration = Duration::from_secs(3 * 86_400);
 
-/// Calls with arguments that are mostly small, and now and then the largest there are. `law` sees the machine before and after
-/// each, with the time, and whether the call was accepted.
+/// Makes random calls with mostly small and sometimes maximal arguments. The callback gets the
+/// machine before and after each call, the time, and whether the call was accepted.
 fn walk<M: Machine>(seed: u64, mut law: impl FnMut(&M, &M, Instant, bool)) -> Vec<String> {
     let mut chance = Random::new(seed, Stream::Workload);
     let (mut machine, mut now, mut said) = (M::new(), Instant::ZERO, Vec::new());
@@ -47,7 +47,7 @@ fn walks<M: Machine>(mut law: impl FnMut(&M, &M, Instant, bool)) {
     );
 }
 
-/// A test of this name, for every machine.
+/// Defines a test that runs for every machine.
 macro_rules! law {
     ($name:ident, $body:block) => {
         #[test]
@@ -63,7 +63,7 @@ macro_rules! law {
     };
 }
 
-/// The machine after its timer rang and all was polled, and what it said.
+/// The machine after its timer fired and all outputs were polled, and those outputs.
 fn rung<M: Machine>(machine: &M, now: Instant) -> (M, Vec<String>) {
     let mut machine = machine.clone();
     machine.drain(now);
@@ -136,7 +136,7 @@ fn persist_before_promise() {
     holds::<causal_storm::Peer, causal_storm::Laws>(Word::CrashPoints, 2);
 }
 
-/// Each storm ends in fair weather, in which the judges wait for reads, writes and deliveries.
+/// Each simulation ends with a recovery phase, in which reads, writes and deliveries must complete.
 #[test]
 fn progress() {
     holds::<quorum_register_storm::Peer, quorum_register_storm::Laws>(Word::Storms, 20);

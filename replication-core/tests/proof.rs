@@ -1,4 +1,5 @@
-//! How the machines are put before the proof kit. `STORMS=100` makes a hundred times as many storms.
+//! Helpers that run the machines under `proof-kit`. `STORMS=100` runs a hundred times as many
+//! seeds.
 
 use proof_kit::search::small::Bounds;
 use proof_kit::storm::Options;
@@ -7,7 +8,7 @@ use replication_core::{Duration, Instant, Member};
 
 pub(crate) const PATIENCE: Duration = Duration::from_millis(100);
 
-/// So many milliseconds after the beginning.
+/// The instant `millis` after the start.
 pub(crate) const fn at(millis: u64) -> Instant {
     Instant::from_micros(millis * 1_000)
 }
@@ -25,7 +26,8 @@ pub(crate) fn hazards<P: Process, J: Judge<P>>(machine: &str, count: u64) {
     harness::fault_table::verify::<P, J>(&format!("`replication-core`: {machine}"), scaled(count));
 }
 
-/// What still holds when the caller breaks a duty: no run with these options violates anything.
+/// Checks what still holds when the caller breaks its contract: no run with these options may
+/// violate an invariant.
 pub(crate) fn withstands<P: Process, J: Judge<P>>(hazard: Hazard, count: u64, options: Options) {
     let mut struck = 0;
     for seed in harness::soak::seeds(1..scaled(count) + 1) {
@@ -46,7 +48,7 @@ pub(crate) fn withstands<P: Process, J: Judge<P>>(hazard: Hazard, count: u64, op
     assert!(struck > count / 4, "{hazard:?} struck {struck} runs");
 }
 
-/// Runs one word of the kit on so many seeds. Every law must hold.
+/// Runs one check of the kit on `count` seeds. Every invariant must hold.
 pub(crate) fn holds<P: Process, J: Judge<P>>(word: fn(Seeds) -> Word, count: u64) -> String {
     let word = word(harness::fault_table::seeds(scaled(count)));
     let report = run::<P, J>(&word, &[]).unwrap_or_else(|found| panic!("{found}"));
@@ -54,7 +56,7 @@ pub(crate) fn holds<P: Process, J: Judge<P>>(word: fn(Seeds) -> Word, count: u64
     report
 }
 
-/// So many storms, in which every law holds and every case happens.
+/// Simulates `count` seeds. Every invariant must hold, and every coverage case must be reached.
 pub(crate) fn storms<P: Process, J: Judge<P>>(count: u64) {
     let report = holds::<P, J>(Word::Storms, count);
     let met = report.lines().filter(|it| !it.trim().starts_with("0 "));
@@ -64,7 +66,7 @@ pub(crate) fn storms<P: Process, J: Judge<P>>(count: u64) {
     }
 }
 
-/// Each law notices its own fault when it judges alone, and these other ones too.
+/// Checks that each invariant alone detects its injected fault, and also the `others`.
 pub(crate) fn faults<P: Process, J: Judge<P>>(others: &[(&'static str, Fault)]) {
     let others = others.iter().map(|it| proof_kit::law(it.0, "", it.1));
     for law in laws::<P, J>().into_iter().chain(others) {
@@ -74,7 +76,7 @@ pub(crate) fn faults<P: Process, J: Judge<P>>(others: &[(&'static str, Fault)]) 
     }
 }
 
-/// Every state of a small world; or the story that breaks a law.
+/// Model-checks a small cluster. The error is the counterexample.
 pub(crate) fn search<P: Process, J: Judge<P>>(
     group: (usize, P::Plan),
     bounds: Bounds<P::Wish>,

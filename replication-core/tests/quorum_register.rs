@@ -1,4 +1,4 @@
-//! Both registers, one stimulus at a time.
+//! Step-by-step tests of the ABD and sloppy registers.
 
 use std::iter::from_fn;
 

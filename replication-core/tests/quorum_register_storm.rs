@@ -1,4 +1,4 @@
-//! Both registers in storms and small worlds of the proof kit.
+//! Simulation and model checking of the ABD and sloppy registers.
 
 mod judge;
 
@@ -13,21 +13,22 @@ use replication_core::quorum_register::{Client, Message, Outcome, Replica, Write
 pub(crate) use self::judge::Laws;
 use crate::proof::{self, PATIENCE, member};
 
-/// The driver pretends that every write-back is stored, and sends none.
+/// A planted bug: the driver drops write-backs and pretends that they were stored.
 const NO_WRITE_BACK: &str = "no-write-back";
-/// Clients are sloppy where they should be linearizable, with the same `R + W > N` and a perfect clock.
+/// A planted bug: clients are sloppy instead of linearizable, with the same `R + W > N` and a
+/// perfect clock.
 const SLOPPY: &str = "sloppy";
-/// A read returns one more than it found.
+/// A planted bug: a read returns one more than it found.
 const MISREADS: &str = "misreads";
-/// Stand-ins never send what they hold.
+/// A planted bug: stand-ins never hand off their values.
 const NO_HAND_OFF: &str = "no-hand-off";
-/// The value that a sloppy read finds is not sent to anybody.
+/// A planted bug: sloppy reads do no read repair.
 const NO_REPAIR: &str = "no-repair";
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
     sizes: Sizes,
-    /// The first so many members are replicas; the others are stand-ins of a sloppy register.
+    /// The number of replicas. The remaining members are stand-ins of a sloppy register.
     owners: usize,
 }
 
@@ -192,7 +193,7 @@ impl<const IS_SLOPPY: bool> Process for Peer<IS_SLOPPY> {
 
     fn start(seat: Seat<'_, Plan>) -> Self {
         let Plan { sizes, owners } = *seat.plan;
-        // In a search the members share their seeds.
+        // In model checking, all members have the same seed.
         let writer = Writer(seat.seed << 3 | seat.me as u64);
         let (all, owners) = (MemberSet::first(seat.members), MemberSet::first(owners));
         let stored: Option<Hint<u64>> = seat.disk.last(0);
@@ -312,7 +313,8 @@ fn the_register_is_linearizable_in_every_state_of_a_larger_world() {
     small_world(A_WRITE_AND_TWO_READERS, 1, Fault::None).unwrap();
 }
 
-/// With `--nocapture` it prints the shortest story: one reader sees the new value, and a later one the old.
+/// With `--nocapture` it prints the shortest counterexample: one reader sees the new value, and a
+/// later one the old.
 #[test]
 fn without_write_back_the_register_is_not_linearizable() {
     let story = small_world(A_WRITE_AND_TWO_READERS, 0, Fault::Own(NO_WRITE_BACK)).unwrap_err();

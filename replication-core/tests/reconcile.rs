@@ -31,7 +31,7 @@ fn session<const RANGES: usize>() -> Session<KEY, RANGES> {
     Session::new(Range::ALL, 1, PATIENCE)
 }
 
-/// Runs a session to its end, or until it has asked so many questions.
+/// Runs a session to its end, or for at most `questions_max` questions.
 fn drive<const RANGES: usize>(
     session: &mut Session<KEY, RANGES>,
     [here, there]: [&[(Vec<u8>, u64)]; 2],
@@ -88,7 +88,8 @@ fn difference(here: &Items, there: &Items) -> Found {
     found.into_iter().collect()
 }
 
-/// Two stores of `len` keys, in which every so many-th key is missing on one side or changed, at uneven distances.
+/// Two stores of `len` keys. In each group of `every` keys, a pseudo-random one is missing on one
+/// side or changed.
 fn stores(len: u64, every: u64, key: fn(u64) -> Vec<u8>) -> [Items; 2] {
     let [mut here, mut there] = [Vec::new(), Vec::new()];
     for number in 0..len {
@@ -117,7 +118,7 @@ fn hashed(number: u64) -> Vec<u8> {
         .concat()
 }
 
-/// Keys that are beginnings of each other, with the smallest and the largest byte, mostly equal on both sides.
+/// Stores that mostly agree. Their keys are prefixes of each other, and include the extreme bytes.
 fn any_stores() -> impl Strategy<Value = [Items; 2]> {
     let key = vec(prop::sample::select(&[0, 1, 255][..]), 0..7);
     (btree_map(key, any::<u8>(), 0..200), 1..=85_u8).prop_map(|(all, share)| {

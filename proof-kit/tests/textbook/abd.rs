@@ -11,16 +11,16 @@ type Stamp = (u8, u8);
 /// A client's operation: the client, and whether it is its second.
 type Request = (usize, bool);
 
-/// What servers say to each other.
+/// A message between servers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Internal {
-    /// What is the latest value?
+    /// Asks for the latest value.
     Query(Request),
-    /// This one.
+    /// The reply to a query.
     Answer(Request, Stamp, u8),
-    /// Keep this value.
+    /// Asks to store this value.
     Record(Request, Stamp, u8),
-    /// Kept.
+    /// Acknowledges a `Record`.
     Recorded(Request),
 }
 

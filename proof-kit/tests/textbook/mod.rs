@@ -1,8 +1,7 @@
-//! Protocols of the textbooks, small enough that the number of their states is known: who tests
-//! the tester?
+//! Textbook protocols with known numbers of states, which test the model checker.
 //!
-//! The counts are those that TLC and stateright give for the same models, so an engine that
-//! forgets a state, or counts one twice, is seen. Each test asserts the exact count.
+//! The counts are those that TLC and stateright give for the same models, so they show if the
+//! checker misses a state or counts one twice.
 
 pub(crate) mod abd;
 pub(crate) mod paxos;

@@ -12,7 +12,7 @@ type Ballot = (u8, u8);
 type Proposal = u8;
 type Accepted = Option<(Ballot, Proposal)>;
 
-/// What servers say to each other.
+/// A message between servers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Internal {
     /// Phase 1: promise to take nothing older.

@@ -11,7 +11,7 @@ use proof_kit::search::space::{Space, Step};
 pub(crate) const CLIENTS: usize = 2;
 const MAILS_MAX: usize = 24;
 
-/// What clients and servers say to each other.
+/// A message between clients and servers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Message<M> {
     /// Write the client's value.
@@ -26,7 +26,7 @@ pub(crate) enum Message<M> {
     Internal(M),
 }
 
-/// A message under way. Servers come before clients.
+/// A message in flight. Servers are numbered before clients.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) struct Mail<M> {
     from: usize,
@@ -36,7 +36,7 @@ pub(crate) struct Mail<M> {
 
 /// A server.
 pub(crate) trait Server: Copy + Eq + Hash + Debug {
-    /// What servers say to each other.
+    /// A message between servers.
     type Message: Copy + Ord + Hash + Debug;
     /// How many there are.
     const COUNT: usize;
@@ -44,7 +44,7 @@ pub(crate) trait Server: Copy + Eq + Hash + Debug {
     /// The server with this number at the beginning.
     fn new(me: usize) -> Self;
 
-    /// Takes a message from someone, sends others; says whether it did anything.
+    /// Handles a message, and returns whether it had any effect.
     fn receive(
         &mut self,
         me: usize,
@@ -113,7 +113,7 @@ impl<S: Server> State<S> {
         self.post(Mail { from, to, message });
     }
 
-    /// A client is told something; says whether it waited for that.
+    /// Delivers a response to a client, and returns whether the client was waiting for it.
     fn tell(&mut self, client: usize, message: Message<S::Message>) -> bool {
         let other = self.clients[1 - client].ended;
         let me = &mut self.clients[client];
@@ -133,8 +133,8 @@ impl<S: Server> State<S> {
         self.explain([0, 0], 0)
     }
 
-    /// Whether what is left can be ordered, after so many operations of each client, when the
-    /// register holds `value`.
+    /// Whether the remaining operations can be linearized, after `done` operations of each client
+    /// and with `value` in the register.
     fn explain(&self, done: [u8; CLIENTS], value: u8) -> bool {
         if (0..CLIENTS).all(|client| done[client] >= self.clients[client].ended) {
             return true;
@@ -196,7 +196,7 @@ impl<S: Server> Space for Register<S> {
                 }
                 did
             };
-            // What is not understood stays under way: it is as good as lost.
+            // A message without effect stays in flight, which is equivalent to losing it.
             if did_something {
                 steps.push(Step {
                     action: place,

@@ -7,7 +7,7 @@ use proof_kit::search::space::{Space, Step};
 /// The most resource managers.
 const MANAGERS_MAX: usize = 6;
 
-/// What a resource manager is at.
+/// A resource manager's state.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub(crate) enum Manager {
     /// Undecided.
@@ -25,11 +25,11 @@ pub(crate) enum Manager {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct State {
     managers: [Manager; MANAGERS_MAX],
-    /// Who said that it is prepared, as bits.
+    /// A bit for each manager that has sent `Prepared`.
     said: u8,
-    /// Of whom the transaction manager knows it.
+    /// A bit for each manager that the transaction manager knows to be prepared.
     known: u8,
-    /// What the transaction manager has told everyone.
+    /// The transaction manager's decision.
     decided: Option<bool>,
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct TwoPhase {
     pub(crate) managers: usize,
     /// How states are counted.
     pub(crate) symmetry: Symmetry,
-    /// A seeded fault: one that voted yes may still abort by itself.
+    /// A planted bug: a manager that voted yes may still abort by itself.
     pub(crate) gives_up_late: bool,
 }
 

@@ -1,16 +1,18 @@
 //! The leases between the members of a chain.
 //!
-//! A pong promises: "for one lease I take no part in a commit of a later view, unless you have that view too". Every later view
-//! gets its copy from a member of this one. So nothing is committed behind the back of a member that holds all these promises.
+//! A pong grants a lease: for its duration, the sender takes no part in a commit of a later view
+//! unless the holder has that view too. Every later view gets its data from a member of this one.
+//! So nothing is committed without a member that holds leases from all the others.
 
 use clocks::{Duration, Instant, Latest};
 use quorum::{Member, MemberSet};
 
 use super::{Body, Config};
 
-/// Heartbeats without a pong, four to a lease. After the first number a peer does not count as
-/// reached. After the second it is suspected: that outlasts the lease for which a peer may withhold
-/// its pongs in a new view. After the third even a member that reaches no peer suspects it.
+/// Thresholds in heartbeats without a pong, at four heartbeats per lease. At the first, a peer no
+/// longer counts as reachable. At the second it is suspected; that outlasts the lease for which a
+/// peer may withhold pongs in a new view. At the third, even a member that reaches no peer suspects
+/// it.
 const UNREACHED: u8 = 3;
 const DEAF: u8 = 13;
 const ISOLATED: u8 = 21;
@@ -20,9 +22,9 @@ const ISOLATED: u8 = 21;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Peer {
     heard: Instant,
-    /// Until when the peer's promise holds.
+    /// When the lease granted by the peer expires.
     held_until: Instant,
-    /// Until when the promise to the peer holds.
+    /// When the lease granted to the peer expires.
     promised_until: Instant,
     /// Its latest ping that has no answer yet.
     ping: Option<(u64, Instant)>,
@@ -34,11 +36,11 @@ struct Peer {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Leases<const MEMBERS: usize> {
     lease: Duration,
-    /// The part of a lease that its holder can count on, when its clock is slow and the other one is fast.
+    /// The part of a lease that its holder can rely on if its clock is slow and the grantor's fast.
     safe: Duration,
     life: u64,
     peers: [Peer; MEMBERS],
-    /// Members that may still read in an earlier view, on a promise of this member.
+    /// Members that may still read in an earlier view, under a lease from this member.
     behind: MemberSet,
     unpinged: MemberSet,
 }
@@ -63,7 +65,7 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         }
     }
 
-    /// After a restart any member may hold a promise of the earlier life.
+    /// After a restart, any member may hold a lease from the previous incarnation.
     pub(super) fn assume_promises(&mut self, now: Instant) {
         for peer in &mut self.peers {
             peer.promised_until = now.saturating_add(self.lease);
@@ -76,11 +78,12 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         now.saturating_since(before) > self.lease.saturating_add(Latest::FAR)
     }
 
-    /// The clock has jumped, in either direction, so it is unknown how much time has passed. The
-    /// member gives up its leases, and its open promises begin again.
+    /// Handles a clock jump in either direction, after which the elapsed time is unknown. The
+    /// member drops the leases that it holds, and restarts those that it has granted.
     pub(super) fn on_jump(&mut self, before: Instant, now: Instant) {
-        // Pongs to earlier pings carry times of the other scale. A step this large does not reach
-        // the incarnation of a later start, even if the caller counts its starts.
+        // Change the incarnation, because pongs to earlier pings carry times from before the jump.
+        // The step is too large to collide with a later start, even if the caller counts its
+        // starts.
         self.life = self.life.wrapping_add(1 << 48);
         // If the clock returns from a short step back, that is not taken for another jump.
         let is_near = !self.is_jump(now, before);
@@ -94,7 +97,7 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         }
     }
 
-    /// The leases that it holds end with their view. Its promises stay.
+    /// The leases that it holds end with their view, but those that it has granted remain.
     pub(super) fn enter_view(&mut self, now: Instant, me: Member) {
         for peer in &mut self.peers {
             (peer.heard, peer.held_until, peer.ping) = (now, Instant::ZERO, None);
@@ -105,8 +108,8 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         self.expire(now);
     }
 
-    /// A message of the present view has arrived, so its sender has given up all earlier leases.
-    /// Says whether it is a pong to a ping of this incarnation.
+    /// Handles a message of the current view, whose sender has therefore dropped all earlier
+    /// leases. Returns whether it is a pong to a ping of this incarnation.
     pub(super) fn hear<C>(&mut self, now: Instant, from: Member, body: &Body<C>) -> bool {
         let Some(peer) = self.peers.get_mut(from.index()) else {
             return false;
@@ -118,7 +121,7 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
                 peer.ping = Some((life, sent));
                 peer.promised_until = now.saturating_add(self.lease);
             }
-            // The lease counts from the ping, because the pong may have been long on its way.
+            // The lease counts from the ping, because the pong may have been delayed.
             Body::Pong(life, sent) if life == self.life && sent <= now => {
                 peer.held_until = peer.held_until.max(sent.saturating_add(self.safe));
                 peer.unanswered = 0;
@@ -143,7 +146,8 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         }
     }
 
-    /// The next ping or pong. A member that still waits grants nothing: a joining member takes a pong as leave to go on.
+    /// The next ping or pong. A member that waits for old leases grants none, because a joining
+    /// member takes a pong as permission to proceed.
     pub(super) fn poll<C>(&mut self, now: Instant, may_grant: bool) -> Option<(Member, Body<C>)> {
         if let Some(to) = self.unpinged.iter().next() {
             self.unpinged.remove(to);
@@ -158,12 +162,12 @@ impl<const MEMBERS: usize> Leases<MEMBERS> {
         })
     }
 
-    /// Whether a promise of an earlier view still binds it.
+    /// Whether a lease that it granted in an earlier view may still be in use.
     pub(super) fn is_waiting(&self) -> bool {
         !self.behind.is_empty()
     }
 
-    /// When the next of these promises ends.
+    /// When the next of those leases expires.
     pub(super) fn timeout(&self) -> Option<Instant> {
         let behind = self
             .behind

@@ -6,7 +6,7 @@ use super::*;
 pub(crate) struct Laws {
     /// The commands that any member has applied.
     order: Vec<u32>,
-    /// How many there were when each member began its read.
+    /// The length of `order` when each member began its read.
     began: [usize; MEMBERS],
     writes: u32,
     has_written_in_calm: bool,

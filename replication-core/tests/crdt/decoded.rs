@@ -1,4 +1,4 @@
-//! States and deltas that no honest replica made: whatever decodes keeps the laws.
+//! Arbitrary states and deltas: anything that decodes must still merge correctly.
 
 use std::fmt::Debug;
 

@@ -1,8 +1,9 @@
 //! Every history of a few changes, and random long ones, against the models of `subjects`.
 //!
-//! A *cut* is a set of changes with all that they knew: whatever a replica or a late message can hold. If each cut has one state,
-//! and the join of two cuts is the state of their union, then the join is commutative, associative and idempotent, because union is.
-//! A join that dropped an entry for lack of room would differ from the model.
+//! A *cut* is a causally closed set of changes, such as a replica or a late message can hold. If
+//! each cut has one state, and the join of two cuts is the state of their union, then the join is
+//! commutative, associative and idempotent, because union is. A join that dropped an entry for lack
+//! of room would differ from the model.
 
 use std::cell::Cell;
 
@@ -93,7 +94,8 @@ impl<S: Subject> History<S> {
         }
     }
 
-    /// A receiver that has the base gets the join. Another one may refuse, and is never led past the join.
+    /// A receiver that has the delta's base ends up with the join. Any other may refuse, and never
+    /// gets more than the join.
     fn apply(&self, [receiver, before, after]: [u64; 3]) -> Verdict {
         let [own, base, whole] = [receiver, before, after].map(|it| self.state(it).unwrap());
         let (mut applied, mut joined) = (own.clone(), own.clone());
@@ -107,9 +109,10 @@ impl<S: Subject> History<S> {
         self.must("delta", !joined.join(&applied))
     }
 
-    /// All ways to go on with so many more changes of the first `kinds` kinds. Returns the number of histories.
+    /// Explores every continuation with `more` changes of the first `kinds` kinds. Returns the
+    /// number of histories.
     fn explore(&self, more: usize, kinds: u8) -> Verdict<usize> {
-        // Replicas are alike, so they begin in their order.
+        // Replicas are symmetric, so they make their first changes in order.
         let begun = self.changes.iter().map(|it| it.me + 1).max().unwrap_or(0);
         let mut count = 1;
         for me in (0..S::REPLICAS.min(begun + 1)).filter(|_| more > 0) {
@@ -148,7 +151,7 @@ impl<S: Subject> History<S> {
     }
 }
 
-/// `CRDT_CHANGES_MORE=1` makes every world one change larger, and some thirty times slower.
+/// `CRDT_CHANGES_MORE=1` adds one change to every history, which takes about thirty times as long.
 fn every_history<S: Subject>(changes: usize, kinds: u8) -> usize {
     let more = std::env::var("CRDT_CHANGES_MORE").map_or(0, |it| it.parse().unwrap());
     let count = History::<S>::new().explore(changes + more, kinds).unwrap();

@@ -1,6 +1,8 @@
-//! A small store in the storms of the proof kit. Changes travel as deltas, and reconciliation repairs what was lost.
+//! Simulation of a small replicated store. Changes travel as deltas, and reconciliation repairs
+//! what was lost.
 //!
-//! Each member also has fixed keys that nobody repairs, so that every session has a known difference to find.
+//! Each member also has fixed keys that are never repaired, so that every session has a known
+//! difference to find.
 
 mod judge;
 
@@ -53,7 +55,7 @@ enum Wish {
 
 #[derive(Clone, PartialEq, Debug)]
 enum Fact {
-    /// A wish was granted by a member that had this data before.
+    /// A member accepted a request, and had this data before.
     Did(Wish, Box<Data>),
     Has(Box<Data>),
     /// A session with this peer is over, and has reported these fixed keys.

@@ -1,4 +1,5 @@
-//! What each type must show, said without dots or joins: as a function of the changes and of which change knew which.
+//! A specification of each CRDT without dots or joins: its value as a function of the changes and
+//! their causal order.
 
 use std::fmt::Debug;
 
@@ -27,7 +28,7 @@ pub(super) trait Subject: Crdt + Clone + Default + PartialEq + Debug {
     fn expected(known: &[Change]) -> Vec<i64>;
 }
 
-/// The changes of one of these kinds that no change of one of those has seen.
+/// The changes of `kinds` that no change of a `replacing` kind has seen.
 fn surviving(known: &[Change], kinds: &[u8], replacing: &[u8]) -> Vec<Change> {
     let replacing = known.iter().filter(|it| replacing.contains(&it.kind));
     let replaced = replacing.fold(0, |all, it| all | it.past);
@@ -154,7 +155,7 @@ impl Subject for EnableWins<3> {
     }
 }
 
-/// The latest changes of an element are additions, all of them.
+/// Whether the latest changes of an element are all additions.
 fn is_unopposed(known: &[Change], add: u8, remove: u8) -> bool {
     survives(known, add, &[add, remove]) && !survives(known, remove, &[add, remove])
 }
@@ -199,7 +200,7 @@ impl Subject for AddWins<u8, 3, 2> {
     }
 }
 
-/// Add 0, remove 0, forget, add 1, remove 1. To forget means nothing, so it must show nothing.
+/// Add 0, remove 0, forget, add 1, remove 1. Forgetting must have no visible effect.
 impl Subject for RemoveWins<u8, 2, 2> {
     const REPLICAS: usize = 2;
     const KINDS: u8 = 5;

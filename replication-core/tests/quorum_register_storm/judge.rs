@@ -6,7 +6,7 @@ use super::*;
 const OPERATIONS_MAX: usize = 30;
 const OVERLOAD_OPERATIONS_MAX: usize = 300;
 
-/// What the clients were told. Time is counted in ends of operations, which is all that the order needs.
+/// The clients' history. Time counts completed operations, which is all that their order needs.
 #[derive(Clone, Default)]
 pub(crate) struct Laws {
     history: Vec<Operation>,
@@ -65,7 +65,7 @@ impl Laws {
         }
         self.ends += 1;
         self.history[place].end = Some(2 * self.ends);
-        // A search never closes its history.
+        // The model checker never calls `close`.
         if self.history.len() <= 4 {
             self.close(group, court);
         }

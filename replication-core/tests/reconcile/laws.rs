@@ -1,11 +1,12 @@
-//! The laws that every machine of the family keeps. A session stores and promises nothing, so `persist_before_promise` does not apply.
+//! The shared invariants of ARCHITECTURE.md. A session stores and promises nothing, so
+//! `persist_before_promise` does not apply.
 
 use super::*;
 
 const NOW: Instant = Instant::from_micros(1_000_000);
 const DEADLINE: Instant = NOW.saturating_add(PATIENCE);
 
-/// A session in the middle of an exchange, with a question under way.
+/// A session in the middle of an exchange, with a question in flight.
 #[derive(Clone, PartialEq, Debug)]
 struct Waiting {
     session: Session<KEY, 256>,
@@ -229,7 +230,8 @@ fn counting<'a>(items: &'a Items, reads: &'a Cell<usize>) -> impl Store<Error = 
 }
 
 proptest! {
-    /// Real frames with a few bytes changed get past the first checks. What they make a session report still rises.
+    /// Real frames with a few changed bytes get past the first checks. The reported keys must still
+    /// ascend.
     #[test]
     fn no_panic_from_input(damage in vec(vec((5..200_usize, prop_oneof![0..9_u8, any::<u8>()]), 0..3), 1..12)) {
         let mut waiting = Waiting::new();

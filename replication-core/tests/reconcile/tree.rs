@@ -1,4 +1,4 @@
-//! The Merkle tree against sums that are computed anew.
+//! Compares the Merkle tree with sums computed from scratch.
 
 use super::*;
 

@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// A change of a set: its wish, its member, and how many changes of each member it includes, with itself.
+/// A change of a set: its request, its member, and its version vector, which includes the change
+/// itself.
 type Change = (Wish, usize, [u64; 3]);
 
 #[derive(Clone, Default)]
@@ -140,7 +141,7 @@ impl Judge<Peer> for Laws {
         self.sessions.to_vec()
     }
 
-    /// All have the same, and that includes every change unless a disk has lost some.
+    /// All replicas are equal, and include every change unless a disk has lost some.
     fn is_well(&self, group: &Group<'_, Peer>) -> bool {
         let Some(Peer { data, .. }) = group.member(0) else {
             return false;
