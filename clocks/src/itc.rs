@@ -45,8 +45,9 @@
 //! fork from the member with the lowest [`id_depth`](Stamp::id_depth). A leaving member should be
 //! taken over by the one that ends up with the fewest [`id_leaves`](Stamp::id_leaves), which you
 //! can find by trying it on clones. When 1,000 members pass through a group of 8, it needs 8 leaves
-//! if all members are considered, 21 if three are, and 50 with a random choice, because the ids
-//! fragment (see the test `churn_fragments_ids_unless_the_best_member_is_chosen`).
+//! if each choice compares all members, 21 if it compares three random ones, and 50 with a random
+//! choice, because the ids fragment (see the test
+//! `churn_fragments_ids_unless_the_best_member_is_chosen`).
 //!
 //! # Members that die
 //!
@@ -69,8 +70,9 @@
 //! The paper's trees have a number at each node, and a leaf's value is the sum along its path. This
 //! implementation stores only the leaves, with their sums. That represents the same functions with
 //! the same normal forms, in one array and half the memory. `fill` and `grow` make the same choices
-//! as in the paper. Its cost of 1,000 for a new leaf becomes the first element of a triple that is
-//! compared lexicographically. The encoding differs from the paper's.
+//! as in the paper. The paper's `grow` avoids new leaves by giving each a cost of 1,000. Here the
+//! cost is a triple that is compared lexicographically, with the number of new leaves first. The
+//! encoding differs from the paper's.
 
 mod bytes;
 mod error;
@@ -235,6 +237,7 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
     #[inline]
     #[must_use]
     pub fn id_leaves(&self) -> usize {
+        // `opens` has one element per leaf.
         self.id.opens().len()
     }
 

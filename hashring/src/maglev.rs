@@ -50,7 +50,8 @@ mod populate;
 use crate::partitions::ranges;
 use crate::{Identifier, Key, Placement, Ranged, Refused, Weighted, basis};
 
-/// The minimum number of entries for the lightest node, give or take two.
+/// The minimum share of the lightest node, in entries. The number that it gets can differ from its
+/// share by up to two.
 const PER_SHARE: u32 = 100;
 
 /// The minimum table length for `shares`, which is the total weight divided by the smallest weight,
@@ -180,8 +181,8 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Maglev<I, M> {
             .unwrap_or(self.first)
     }
 
-    /// Scans the table. There is no list of nodes, so each node is reported at the first of its
-    /// entries in its own permutation.
+    /// Scans the table. There is no list of nodes, so to yield each node once, only one of its
+    /// entries counts: the one that comes first in its permutation.
     fn nodes(&self) -> impl Iterator<Item = I> {
         let entries = self.table().iter().copied().enumerate();
         entries.filter_map(|(entry, node)| {

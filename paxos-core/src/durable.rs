@@ -36,7 +36,9 @@ impl<'a, F> Durable<'a, F> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "hand it back with handle_persisted or handle_persist_failed"]
 pub struct Ticket {
+    /// Identifies the incarnation that issued the ticket.
     pub(crate) start: u32,
+    /// The number of the write within that incarnation.
     pub(crate) write: u32,
 }
 

@@ -10,7 +10,8 @@
 //! ```
 //!
 //! The member owns the replicated state, and takes care of snapshots, compaction and catching up.
-//! This is a complete driver, for three members that replicate four counters:
+//! The state is divided into *parts*, and two commands conflict if one writes a part that the other
+//! uses. This is a complete driver, for three members that replicate four counters, one per part:
 //!
 //! ```
 //! use paxos_core::clocks::{BufferTooSmall, Canonical, DecodeError, Duration, Instant};
@@ -104,9 +105,9 @@
 //! # The driver's contract
 //!
 //! The rules of the README hold here too: report a write only when it is durable, never start a
-//! member from a lost, older or damaged journal, run each member once at a time, and pass the true
-//! sender. Replay only what is durable: after a kill or a failed sync, the last record may be in
-//! the system's cache only, so store it again before the start.
+//! member from a lost, older or damaged journal, never run two copies of a member at once, and pass
+//! the true sender. Replay only what is durable: after a kill or a failed sync, the last record may
+//! be in the system's cache only, so store it again before the start.
 //!
 //! After every call, poll writes, then frames, then outcomes. Answer a client only from an
 //! [`Outcome`]; histories are then linearizable, reads included. Even a running member gets
@@ -123,7 +124,9 @@
 //! The owner proposes the dependencies that it knows. If a fast quorum knows no others, they are
 //! committed. Otherwise a majority accepts the union of the answers. An instance that stays
 //! uncommitted is recovered by another member, and becomes a no-op unless it may have been
-//! committed.
+//! committed. A proposal that may have been committed on the fast path is first *validated*: a
+//! quorum looks for *rivals*, which are conflicting instances that neither depend on it nor are
+//! among its dependencies.
 //!
 //! # What is proved, and what is only tested
 //!

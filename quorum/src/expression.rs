@@ -92,8 +92,8 @@ pub struct Expression<const STEPS: usize, const WORDS: usize = 1> {
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Step {
-    /// Adds `weight` to the next gate for each agreeing one of `members`, which are word `word` of
-    /// a wide set.
+    /// Adds `weight` to the next gate's count for each member of `members` that agrees. `members`
+    /// is one word of a wide set, and `word` is its index.
     Weigh {
         word: u8,
         members: MemberSet,

@@ -100,10 +100,10 @@ impl Majority {
     /// result is stored by a quorum. (Whether it is *committed* also depends on the term of the
     /// entry [Ongaro14 §3.6.2], which is the caller's to check.)
     ///
-    /// `value` is called exactly once for each member, in ascending order. Beyond that a call costs
-    /// at most 10 minima and maxima for up to five members, 45 pairs of them for up to nine (with 5
-    /// words of scratch space), and 2,112 pairs for 64, that is `n * (n / 2 + 1)` for `n` members
-    /// (with 33 words).
+    /// `value` is called exactly once for each member, in ascending order. Beyond that, up to five
+    /// members take at most 10 `min` or `max` operations. A larger group of `n` takes
+    /// `n * (n / 2 + 1)` steps of one `min` and one `max`: 45 for nine members, and 2,112 for 64.
+    /// It needs 5 words of scratch space for up to nine members, and otherwise 33.
     #[inline]
     #[must_use]
     pub fn committed(&self, value: impl Fn(Member) -> u64) -> u64 {

@@ -252,8 +252,8 @@ impl Form<'_> {
         }
     }
 
-    /// Writes a configuration with its members in renamed order. Invalid bytes are written as they
-    /// are.
+    /// Writes a configuration with its members sorted by their renamed ids. Invalid bytes are
+    /// written as they are.
     pub(crate) fn configuration(&mut self, bytes: &[u8]) {
         let Ok(encoded) = Encoded::decode(bytes, usize::from(u16::MAX)) else {
             self.put(u64::MAX);

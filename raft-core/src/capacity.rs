@@ -5,7 +5,7 @@
 //! members exchange capabilities in a *handshake* frame, the only frame that later versions may
 //! extend.
 //!
-//! A member on the first version ignores handshakes. It is treated as version 1 with no limits.
+//! A member that runs protocol version 1 ignores handshakes. It is assumed to have no limits.
 
 use crate::canonical::Form;
 

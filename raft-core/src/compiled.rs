@@ -3,15 +3,15 @@
 //!
 //! Each part is guarded by a constant, not by `#[cfg]`, and the optimiser drops the unused code. So
 //! all code is compiled in every build, the public API is always the same, and two test runs cover
-//! both extremes. The cost is some error variants that only reduced builds return. `docs/sizing.md`
-//! lists the savings.
+//! the builds with all parts and with none. The cost is some error variants that only reduced
+//! builds return. `docs/sizing.md` lists the savings.
 //!
 //! A node without a part refuses local calls that need it, with an error that says so, and ignores
 //! such requests from peers as if it were down. It cannot ignore a configuration with witnesses, so
 //! it refuses that entry and all after it.
 //!
 //! Three parts are default Cargo features. The others were unconditional in the first release, so
-//! they are left out by compiler flags such as `--cfg raft_core_no_lanes`. Only the final program
+//! they are left out by compiler flags such as `--cfg raft_core_no_events`. Only the final program
 //! can set those, not a dependency.
 
 /// ReadIndex and lease reads, for this node and on behalf of others.

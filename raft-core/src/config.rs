@@ -1,8 +1,9 @@
 //! The settings of one node: its id, timeouts and size limits.
 //!
 //! [`ConfigBuilder::build`] checks all constraints, so every [`Config`] is valid. The stickiness
-//! period must be the same on all members, so it is not a setting. It is taken from the bootstrap
-//! node's election timeout, and replicated in the group's configuration.
+//! period, for which a node refuses votes after it has heard from a leader, must be the same on all
+//! members, so it is not a setting. It is taken from the bootstrap node's election timeout, and
+//! replicated in the group's configuration.
 
 use core::fmt;
 use core::num::NonZeroU8;
@@ -29,7 +30,9 @@ pub struct Config {
     pub(crate) lease_share: Option<u64>,
     pub(crate) in_flight: InFlight,
     pub(crate) uncommitted_bytes_max: u32,
+    /// Whether a leader serves compacted entries from storage.
     pub(crate) lends: bool,
+    /// The limits on deferring compaction for a member that catches up from the snapshot.
     pub(crate) hold_longest: Duration,
     pub(crate) hold_percent: u8,
     /// In heartbeats.
@@ -181,8 +184,8 @@ impl ConfigBuilder {
     /// An append is in flight until it is acknowledged, it or an earlier one is rejected, or the
     /// driver reports the member as [unreachable](crate::Raft::handle_unreachable). The count is
     /// conservative: `messages` is never exceeded, but up to half of it may be freed one round trip
-    /// late. Empty heartbeats and commit updates are not limited. Neither is the single entry that
-    /// each heartbeat tries on a follower that is short of space.
+    /// late. Empty heartbeats and commit updates are not limited. Neither is the one entry per
+    /// heartbeat that the leader sends to probe a follower that is short of space.
     #[doc(alias("max_inflight_msgs", "backpressure"))]
     pub const fn in_flight(mut self, messages: u16, bytes: u32) -> Self {
         self.config.in_flight = InFlight { messages, bytes };
@@ -278,9 +281,9 @@ impl ConfigBuilder {
     /// Declares that all nodes of the group have the same member limit and frame size as this one.
     ///
     /// [`change`](crate::Raft::change) then does not wait for each voter to report its
-    /// [capabilities](crate::Capacity). The group can grow while a voter is down, and can change at
-    /// once while a voter runs the first version. Limits that a member does report, such as its
-    /// window size, still apply.
+    /// [capabilities](crate::Capacity). The group can grow while a voter is down, and need not wait
+    /// for a voter on protocol version 1, which never reports them. Limits that a member does
+    /// report, such as its window size, still apply.
     pub const fn members_alike(mut self) -> Self {
         self.config.are_members_alike = true;
         self

@@ -7,8 +7,9 @@
 //! Some voters may be witnesses, which store no payloads. A configuration is invalid if witnesses
 //! alone are a majority of either set, because a command could then commit without any copy.
 //!
-//! The configuration also holds the stickiness period, so that all members use the same one. A
-//! member whose own election timeout is shorter waits for the group's period.
+//! The configuration also holds the stickiness period: how long a node refuses votes after it has
+//! heard from a leader. So all members use the same period. A member whose own election timeout is
+//! shorter waits for the group's period.
 //!
 //! The encoding is postcard's:
 //!
@@ -202,7 +203,7 @@ pub(crate) fn encode<'a>(
     let mut numbers = VarintWriter::new(bytes);
     numbers.byte(VERSION);
     numbers.number(stickiness.as_micros());
-    // No member table is large enough to saturate this, and the decoder checks the count.
+    // No member table is too large for a `u16` count, and the decoder checks the count.
     numbers.number(u64::from(u16::try_from(count).unwrap_or(u16::MAX)));
     for seat in seats {
         numbers.identity(seat.identity);

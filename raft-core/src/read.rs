@@ -219,8 +219,8 @@ impl Reads {
         self.batches.is_full()
     }
 
-    /// Whether a slot is free, or will be once outcomes are fetched. If not, the last batch stays
-    /// open, so that new reads always have one to join.
+    /// Whether there is room for another batch, or will be once outcomes are fetched. If not, the
+    /// last batch stays open, so that new reads always have one to join.
     pub(crate) fn has_free_slot(&self, delivered: LogIndex) -> bool {
         !self.is_full() || self.batches().iter().any(|batch| !batch.is_open(delivered))
     }

@@ -101,6 +101,7 @@ impl<'s> VarintReader<'s> {
         }
     }
 
+    /// Reads a varint that must fit in a `u32`.
     pub(crate) fn short(&mut self) -> Option<u32> {
         u32::try_from(self.number()?).ok()
     }

@@ -7,7 +7,8 @@ use core::fmt;
 /// implement it.
 pub trait Storage: Number {}
 
-/// The operations of a storage. Other crates cannot name this trait, so it may change.
+/// The atomic operations on the `u64` in a `Storage`. Other crates cannot name this trait, so it
+/// may change.
 pub trait Number: Sized {
     /// Holds 0.
     #[cfg(not(loom))]

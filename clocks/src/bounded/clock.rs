@@ -101,9 +101,9 @@ impl Clock {
     /// considered possible is excluded.
     ///
     /// When [`Latest`] finds that the local clock was corrected, as after a reading far in the
-    /// future, the clock is [`Unknown::Disrupted`] until the next estimate. That takes two readings
-    /// and misses a step back that ends after the last reading or within 10 s before it,
-    /// so call [`disrupt`](Clock::disrupt) if you know of one.
+    /// future, the clock is [`Unknown::Disrupted`] until the next estimate. Detection takes two
+    /// readings, and both must be more than 10 s before the latest one. Any other step back goes
+    /// unnoticed, so call [`disrupt`](Clock::disrupt) if you know of one.
     ///
     /// # Errors
     ///
@@ -182,8 +182,9 @@ impl Clock {
         } else {
             Known::Estimate(estimate)
         };
-        // Outdated estimates have returned above, so a correction never revives one from before a
-        // disruption. The result can be ignored, because this estimate replaces all earlier state.
+        // Outdated estimates were rejected above, so a clock correction here cannot bring back an
+        // estimate from before a disruption. The result can be ignored, because this estimate
+        // replaces all earlier state.
         let _: Reading = self.seen.observe(estimate.at);
         verdict
     }

@@ -55,7 +55,7 @@ impl Watch {
 
     /// Checks that both clocks have advanced equally since the last successful check.
     ///
-    /// A `now` below the last one seen counts as the last one seen.
+    /// If `now` is before the latest monotonic time seen, that time is used instead.
     ///
     /// # Errors
     ///

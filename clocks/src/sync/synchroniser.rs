@@ -429,8 +429,8 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         }
     }
 
-    /// Returns the time that a reading counts as, and starts again if the clock was corrected. It
-    /// does not move the latest time forward, so that an early call changes nothing.
+    /// Restarts polling if the clock was corrected, and returns `now` or the latest time, if that
+    /// is later. It never advances the latest time, so that an early call changes nothing.
     fn check_clock(&mut self, now: Instant) -> Instant {
         let before = self.latest.now();
         if let Reading::Corrected { .. } = self.latest.observe(now.min(before)) {

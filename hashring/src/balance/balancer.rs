@@ -20,6 +20,7 @@ use crate::{Identifier, Key, Refused, Weighted, list};
 #[must_use = "the node counts as busy until the request has ended"]
 pub struct Request<I> {
     node: I,
+    /// The node's incarnation number when the request began.
     stay: u32,
     began: u64,
 }

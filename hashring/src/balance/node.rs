@@ -56,7 +56,8 @@ pub struct Open<'a, I, T> {
     /// The index after that of the last pick.
     turn: usize,
     now: u64,
-    /// A node is open if it is closed until this time at the latest.
+    /// The time at which availability is tested. It is `now`, or `LATEST` if no node is available
+    /// now, so that ejected nodes count as open.
     horizon: u64,
     rules: &'a Rules,
 }
@@ -95,7 +96,7 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
         self.now
     }
 
-    /// The number of slots, including those of closed nodes.
+    /// The number of nodes, including closed ones. Every index is below it.
     #[doc(alias = "slots")]
     #[inline]
     #[must_use]
@@ -112,7 +113,7 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
             .filter(|node| node.health.is_open(self.horizon))
     }
 
-    /// The slot of this node, if it is open.
+    /// The index of this node, if it is open.
     #[doc(alias = "slot")]
     #[inline]
     #[must_use]

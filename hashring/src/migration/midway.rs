@@ -13,6 +13,7 @@ use crate::{Key, Placement, Ranged, basis};
 pub struct Midway<Old, New> {
     pub(super) old: Old,
     pub(super) new: New,
+    /// All positions below this one have moved to the new placement.
     pub(super) moved: u64,
 }
 
@@ -57,7 +58,8 @@ impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old,
             .chain(self.nodes())
     }
 
-    /// Only that placement's holders have the data, even if there are fewer nodes than copies.
+    /// The holders in the new placement if the key has moved, and otherwise in the old one. No
+    /// other node has the data, so none is added even if there are fewer nodes than copies.
     fn holders<const K: usize>(&self, key: Key) -> Holders<Old::Node, K> {
         match self.has_moved(key.position()) {
             true => self.new.holders(key),

@@ -24,6 +24,7 @@ impl<'a, N: Copy> Quotas<'a, N> {
         N: Into<Weighted<I>>,
     {
         let (weights, _) = list::weights(nodes)?;
+        // Called only to reject duplicate nodes.
         list::first_of(nodes, |node| (*node).into().node)?;
         let needed = nodes.len();
         let left = scratch
@@ -79,7 +80,8 @@ pub(super) const fn key(partition: u32) -> Key {
     Key::number(partition as u64)
 }
 
-/// `partitions * weight / weights` plus `excess_percent`, rounded up.
+/// `partitions * weight / weights` increased by `excess_percent` percent, and rounded up. `weights`
+/// is the total weight.
 ///
 /// The full product would need 81 bits, so the percentage is applied separately to the share's
 /// integer part and to its remainder.

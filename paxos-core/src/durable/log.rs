@@ -15,7 +15,7 @@ use crate::entry::{Entry, Slot};
 
 pub use write::{Recovered, Write};
 
-/// How storage relates to a record or the promise in memory.
+/// Whether a record or the promise is durable (`Current`), unwritten (`Behind`) or being written.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Durability {
@@ -89,8 +89,7 @@ pub(crate) struct Log<V, const W: usize> {
     /// The leader has reported all slots before this one as chosen with the entries of the promised
     /// ballot. This member may not have them yet.
     leader_chosen: u64,
-    /// Every slot before this one is durable here, and is chosen or accepted in the promised
-    /// ballot.
+    /// All earlier slots are durable here, and are chosen or accepted in the promised ballot.
     stored: u64,
     /// This slot and all later ones are empty.
     end: u64,
@@ -103,6 +102,7 @@ pub(crate) struct Log<V, const W: usize> {
     /// `rounds_waited_max` is the persist timeout, in rounds.
     rounds_waited: u16,
     rounds_waited_max: u16,
+    /// Identifies this incarnation in tickets.
     start: u32,
     writes: u32,
 }
@@ -179,10 +179,10 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             behind.is_empty(),
         )
             .hash(form);
-        // `leader_chosen` matters only where it is ahead of `chosen`, for entries that arrive
-        // later.
+        // `leader_chosen` matters only if it is ahead of `chosen`, for entries that arrive later.
         (base, chosen, leader_chosen.max(chosen), stored, end).hash(form);
         (*base..*end).for_each(|slot| self.record(slot).hash(form));
+        // The record after the last slot may hold a stop command that `hold_back` parked.
         let kept = usize::try_from(*end & Self::MASK);
         let kept = kept.ok().and_then(|index| self.records.get(index));
         kept.map(|record| &record.entry).hash(form);
@@ -266,8 +266,8 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         true
     }
 
-    /// Parks `entry` in the free record after the last slot. That is not a vote: it is neither
-    /// stored nor sent.
+    /// Parks a stop command in the free record after the last slot, until all earlier slots are
+    /// chosen. That is not a vote: it is neither stored nor sent.
     pub(crate) fn hold_back(&mut self, entry: Entry<V>) {
         if let Some(record) = record_at(&mut self.records, self.end & Self::MASK) {
             record.entry = entry;
@@ -324,8 +324,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         }
     }
 
-    /// The first slot that is neither known to be chosen nor durably accepted in the promised
-    /// ballot.
+    /// The first slot neither known to be chosen nor durably accepted in the promised ballot.
     #[inline]
     pub(crate) const fn stored(&self) -> Slot {
         Slot::new(self.stored)

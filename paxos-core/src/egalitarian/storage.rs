@@ -18,7 +18,7 @@ use super::window::{Ring, Window};
 use super::wire::{Header, Reader, check_header, header, member_byte, put_instance};
 use crate::durable::{ForeignTicket, Ticket};
 
-/// The status of the journal. Which slots are unwritten is tracked in each ring.
+/// The status of the journal. Each owner's ring of slots tracks which of them are unwritten.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Journal<const N: usize> {
@@ -216,7 +216,8 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> defmt::Format
 pub struct Recovered<C: Command, const N: usize, const W: usize, const K: usize> {
     pub(super) window: Window<C, N, W>,
     pub(super) state: State<C::Part, N, K>,
-    /// The header and the member of the records so far, or the reason why one was refused.
+    /// The header and the member index that all records so far carry, or the reason why one was
+    /// refused.
     author: Result<Option<(Header, u8)>, InputError>,
 }
 

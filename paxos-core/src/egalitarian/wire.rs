@@ -65,7 +65,8 @@ impl Reader<'_> {
         require(word == 0 || (word >= 8 && word as usize % 8 < N)).map(|()| Ballot(word))
     }
 
-    /// An instance depends on exactly the earlier instances of its own owner.
+    /// Decodes the dependencies of `instance`. Among the instances of its own owner, they must
+    /// cover all earlier ones and no others.
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
         inline(always)
@@ -138,13 +139,13 @@ pub(super) struct Verdict {
     pub(super) rivals: MemberSet,
 }
 
-/// The kinds of message. Those whose name ends in "ed" are answers.
+/// The kinds of message. Replies are named in the past tense: `Accepted` answers `Accept`.
 #[derive(Clone, Copy)]
 pub(super) enum Kind<'a, const N: usize> {
     PreAccept,
-    /// The sender knows no further dependency.
+    /// A reply to `PreAccept`: the sender knows no further dependency.
     Agreed,
-    /// The proposed dependencies, with those that the sender adds.
+    /// A reply to `PreAccept`: the proposed dependencies, and those that the sender adds.
     Amended(&'a Vector<N>),
     Accept,
     Accepted,

@@ -111,6 +111,7 @@ pub struct Multi<V, P, A, const N: usize, const W: usize> {
     pub(super) unserved: MemberSet,
     /// The last recipient of a request, for round-robin sending.
     pub(super) last_served: Member,
+    /// The pending queries of quorum reads.
     pub(super) survey: PendingQueries<N>,
     pub(super) lease: Lease,
     pub(super) clock: Latest,

@@ -10,8 +10,8 @@ use quorum::{Member, System};
 use super::node::{Phase, Synod};
 use crate::Ballot;
 
-/// How often a node without a value asks, with backoff. It then gives up, because it is possible
-/// that nothing was chosen.
+/// How many times a node with nothing to propose asks for the chosen value, with backoff. It then
+/// gives up, because it is possible that nothing was chosen.
 const ASKS_MAX: u8 = 8;
 
 impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
@@ -25,7 +25,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         }
     }
 
-    /// Asks for the result of other nodes' attempts. This node has no value to start one with.
+    /// Queries the other nodes for the chosen value, because this node has none to propose.
     pub(super) fn maybe_ask(&mut self, now: Instant) {
         if self.asked < ASKS_MAX {
             self.asked += 1;

@@ -68,9 +68,9 @@ impl<'a> Record<'a> {
 
     /// Re-encodes a full record, as three slices to be concatenated. `scratch` receives the header.
     ///
-    /// With `Some`, the record refers to that snapshot, which must end at the same entry as its
-    /// own. Otherwise replay refuses the result as damaged. With `None` it becomes an ordinary
-    /// record, which needs the records before it. An ordinary record is unchanged.
+    /// If `snapshot` is `Some`, it replaces the record's snapshot, and must end at the same entry.
+    /// Otherwise replay refuses the result as damaged. With `None` it becomes an ordinary record,
+    /// which needs the records before it. An ordinary record is unchanged.
     pub fn with_snapshot<'s>(
         &self,
         snapshot: Option<Snapshot>,

@@ -1,4 +1,5 @@
-//! The canonical form of a node: the state that can affect its behaviour, see [`crate::canonical`].
+//! The canonical form of a node, by which a model checker recognises equivalent states. It holds
+//! only the state that can affect behaviour, see [`crate::canonical`].
 
 use core::num::NonZeroU32;
 
@@ -93,7 +94,8 @@ impl Node {
         }
     }
 
-    /// The member that follows `previous` in the order of the renamed ids.
+    /// The member that follows `previous` when members are sorted by their ids after renaming for
+    /// symmetry reduction.
     fn next_member(&self, form: &Form<'_>, previous: &mut Option<NodeId>) -> Option<Member> {
         let slots = (0..).zip(self.slots.iter());
         let slots = slots.map(|(position, slot)| (position, slot.identity.node));
@@ -102,7 +104,7 @@ impl Node {
         Member::new(position)
     }
 
-    /// Writes one value per member, with a bit for each of the sets.
+    /// Writes one word per member, whose bits say which of `sets` contain it.
     fn canonical_sets(&self, sets: &[MemberSet], form: &mut Form<'_>) {
         let mut previous = None;
         while let Some(member) = self.next_member(form, &mut previous) {

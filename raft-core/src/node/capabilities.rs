@@ -4,10 +4,10 @@
 //! to guess or to make the client wait. A node asks the members it knows nothing about when it
 //! campaigns, when it starts to follow a leader, and when the membership changes.
 //!
-//! A handshake can be lost, and members on the first version never answer one. So a leader retries
+//! A handshake can be lost, and members on protocol version 1 never answer one. So a leader retries
 //! with its first heartbeats. About every 256 heartbeats it asks all members again, since one may
 //! have restarted with other settings. Only acknowledged heartbeats count, so a member that is down
-//! is not mistaken for one on the first version.
+//! is not mistaken for one on version 1.
 //!
 //! The log must suit every member that may become leader:
 //!
@@ -35,7 +35,7 @@ use crate::slot::{Slot, WantsReply, find_identity};
 use crate::types::Identity;
 use crate::wire::{APPEND_HEADER_BYTES, Handshake};
 
-/// A member that ignores this many handshakes is assumed to run the first version.
+/// A member that ignores this many handshakes is assumed to run protocol version 1.
 const UNANSWERED_MIN: u8 = 32;
 
 impl Slot {
@@ -47,12 +47,12 @@ impl Slot {
         }
         let beats = &mut self.progress.beats;
         let next = beats.checked_add(1);
-        // Do not wrap to zero: a member on the first version stays classified as such.
+        // Do not wrap to zero: a member on protocol version 1 stays classified as such.
         *beats = next.unwrap_or(UNANSWERED_MIN);
         next.is_none() || !self.is_handshake_done()
     }
 
-    /// Whether the member has sent its capabilities, or runs the first version and never will.
+    /// Whether the member has sent its capabilities, or runs protocol version 1 and never will.
     pub(super) const fn is_handshake_done(&self) -> bool {
         self.capacity.is_known() || self.progress.beats >= UNANSWERED_MIN
     }

@@ -151,7 +151,7 @@ impl Node {
             // The members of a quiescent group were responsive when it quiesced.
             let is_fresh = now < progress.contact.saturating_add(timeout) || self.is_quiet();
             // A group quiesces only after all members have sent their capabilities, except those on
-            // the first version, which never do.
+            // protocol version 1, which never do.
             let is_known = slot.is_handshake_done()
                 || !self.sends_handshakes
                 || self.config.are_members_alike

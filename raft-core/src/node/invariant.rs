@@ -52,6 +52,7 @@ impl Node {
         self.check_role(last.index)
     }
 
+    /// Checks the invariants that need a scan of the log window.
     fn check_log(&self, memory: &[u8]) -> Result<(), &'static str> {
         let (base, last) = (self.window.base(), self.window.last());
         let check =
@@ -82,6 +83,8 @@ impl Node {
         check(is_latest, "the configuration in force is the latest")
     }
 
+    /// Checks the batches of pending reads, which the messages below call records. A batch
+    /// "gathers" while it still collects new reads.
     fn check_reads(&self) -> Result<(), &'static str> {
         let check =
             |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };

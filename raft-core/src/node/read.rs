@@ -3,9 +3,10 @@
 //! # ReadIndex
 //!
 //! A leader may have been replaced without knowing it. So it records its commit index, and confirms
-//! the read when a quorum acknowledges a round that was first sent after the read arrived. A recent
-//! acknowledgement is not enough, because it may predate the read. A caller-chosen context is not
-//! safe either, because callers reuse them. Under load, a read can wait for two round trips.
+//! the read when a quorum acknowledges a *round* (a numbered heartbeat) that was first sent after
+//! the read arrived. A recent acknowledgement is not enough, because it may predate the read.
+//! Matching acknowledgements by a context that the caller chooses is not safe either, because
+//! callers reuse contexts. Under load, a read can wait for two round trips.
 //!
 //! No read is confirmed until the leader has committed an entry of its own term, even in a group of
 //! one. Until then its commit index may be behind its predecessor's.
@@ -22,8 +23,8 @@
 //! stickiness period after it receives a round. So no other leader can be elected within that
 //! period from the start of a round that a quorum acknowledged, provided that clocks stay within
 //! the declared drift. A follower counts only if it has stored this leader's first entry and the
-//! active configuration: it then knows the period, and restarted it on learning it.
-//! [`campaign`](crate::Raft::campaign) respects the period too.
+//! active configuration: it then knows the length of the period, and began a new period when it
+//! learnt that length. [`campaign`](crate::Raft::campaign) respects the period too.
 //!
 //! Requests from other nodes are never answered by lease, because the clock could not be checked
 //! again after the read.
@@ -97,7 +98,8 @@ impl Node {
             return None;
         }
         let outcome = self.reads.pop(self.storage.nonce(), self.delivered);
-        // A slot may have been freed, so the batch in the last slot can proceed.
+        // There may now be room for another batch, so the last one can stop collecting reads and
+        // proceed.
         if outcome.is_some() && self.reads.is_waiting() {
             self.advance_reads();
         } else if outcome.is_some() && !self.is_leader() {
@@ -256,7 +258,7 @@ impl Node {
     /// Queues a ReadIndex request, new or repeated, if any read needs one.
     fn requeue_read_request(&mut self) {
         let is_following = matches!(self.role, Role::Follower(Some(_)));
-        // The batch in the last slot keeps collecting reads until another slot is free.
+        // The last batch keeps collecting reads until there is room for another batch.
         let has_free_slot = self.reads.has_free_slot(self.delivered);
         let waits = |stage: &Stage| match stage {
             Stage::Asked => true,

@@ -107,7 +107,7 @@ impl Node {
     /// Queues `TimeoutNow` once the target has caught up.
     pub(super) fn mark_transfer(&mut self) {
         if let Some(member) = self.caught_up_transfer_target() {
-            // Written out, because a call here would add an instruction to every acknowledgement.
+            // Not moved to a helper: the call would add an instruction to every acknowledgement.
             self.reply_due.insert(member);
         }
     }

@@ -76,8 +76,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
 
     /// The capabilities common to all members. Do not propose anything newer than these versions.
     ///
-    /// A member that has reported nothing counts as the first version, without limits. Takes
-    /// O(members).
+    /// A member that has reported nothing is assumed to run protocol version 1, without limits.
+    /// Takes O(members).
     pub fn common_capacity(&self) -> Capacity {
         self.view().common_capacity()
     }

@@ -108,7 +108,8 @@ impl Server {
         self.exchange.insert(Exchange::new(now, mark)).question()
     }
 
-    /// Validates a response that was read at `reading` and counts as of `now`. Changes nothing.
+    /// Validates a response. `reading` is the clock reading at its arrival, and `now` is the later
+    /// of that and the latest time seen. Changes nothing.
     pub(super) fn judge(
         &self,
         reading: Instant,
