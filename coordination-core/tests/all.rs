@@ -2,11 +2,11 @@
 
 mod commit;
 mod commit_faults;
-mod commit_laws;
+mod commit_invariants;
 mod commit_node;
 mod commit_operator;
 mod commit_random;
-mod commit_storm;
+mod commit_simulation;
 mod deadlock;
 mod deadlock_probes;
 mod deadlock_simulation;
@@ -15,22 +15,22 @@ mod election_faults;
 mod fence;
 mod golden;
 mod hazard_checks;
-mod laws;
+mod invariants;
 mod lock;
 mod lock_faults;
 mod lock_model;
 mod lock_session;
+mod lock_simulation;
 mod lock_states;
-mod lock_storm;
 mod paxos;
 mod saga;
 mod saga_invariants;
 mod saga_retries;
 mod saga_service;
-mod saga_storm;
+mod saga_simulation;
 mod three_phase;
 mod three_phase_random;
-mod three_phase_storm;
+mod three_phase_simulation;
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -79,7 +79,7 @@ pub(crate) fn storms<P: Process, J: Judge<P>>(count: u64) {
 
 /// Checks that each invariant alone detects its injected fault.
 pub(crate) fn faults<P: Process, J: Judge<P>>() {
-    for law in laws::<P, J>() {
+    for law in invariants::<P, J>() {
         let is_seeded = law.seeded != Fault::None;
         assert!(
             !is_seeded || noticed::<P, J>(&law, 1_000).is_some(),

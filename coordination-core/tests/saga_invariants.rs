@@ -7,7 +7,7 @@ use proof_kit::*;
 
 use crate::hazard_checks::{self, Timely};
 use crate::saga_service::Fact;
-use crate::saga_storm::{EAGER, HASTY, HOPEFUL, Kind, Peer, Want};
+use crate::saga_simulation::{EAGER, HASTY, HOPEFUL, Kind, Peer, Want};
 
 #[derive(Clone, Default, Hash)]
 struct Laws {

@@ -11,10 +11,10 @@ use std::hash::Hash;
 
 use serde::{Deserialize, Serialize};
 
+use crate::fingerprint::Print;
 use crate::group::{Event, Group};
 use crate::law::{Court, Fault, Judge, Law, law};
 use crate::linear::{Action, Operation, Verdict, search, text};
-use crate::print::Print;
 use crate::process::Process;
 use crate::random::Random;
 

@@ -6,8 +6,8 @@ use core::str::FromStr;
 
 use serde::{Serialize, de::DeserializeOwned};
 
+use crate::disk::Fate;
 use crate::injection::{Injection, hex};
-use crate::media::Fate;
 
 /// Identifies a packet in flight.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -3,10 +3,10 @@
 //! Traces cannot be replayed or shrunk if a node or a checker iterates over a `HashMap`, or uses
 //! a global, the system's clock or its random numbers.
 
+use crate::fingerprint::Print;
 use crate::group::{Event, Group};
 use crate::injection::hex;
 use crate::law::{Court, Judge, Law};
-use crate::print::Print;
 use crate::process::Process;
 use crate::prove::Seeds;
 use crate::storm::{Options, Schedule, Storm};

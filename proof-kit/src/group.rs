@@ -6,11 +6,11 @@ use clocks::{Duration, Instant};
 
 use crate::clock::Moment;
 use crate::decision::Members;
+use crate::disk::Disk;
 use crate::draw::Rank;
 use crate::hazard::Hazard;
 use crate::host::Host;
 use crate::law::Fault;
-use crate::media::Disk;
 use crate::process::Process;
 
 /// A checker's read-only view of the cluster.

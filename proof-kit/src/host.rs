@@ -4,10 +4,10 @@
 use clocks::{Duration, Instant};
 
 use crate::clock::{HostClock, Moment};
+use crate::disk::{Disk, Fate, Write};
+use crate::fingerprint::Print;
 use crate::hazard::Hazard;
 use crate::law::Fault;
-use crate::media::{Disk, Fate, Write};
-use crate::print::Print;
 use crate::process::{Input, Out, Process, Seat};
 
 /// The limit on tasks in one step, which catches a node that never becomes idle.

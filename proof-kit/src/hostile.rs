@@ -6,10 +6,10 @@
 use crate::clock::Moment;
 use crate::crash::Finding;
 use crate::decision::Decision;
+use crate::disk::Fate;
+use crate::fingerprint::Print;
 use crate::group::{Event, Group};
 use crate::law::{Court, Judge, Law};
-use crate::media::Fate;
-use crate::print::Print;
 use crate::process::Process;
 use crate::random::{Random, Stream};
 use crate::storm::{Options, Storm};

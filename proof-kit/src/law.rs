@@ -1,7 +1,7 @@
 //! Invariants, their checkers, and for each an injected fault that must violate it.
 
+use crate::fingerprint::Print;
 use crate::group::{Event, Group};
-use crate::print::Print;
 use crate::process::Process;
 use crate::random::Random;
 

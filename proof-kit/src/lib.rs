@@ -74,13 +74,15 @@
 //! equal. Records are written atomically, and a run has at most one hazard.
 //! A check that passes is evidence, not proof. The README lists more limits.
 
-mod calm;
 pub mod clients;
 pub mod clock;
 pub mod crash;
 pub mod decision;
 pub mod determinism;
+mod disk;
 pub mod draw;
+mod fault_profile;
+mod fingerprint;
 pub mod forks;
 pub mod graphs;
 mod group;
@@ -90,33 +92,31 @@ pub mod hostile;
 mod injection;
 pub mod law;
 pub mod linear;
-mod media;
 mod packets;
 mod panics;
 pub mod pipe;
-mod print;
 mod process;
 mod prove;
 mod queue;
 pub mod random;
+mod recovery;
 pub mod restarts;
 pub mod search;
 mod shrink;
 pub mod storm;
 pub mod story;
 pub mod tell;
-mod weather;
 mod world;
 
 pub use clocks::{Duration, Instant};
 pub use decision::{Decision, Members, Which};
+pub use disk::{Disk, Fate};
+pub use fingerprint::Print;
 pub use group::{Event, Group};
 pub use hazard::{Hazard, Response};
 pub use host::Driver;
 pub use injection::Injection;
 pub use law::{Breach, Court, Fault, Judge, Law, law, laws, own_law};
-pub use media::{Disk, Fate};
-pub use print::Print;
 pub use process::{Input, Out, Process, Seat};
 pub use prove::{Format, Seeds, SmallWorld, Word, noticed, prove, run};
 pub use random::Random;

@@ -5,10 +5,10 @@ use core::fmt::Debug;
 use clocks::{Duration, Instant};
 use serde::{Serialize, de::DeserializeOwned};
 
+use crate::disk::{Disk, Write};
 use crate::draw::State;
+use crate::fingerprint::Print;
 use crate::hazard::{Hazard, Response};
-use crate::media::{Disk, Write};
-use crate::print::Print;
 use crate::random::Random;
 
 /// An input to a node.

@@ -7,15 +7,15 @@ mod restarts;
 
 use crate::clock::Moment;
 use crate::decision::{Decision, Which};
+use crate::disk::Fate;
+use crate::fault_profile::Weather;
 use crate::hazard::Hazard;
 use crate::law::{Breach, Court, Fault, Judge};
-use crate::media::Fate;
 use crate::panics;
 use crate::process::Process;
 use crate::queue::Queue;
 use crate::random::{Random, Stream};
 use crate::story::Story;
-use crate::weather::Weather;
 use crate::world::{CUT, World};
 
 /// A queued event has its kind above this many bits, and its packet slot or node id in them.

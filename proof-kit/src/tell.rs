@@ -4,9 +4,9 @@
 use core::mem::take;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use crate::fingerprint::Print;
 use crate::group::{Event, Group};
 use crate::law::{Court, Judge, Law};
-use crate::print::Print;
 use crate::process::Process;
 use crate::storm::{Options, Storm};
 use crate::world::World;

@@ -76,10 +76,10 @@ mod dots;
 mod escrow;
 mod flag;
 mod map;
-#[cfg(feature = "serde")]
-mod places;
 mod register;
 mod set;
+#[cfg(feature = "serde")]
+mod slots;
 
 use core::fmt;
 

@@ -1,16 +1,16 @@
 //! All tests of this crate, in one program.
 
 mod causal;
-mod causal_storm;
+mod causal_simulation;
 mod chain;
-mod chain_storm;
+mod chain_simulation;
 mod crdt;
 mod golden;
 mod golden_copies;
-mod laws;
-mod proof;
+mod invariants;
 mod quorum_register;
-mod quorum_register_storm;
+mod quorum_register_simulation;
 mod reconcile;
 mod serde_checks;
+mod support;
 mod wrong_clock;

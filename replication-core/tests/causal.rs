@@ -6,7 +6,7 @@ use proof_kit::Random;
 use proof_kit::random::Stream;
 use replication_core::causal::*;
 
-use crate::proof::{PATIENCE, at, member};
+use crate::support::{PATIENCE, at, member};
 
 type Chat = Broadcast<char, 3, 2>;
 

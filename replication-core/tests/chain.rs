@@ -5,7 +5,7 @@ mod failures;
 use replication_core::chain::*;
 use replication_core::{Duration, Instant, Member};
 
-use crate::proof::{at, member};
+use crate::support::{at, member};
 
 #[path = "../examples/chain.rs"]
 #[expect(dead_code, reason = "its main function")]

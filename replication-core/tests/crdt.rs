@@ -3,7 +3,7 @@
 mod decoded;
 mod histories;
 mod losses;
-mod storm;
+mod simulation;
 mod subjects;
 
 use clocks::hybrid::{Stamp, Time};

@@ -7,7 +7,7 @@ use replication_core::MemberSet;
 use replication_core::quorum_register::sloppy::{self, Quorums, StandIn};
 use replication_core::quorum_register::*;
 
-use crate::proof::{PATIENCE, at, member};
+use crate::support::{PATIENCE, at, member};
 
 const ME: Writer = Writer(7);
 const SIZES: Sizes = Sizes { read: 2, write: 2 };

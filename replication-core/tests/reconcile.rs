@@ -1,6 +1,6 @@
-//! Reconciliation against the difference of two maps. `crdt::storm` has it under loss, delay and crashes.
+//! Reconciliation against the difference of two maps. `crdt::simulation` has it under loss, delay and crashes.
 
-mod laws;
+mod invariants;
 mod tree;
 
 use std::cell::Cell;

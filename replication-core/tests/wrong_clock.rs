@@ -7,7 +7,7 @@ use replication_core::quorum_register::{Client, Message, Outcome, Tag, Version, 
 use replication_core::reconcile::{Range, Session, Step};
 use replication_core::{Instant, causal, chain};
 
-use crate::proof::{PATIENCE, at, member};
+use crate::support::{PATIENCE, at, member};
 
 const WRONG: Instant = at(86_400_000);
 

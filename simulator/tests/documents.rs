@@ -96,11 +96,11 @@ fn each_law_is_a_test_of_that_name() {
         ("raft-core/tests/laws.rs", 0),
         ("paxos-core/tests/properties/invariants.rs", 0),
         ("pbft-core/tests/laws.rs pbft-core/tests/storm.rs", 0),
-        ("replication-core/tests/laws.rs", 0),
+        ("replication-core/tests/invariants.rs", 0),
         ("clocks/tests/properties/sync/synchroniser/invariants.rs", 2),
         ("membership-core/tests/properties/swim/laws.rs", 2),
         ("resilience-core/tests/laws.rs", 2),
-        ("coordination-core/tests/laws.rs", 3),
+        ("coordination-core/tests/invariants.rs", 3),
     ] {
         let tests: String = paths.split(' ').map(read).collect();
         let has =

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use super::{Cause, Diagram, PENS, Rank, Row, Sign, State};
 use crate::decision::Decision;
+use crate::disk::Fate;
+use crate::fingerprint::Print;
 use crate::group::{Event, Group};
 use crate::injection::Injection;
 use crate::law::{Court, Judge, Law};
-use crate::media::Fate;
 use crate::packets::kind;
 use crate::panics;
-use crate::print::Print;
 use crate::process::Process;
 use crate::story::Story;
 use crate::world::World;

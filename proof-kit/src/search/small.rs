@@ -10,21 +10,21 @@
 
 mod action;
 mod bounds;
-mod known;
+mod cache;
 
 pub use action::Action;
 pub use bounds::{Bounds, Timers};
 
 use clocks::Instant;
 
-use self::known::{Known, NOTHING};
+use self::cache::{Known, NOTHING};
 use super::space::{Space, Step, fold, mix};
 use super::table::Table;
+use crate::disk::Fate;
+use crate::fingerprint::Print;
 use crate::group::{Event, Group};
 use crate::host::{Driver, Habit, Host, Watch};
 use crate::law::{Court, Judge};
-use crate::media::Fate;
-use crate::print::Print;
 use crate::process::Process;
 use crate::world::CLOCKS_BEGIN;
 

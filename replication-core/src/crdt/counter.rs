@@ -21,7 +21,7 @@ use crate::Member;
 #[cfg_attr(feature = "serde", serde(transparent))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct GrowCounter<const N: usize> {
-    #[cfg_attr(feature = "serde", serde(with = "super::places"))]
+    #[cfg_attr(feature = "serde", serde(with = "super::slots"))]
     totals: [u64; N],
 }
 

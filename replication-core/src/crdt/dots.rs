@@ -40,7 +40,7 @@ pub(super) struct Dot {
 )]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Dots<T, const N: usize, const Q: usize> {
-    #[cfg_attr(feature = "serde", serde(with = "super::places"))]
+    #[cfg_attr(feature = "serde", serde(with = "super::slots"))]
     lanes: [Lane<T, Q>; N],
 }
 
@@ -283,7 +283,7 @@ impl<T: Clone + Eq, const Q: usize> Lane<T, Q> {
 )]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Delta<T, const N: usize, const Q: usize> {
-    #[cfg_attr(feature = "serde", serde(with = "super::places"))]
+    #[cfg_attr(feature = "serde", serde(with = "super::slots"))]
     steps: [Step<T, Q>; N],
 }
 
@@ -358,7 +358,7 @@ mod formats {
     use heapless::Vec;
     use serde::de::{Deserialize, Deserializer, Error};
 
-    use super::super::places::Place;
+    use super::super::slots::Place;
     use super::{Lane, Step};
 
     impl<T, const Q: usize> Place for Lane<T, Q> {

@@ -34,7 +34,7 @@ use crate::Member;
 #[cfg_attr(feature = "serde", serde(transparent))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Escrow<const N: usize> {
-    #[cfg_attr(feature = "serde", serde(with = "super::places"))]
+    #[cfg_attr(feature = "serde", serde(with = "super::slots"))]
     accounts: [Account<N>; N],
 }
 
@@ -65,7 +65,7 @@ impl<const N: usize> Account<N> {
 }
 
 #[cfg(feature = "serde")]
-impl<const N: usize> super::places::Place for Account<N> {
+impl<const N: usize> super::slots::Place for Account<N> {
     const UNUSED: Self = Self::BLANK;
 
     fn is_unused(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use super::Bounds;
 use crate::decision::{Decision, Which};
-use crate::media::Fate;
+use crate::disk::Fate;
 use crate::process::Process;
 
 /// An event at a node, whose id is the first field.

@@ -8,7 +8,7 @@ use proof_kit::*;
 use serde::{Deserialize, Serialize};
 
 use crate::commit_node::member;
-use crate::commit_storm::Peer;
+use crate::commit_simulation::Peer;
 
 /// A planted bug: coordinators take every vote for a yes.
 pub(crate) const HASTY: &str = "hasty";

@@ -22,7 +22,7 @@ fn small_world(
         is_small: true,
         copies_min: 1,
     };
-    proof::search::<Peer, Laws>((3, plan), bounds)
+    support::search::<Peer, Laws>((3, plan), bounds)
 }
 
 const THE_HEAD_IS_REPLACED: [&[Wish]; 3] = [

@@ -13,7 +13,7 @@ use coordination_core::commit::{
 use proof_kit::search::small::Bounds;
 use proof_kit::*;
 
-use crate::commit_laws::{Fact, HASTY, Laws, Request, Work};
+use crate::commit_invariants::{Fact, HASTY, Laws, Request, Work};
 use crate::commit_node::{Node, Protocol, Stored, TIMEOUT, member};
 
 /// A planted bug: a Paxos coordinator's storage reports every record as missing.

@@ -1,6 +1,6 @@
 //! Simulation and model checking of the ABD and sloppy registers.
 
-mod judge;
+mod checker;
 
 use proof_kit::linear::{self, Action, Operation, Verdict};
 use proof_kit::search::small::{Bounds, Timers};
@@ -10,8 +10,8 @@ use replication_core::MemberSet;
 use replication_core::quorum_register::sloppy::{self, Hint, Quorums, StandIn};
 use replication_core::quorum_register::{Client, Message, Outcome, Replica, Writer};
 
-pub(crate) use self::judge::Laws;
-use crate::proof::{self, PATIENCE, member};
+pub(crate) use self::checker::Laws;
+use crate::support::{self, PATIENCE, member};
 
 /// A planted bug: the driver drops write-backs and pretends that they were stored.
 const NO_WRITE_BACK: &str = "no-write-back";
@@ -263,12 +263,12 @@ impl<const IS_SLOPPY: bool> Process for Peer<IS_SLOPPY> {
 
 #[test]
 fn laws_of_both_registers_hold_in_storms() {
-    proof::storms::<Peer, Laws>(1_000);
+    support::storms::<Peer, Laws>(1_000);
 }
 
 #[test]
 fn each_law_of_the_registers_notices_its_fault_alone() {
-    proof::faults::<Peer, Laws>(&[
+    support::faults::<Peer, Laws>(&[
         ("linearizable", Fault::Own(SLOPPY)),
         ("linearizable", Fault::ReportsEarly),
         ("ends", Fault::Own(NO_HAND_OFF)),
@@ -278,12 +278,12 @@ fn each_law_of_the_registers_notices_its_fault_alone() {
 
 #[test]
 fn linearizable_register_meets_each_hazard_as_declared() {
-    proof::hazards::<Peer, Laws>("ABD register", 100);
+    support::hazards::<Peer, Laws>("ABD register", 100);
 }
 
 #[test]
 fn sloppy_register_meets_each_hazard_as_declared() {
-    proof::hazards::<Peer<true>, Laws>("sloppy register", 100);
+    support::hazards::<Peer<true>, Laws>("sloppy register", 100);
 }
 
 fn small_world(wishes: [&[Option<u64>]; 3], crashes: u8, fault: Fault) -> Result<(), String> {
@@ -296,7 +296,7 @@ fn small_world(wishes: [&[Option<u64>]; 3], crashes: u8, fault: Fault) -> Result
         ..Bounds::default()
     };
     let sizes = Sizes { read: 2, write: 2 };
-    proof::search::<Peer, Laws>((3, Plan { sizes, owners: 3 }), bounds)
+    support::search::<Peer, Laws>((3, Plan { sizes, owners: 3 }), bounds)
 }
 
 const A_WRITE_AND_TWO_READERS: [&[Option<u64>]; 3] = [&[Some(1)], &[None], &[None]];

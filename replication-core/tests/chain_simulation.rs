@@ -1,7 +1,7 @@
 //! Simulation and model checking of a chain. Member 0 models the Raft group, and alone changes the
 //! view.
 
-mod judge;
+mod checker;
 mod search;
 
 use proof_kit::*;
@@ -11,8 +11,8 @@ use replication_core::chain::{
 };
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::judge::Laws;
-use crate::proof::{self, PATIENCE, member};
+pub(crate) use self::checker::Laws;
+use crate::support::{self, PATIENCE, member};
 
 const MEMBERS: usize = 5;
 const LEASE: Duration = PATIENCE.saturating_mul(4);
@@ -392,12 +392,12 @@ impl Process for Peer {
 
 #[test]
 fn laws_of_the_chain_hold_in_storms() {
-    proof::storms::<Peer, Laws>(500);
+    support::storms::<Peer, Laws>(500);
 }
 
 #[test]
 fn each_law_of_the_chain_notices_its_fault_alone() {
-    proof::faults::<Peer, Laws>(&[
+    support::faults::<Peer, Laws>(&[
         ("fresh-reads", Fault::Own(DIRTY)),
         ("fresh-reads", Fault::ClocksRunAway),
         ("one-order", Fault::Forgets),
@@ -406,7 +406,7 @@ fn each_law_of_the_chain_notices_its_fault_alone() {
 
 #[test]
 fn chain_meets_each_hazard_as_declared() {
-    proof::hazards::<Peer, Laws>("chain", 50);
+    support::hazards::<Peer, Laws>("chain", 50);
 }
 
 #[test]
@@ -416,7 +416,7 @@ fn member_behind_an_intact_head_may_start_from_a_wiped_or_older_disk() {
         ..Default::default()
     };
     for hazard in [Hazard::WipedDisk, Hazard::RolledBackDisk] {
-        proof::withstands::<Peer, Laws>(hazard, 100, options);
+        support::withstands::<Peer, Laws>(hazard, 100, options);
     }
 }
 
@@ -427,5 +427,5 @@ fn head_that_queues_under_the_overload_hazard_serves_every_client() {
         fault,
         ..Default::default()
     };
-    proof::withstands::<Peer, Laws>(Hazard::Overload, 2, options);
+    support::withstands::<Peer, Laws>(Hazard::Overload, 2, options);
 }

@@ -4,7 +4,7 @@ use proof_kit::search::small::{Bounds, Timers};
 use proof_kit::*;
 use replication_core::causal::{Broadcast, Dense, Message, Refused, Stamped};
 
-use crate::proof::{self, PATIENCE, member};
+use crate::support::{self, PATIENCE, member};
 
 const MEMBERS: usize = 4;
 /// A planted bug: messages lose their vector clocks, which leaves only FIFO order.
@@ -253,12 +253,12 @@ impl Judge<Peer> for Laws {
 
 #[test]
 fn laws_of_causal_broadcast_hold_in_storms() {
-    proof::storms::<Peer, Laws>(300);
+    support::storms::<Peer, Laws>(300);
 }
 
 #[test]
 fn each_law_of_causal_broadcast_notices_its_fault_alone() {
-    proof::faults::<Peer, Laws>(&[
+    support::faults::<Peer, Laws>(&[
         ("always-room", Fault::ReportsEarly),
         ("ends", Fault::Own(NO_RELAY)),
     ]);
@@ -266,7 +266,7 @@ fn each_law_of_causal_broadcast_notices_its_fault_alone() {
 
 #[test]
 fn causal_broadcast_meets_each_hazard_as_declared() {
-    proof::hazards::<Peer, Laws>("causal broadcast", 50);
+    support::hazards::<Peer, Laws>("causal broadcast", 50);
 }
 
 #[test]
@@ -279,7 +279,7 @@ fn causal_order_holds_in_every_state_of_small_worlds() {
             fault,
             ..Bounds::default()
         };
-        proof::search::<Peer, Laws>((members, false), bounds)
+        support::search::<Peer, Laws>((members, false), bounds)
     };
     small_world(3, &[&[0], &[1]], 1, Fault::None).unwrap();
     // The third message reuses the slot of the first.

@@ -7,8 +7,8 @@ use quorum::systems::Threshold;
 use replication_core::quorum_register::{Client, Replica, sloppy};
 use replication_core::{Duration, Instant, causal, chain};
 
-use crate::proof::holds;
-use crate::{causal_storm, chain_storm, quorum_register_storm};
+use crate::support::holds;
+use crate::{causal_simulation, chain_simulation, quorum_register_simulation};
 
 const DAYS: Duration = Duration::from_secs(3 * 86_400);
 
@@ -131,15 +131,18 @@ law!(no_panic_from_input, {
 
 #[test]
 fn persist_before_promise() {
-    holds::<quorum_register_storm::Peer, quorum_register_storm::Laws>(Word::CrashPoints, 6);
-    holds::<chain_storm::Peer, chain_storm::Laws>(Word::CrashPoints, 2);
-    holds::<causal_storm::Peer, causal_storm::Laws>(Word::CrashPoints, 2);
+    holds::<quorum_register_simulation::Peer, quorum_register_simulation::Laws>(
+        Word::CrashPoints,
+        6,
+    );
+    holds::<chain_simulation::Peer, chain_simulation::Laws>(Word::CrashPoints, 2);
+    holds::<causal_simulation::Peer, causal_simulation::Laws>(Word::CrashPoints, 2);
 }
 
 /// Each simulation ends with a recovery phase, in which reads, writes and deliveries must complete.
 #[test]
 fn progress() {
-    holds::<quorum_register_storm::Peer, quorum_register_storm::Laws>(Word::Storms, 20);
-    holds::<chain_storm::Peer, chain_storm::Laws>(Word::Storms, 20);
-    holds::<causal_storm::Peer, causal_storm::Laws>(Word::Storms, 20);
+    holds::<quorum_register_simulation::Peer, quorum_register_simulation::Laws>(Word::Storms, 20);
+    holds::<chain_simulation::Peer, chain_simulation::Laws>(Word::Storms, 20);
+    holds::<causal_simulation::Peer, causal_simulation::Laws>(Word::Storms, 20);
 }

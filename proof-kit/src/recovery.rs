@@ -2,8 +2,8 @@
 
 use crate::clock::Moment;
 use crate::decision::{Decision, Which};
+use crate::disk::Fate;
 use crate::law::{ENDS, Judge};
-use crate::media::Fate;
 use crate::process::Process;
 use crate::random::{Random, Stream};
 use crate::world::{WAKES_MAX, World};

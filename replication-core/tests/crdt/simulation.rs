@@ -4,7 +4,7 @@
 //! Each member also has fixed keys that are never repaired, so that every session has a known
 //! difference to find.
 
-mod judge;
+mod checker;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use replication_core::crdt::{AddWins, Crdt, Delta, Escrow};
 use replication_core::reconcile::{Key, Range, Session, Step, answer, digest, is_question};
 use serde::{Deserialize, Serialize};
 
-use self::judge::Laws;
+use self::checker::Laws;
 
 const PATIENCE: Duration = Duration::from_millis(100);
 const SETS: u8 = 3;
@@ -281,17 +281,17 @@ impl Process for Peer {
 
 #[test]
 fn replicas_converge_after_every_storm() {
-    crate::proof::storms::<Peer, Laws>(100);
+    crate::support::storms::<Peer, Laws>(100);
 }
 
 #[test]
 fn each_law_of_replicas_notices_its_fault_alone() {
-    crate::proof::faults::<Peer, Laws>(&[]);
+    crate::support::faults::<Peer, Laws>(&[]);
 }
 
 #[test]
 fn replicas_meet_each_hazard_as_declared() {
-    crate::proof::hazards::<Peer, Laws>("CRDTs and reconciliation", 20);
+    crate::support::hazards::<Peer, Laws>("CRDTs and reconciliation", 20);
 }
 
 #[test]
@@ -302,7 +302,7 @@ fn replicas_that_lost_changes_converge_and_show_no_invented_stock() {
             ..Default::default()
         };
         for hazard in [Hazard::WipedDisk, Hazard::RolledBackDisk] {
-            crate::proof::withstands::<Peer, Laws>(hazard, 20, options);
+            crate::support::withstands::<Peer, Laws>(hazard, 20, options);
         }
     }
 }

@@ -4,7 +4,7 @@
 use clocks::Instant;
 use serde::de::DeserializeOwned;
 
-use crate::print::Print;
+use crate::fingerprint::Print;
 use crate::read;
 
 /// A node's durable state: numbered files, each a sequence of records.

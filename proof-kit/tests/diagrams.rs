@@ -1,4 +1,4 @@
-//! Diagrams of traces. `UPDATE=1 cargo test -p proof-kit --test all pictures` rewrites `lock.svg`;
+//! Diagrams of traces. `UPDATE=1 cargo test -p proof-kit --test all diagrams` rewrites `lock.svg`;
 //! check it by eye.
 
 use std::fs;
