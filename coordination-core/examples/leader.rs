@@ -57,7 +57,7 @@ pub(crate) fn run() -> Journal {
     let anna = anna.expect("the first one leads");
     journal
         .write(anna, "anna: begin")
-        .expect("nobody before her");
+        .expect("she has no predecessor");
 
     // Anna is paused. The others repeat their requests, and her lease expires.
     let mut told = Some(anna);

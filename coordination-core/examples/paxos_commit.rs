@@ -14,22 +14,22 @@ use coordination_core::commit::{Participant, Parties, Standing, Transaction, Vot
 use coordination_core::{Duration, Instant, Member, MemberSet};
 
 const PAYMENT: Transaction = Transaction(4711);
-const PATIENCE: Duration = Duration::from_millis(100);
+const TIMEOUT: Duration = Duration::from_millis(100);
 const BANKS: usize = 2;
 
 /// A coordinator and its simulated disk.
-struct Chair {
+struct Host {
     coordinator: Coordinator<4>,
-    medium: BTreeMap<Transaction, Memory>,
+    storage: BTreeMap<Transaction, Memory>,
 }
 
-impl Chair {
-    fn new(me: usize, chairs: usize) -> Self {
-        let all = MemberSet::first(chairs);
-        let coordinator = Coordinator::new(member(me), all, PATIENCE, me as u64);
+impl Host {
+    fn new(me: usize, paxos_nodes: usize) -> Self {
+        let all = MemberSet::first(paxos_nodes);
+        let coordinator = Coordinator::new(member(me), all, TIMEOUT, me as u64);
         Self {
             coordinator: coordinator.expect("it is one of them"),
-            medium: BTreeMap::new(),
+            storage: BTreeMap::new(),
         }
     }
 
@@ -37,12 +37,12 @@ impl Chair {
     fn serve(&mut self, now: Instant) {
         loop {
             if let Some(transaction) = self.coordinator.poll_fetch() {
-                let stored = self.medium.get(&transaction).copied();
+                let stored = self.storage.get(&transaction).copied();
                 self.coordinator.handle_fetched(now, transaction, stored);
             } else if let Some(record) = self.coordinator.poll_persist() {
                 match record {
-                    Record::Open(transaction, memory) => self.medium.insert(transaction, memory),
-                    Record::Over(transaction) => self.medium.remove(&transaction),
+                    Record::Open(transaction, memory) => self.storage.insert(transaction, memory),
+                    Record::Over(transaction) => self.storage.remove(&transaction),
                 };
                 self.coordinator.handle_persisted(now, record);
             } else {
@@ -54,16 +54,18 @@ impl Chair {
 
 /// The payment's status at both banks, ten seconds after the first coordinator has received
 /// `lives_for` messages and crashed.
-pub(crate) fn run(chairs: usize, lives_for: usize) -> [Option<Standing>; BANKS] {
+pub(crate) fn run(paxos_nodes: usize, lives_for: usize) -> [Option<Standing>; BANKS] {
     let mut now = Instant::ZERO;
     let until = now.saturating_add(Duration::from_secs(1));
-    let mut coordinators: Vec<_> = (0..chairs).map(|me| Chair::new(me, chairs)).collect();
-    let mut banks = [const { Participant::<4>::new(PATIENCE) }; BANKS];
-    let all: MemberSet = (chairs..chairs + BANKS).map(member).collect();
+    let mut coordinators: Vec<_> = (0..paxos_nodes)
+        .map(|me| Host::new(me, paxos_nodes))
+        .collect();
+    let mut banks = [const { Participant::<4>::new(TIMEOUT) }; BANKS];
+    let all: MemberSet = (paxos_nodes..paxos_nodes + BANKS).map(member).collect();
     for (index, bank) in banks.iter_mut().enumerate() {
         let parties = Parties {
-            coordinators: MemberSet::first(chairs),
-            participants: all.difference(MemberSet::single(member(chairs + index))),
+            coordinators: MemberSet::first(paxos_nodes),
+            participants: all.difference(MemberSet::single(member(paxos_nodes + index))),
         };
         bank.join(PAYMENT, parties, until).expect("room for one");
         bank.vote(PAYMENT, Vote::Yes).expect("the first vote");
@@ -73,10 +75,10 @@ pub(crate) fn run(chairs: usize, lives_for: usize) -> [Option<Standing>; BANKS] 
 
     let (mut heard, mut packets) = (0, VecDeque::new());
     for _ in 0..2_000 {
-        for (me, chair) in coordinators.iter_mut().enumerate() {
+        for (me, paxos_node) in coordinators.iter_mut().enumerate() {
             if me > 0 || heard <= lives_for {
-                chair.serve(now);
-                while let Some(it) = chair.coordinator.poll_transmit() {
+                paxos_node.serve(now);
+                while let Some(it) = paxos_node.coordinator.poll_transmit() {
                     packets.push_back((me, it.to, it.message));
                 }
             }
@@ -86,13 +88,13 @@ pub(crate) fn run(chairs: usize, lives_for: usize) -> [Option<Standing>; BANKS] 
                 bank.handle_persisted(now, promise);
             }
             while let Some(it) = bank.poll_transmit() {
-                packets.push_back((chairs + index, it.to, Message::Commit(it.message)));
+                packets.push_back((paxos_nodes + index, it.to, Message::Commit(it.message)));
             }
         }
         let Some((from, to, packet)) = packets.pop_front() else {
             now = now.saturating_add(Duration::from_millis(10));
-            for chair in &mut coordinators {
-                chair.coordinator.handle_timeout(now);
+            for paxos_node in &mut coordinators {
+                paxos_node.coordinator.handle_timeout(now);
             }
             banks.iter_mut().for_each(|bank| bank.handle_timeout(now));
             continue;
@@ -103,14 +105,14 @@ pub(crate) fn run(chairs: usize, lives_for: usize) -> [Option<Standing>; BANKS] 
             continue;
         }
         match packet {
-            Message::Commit(message) if to >= chairs => {
-                let bank = &mut banks[to - chairs];
+            Message::Commit(message) if to >= paxos_nodes => {
+                let bank = &mut banks[to - paxos_nodes];
                 bank.handle_message(from, PAYMENT, message)
-                    .expect("nobody lies");
+                    .expect("no node is Byzantine");
             }
             message => {
-                let chair = &mut coordinators[to].coordinator;
-                chair.handle_message(now, from, PAYMENT, message);
+                let paxos_node = &mut coordinators[to].coordinator;
+                paxos_node.handle_message(now, from, PAYMENT, message);
             }
         }
     }
@@ -122,10 +124,10 @@ fn member(index: usize) -> Member {
 }
 
 fn main() {
-    for chairs in [1, 3] {
-        println!("{chairs} coordinator(s). The first one crashes after");
+    for paxos_nodes in [1, 3] {
+        println!("{paxos_nodes} coordinator(s). The first one crashes after");
         for lives_for in 0..8 {
-            let [one, other] = run(chairs, lives_for).map(|standing| match standing {
+            let [one, other] = run(paxos_nodes, lives_for).map(|standing| match standing {
                 Some(Standing::Decided(decision)) => format!("{decision:?}"),
                 _ => "in doubt".into(),
             });

@@ -31,8 +31,8 @@
 //! # Which participant
 //!
 //! [`ResourceManager`] refuses work that arrives late or twice, for which it needs transaction
-//! numbers that increase. [`Participant`] takes any numbers and leaves that to the caller. Both send
-//! the same messages, so one transaction can have both.
+//! numbers that increase. [`Participant`] takes any numbers and leaves that to the caller. Both
+//! send the same messages, so one transaction can have both.
 //!
 //! # Operators
 //!
@@ -65,10 +65,10 @@
 //! [`three_phase`] commit needs no Paxos, but is unsafe under a network partition.
 
 mod coordinator;
-mod matter;
 mod participant;
 #[cfg(feature = "paxos")]
 pub mod paxos;
+mod state;
 pub mod three_phase;
 
 use core::fmt;

@@ -31,12 +31,13 @@
 //! A [`Barrier`] ensures the first three.
 //!
 //! - A repeated step runs once, and gets the same reply.
-//! - A compensation can overtake its step, after a timeout or a cancellation. It then has nothing to
-//!   undo and reports [`Outcome::Done`], and the step is refused when it comes.
-//! - A step that reports [`Outcome::NoEffect`] has had none, and no earlier attempt can still have one.
-//! - A saga, a station or a barrier cannot tell that its record was lost or replaced by an older one.
-//!   Keep the record with a checksum, and do not run on one that is damaged, lost or restored until
-//!   an operator has compared it with the services.
+//! - A compensation can overtake its step, after a timeout or a cancellation. It then has nothing
+//!   to undo and reports [`Outcome::Done`], and the step is refused when it comes.
+//! - A step that reports [`Outcome::NoEffect`] has had none, and no earlier attempt can still have
+//!   one.
+//! - A saga, a station or a barrier cannot tell that its record was lost or replaced by an older
+//!   one. Keep the record with a checksum, and do not run on one that is damaged, lost or restored
+//!   until an operator has compared it with the services.
 //! - One process at a time runs a saga or a station, and the transport keeps other clusters out.
 //!   Tasks and messages name neither.
 //!
@@ -180,8 +181,8 @@ impl Saga {
     /// [`Outcome::Unknown`].
     ///
     /// If the stored state names a step that is not among `steps`, the saga is
-    /// [`Stuck`](State::Stuck), also after a [`retry`](Self::retry). It gives out no task and leaves
-    /// the stored state as it is, so restore it again with the steps that it began with.
+    /// [`Stuck`](State::Stuck), also after a [`retry`](Self::retry). It gives out no task and
+    /// leaves the stored state as it is, so restore it again with the steps that it began with.
     #[must_use]
     pub const fn restore(steps: u16, stored: State) -> Self {
         Self {

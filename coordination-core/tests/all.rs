@@ -67,7 +67,7 @@ pub(crate) fn explore<S: Clone + Eq + Hash>(
 }
 
 /// Simulates `count` seeds. Every invariant must hold, and every coverage case must be reached.
-pub(crate) fn storms<P: Process, J: Judge<P>>(count: u64) {
+pub(crate) fn simulate<P: Process, J: Judge<P>>(count: u64) {
     let seeds = harness::fault_table::seeds(count);
     let report = run::<P, J>(&Word::Storms(seeds), &[]).unwrap_or_else(|found| panic!("{found}"));
     println!("{report}");
@@ -79,7 +79,7 @@ pub(crate) fn storms<P: Process, J: Judge<P>>(count: u64) {
 
 /// Checks that each invariant alone detects its injected fault.
 pub(crate) fn faults<P: Process, J: Judge<P>>() {
-    for law in invariants::<P, J>() {
+    for law in laws::<P, J>() {
         let is_seeded = law.seeded != Fault::None;
         assert!(
             !is_seeded || noticed::<P, J>(&law, 1_000).is_some(),

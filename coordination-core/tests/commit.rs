@@ -134,7 +134,7 @@ fn prepared_participant_voted_no_before_its_abort_was_stored() {
 /// Checks the cost table in the module's docs. Each participant writes once to prepare, and once
 /// for the outcome.
 #[test]
-fn rules_cost_what_they_say() {
+fn presumptions_cost_the_documented_messages_and_writes() {
     use Decision::{Abort, Commit};
     use Vote::{No, ReadOnly, Yes};
     let cases = [
@@ -173,7 +173,7 @@ fn rules_cost_what_they_say() {
 }
 
 #[test]
-fn what_blocks_says_so() {
+fn blocked_participants_report_that_they_are_in_doubt() {
     let mut group = Group::new(Presumption::Abort);
     group.begin([Vote::Yes; 2]);
     // The coordinator sends both `Prepare`s and crashes.
@@ -211,7 +211,7 @@ fn what_blocks_says_so() {
 }
 
 #[test]
-fn who_has_heard_the_outcome_tells_the_others() {
+fn a_participant_that_knows_the_outcome_tells_its_peers() {
     let mut group = Group::new(Presumption::Commit);
     group.begin([Vote::Yes; 2]);
     group.gone.insert(member(2));
@@ -274,7 +274,7 @@ fn a_participant_that_has_not_voted_frees_those_in_doubt() {
 }
 
 #[test]
-fn a_promise_is_stored_before_it_is_made() {
+fn a_yes_vote_is_stored_before_it_is_sent() {
     let mut one = Participant::<1>::new(ms(100));
     let parties = Parties {
         coordinators: MemberSet::single(member(0)),
@@ -319,7 +319,7 @@ fn a_promise_is_stored_before_it_is_made() {
 }
 
 #[test]
-fn what_is_refused_changes_nothing() {
+fn refused_calls_change_nothing() {
     let mut coordinator = Coordinator::<1>::new(Presumption::Abort, ms(100));
     let two = MemberSet::first(2);
     coordinator.begin(at(0), PAYMENT, two, LATE).unwrap();
@@ -365,7 +365,7 @@ mod paxos_commit;
 /// Wherever the first coordinator crashes, the banks can block with one coordinator but never with
 /// three.
 #[test]
-fn with_three_coordinators_nobody_waits_for_one() {
+fn one_crash_among_three_coordinators_blocks_no_participant() {
     let outcomes = |coordinators| {
         let outcomes = (0..20).map(move |lives_for| paxos_commit::run(coordinators, lives_for));
         outcomes.map(|[one, other]| match (one, other) {

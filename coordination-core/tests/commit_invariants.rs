@@ -44,7 +44,7 @@ pub(crate) enum Fact {
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Laws {
+pub(crate) struct Checker {
     decided: BTreeMap<Transaction, Decision>,
     refused: BTreeSet<Transaction>,
     answered: [u64; CLIENTS],
@@ -60,7 +60,7 @@ fn healthy<const COORDINATORS: usize>(group: &Group<'_, Peer<COORDINATORS>>) -> 
     participants.map(member).collect()
 }
 
-impl<const COORDINATORS: usize> Judge<Peer<COORDINATORS>> for Laws {
+impl<const COORDINATORS: usize> Judge<Peer<COORDINATORS>> for Checker {
     fn laws() -> Vec<Law> {
         vec![
             law(
@@ -70,7 +70,7 @@ impl<const COORDINATORS: usize> Judge<Peer<COORDINATORS>> for Laws {
             ),
             law(
                 "unanimous",
-                "what is committed was refused by nobody",
+                "no participant of a committed transaction voted no",
                 Fault::Own(HASTY),
             ),
             law(

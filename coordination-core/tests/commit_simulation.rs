@@ -13,7 +13,7 @@ use coordination_core::commit::{
 use proof_kit::search::small::Bounds;
 use proof_kit::*;
 
-use crate::commit_invariants::{Fact, HASTY, Laws, Request, Work};
+use crate::commit_invariants::{Checker, Fact, HASTY, Request, Work};
 use crate::commit_node::{Node, Protocol, Stored, TIMEOUT, member};
 
 /// A planted bug: a Paxos coordinator's storage reports every record as missing.
@@ -286,37 +286,40 @@ type Paxos = Peer<3>;
 
 #[test]
 fn two_phase_commit_responds_to_hazards_as_declared() {
-    crate::hazard_checks::check::<TwoPhase, Laws>("two-phase commit", 100);
+    crate::hazard_checks::check::<TwoPhase, Checker>("two-phase commit", 100);
 }
 
 #[test]
 fn paxos_commit_responds_to_hazards_as_declared() {
-    crate::hazard_checks::check::<Paxos, Laws>("Paxos Commit", 50);
+    crate::hazard_checks::check::<Paxos, Checker>("Paxos Commit", 50);
 }
 
 #[test]
-fn laws_of_commit_hold_in_storms() {
-    crate::storms::<TwoPhase, Laws>(1_000);
+fn two_phase_commit_keeps_its_invariants_in_simulation() {
+    crate::simulate::<TwoPhase, Checker>(1_000);
 }
 
 #[test]
-fn laws_of_commit_hold_wherever_a_member_crashes_while_it_writes() {
-    crate::crash_points::<TwoPhase, Laws>(20);
+fn two_phase_commit_keeps_its_invariants_at_every_crash_point() {
+    crate::crash_points::<TwoPhase, Checker>(20);
 }
 
 #[test]
-fn each_law_of_commit_notices_its_fault_alone() {
-    crate::faults::<TwoPhase, Laws>();
+fn each_two_phase_commit_invariant_detects_its_fault_alone() {
+    crate::faults::<TwoPhase, Checker>();
     // A node that decides before that is stored, or stores nothing, is noticed too.
     for seeded in [Fault::ReportsEarly, Fault::LosesWrites] {
         let law = law("one-decision", "", seeded);
-        assert!(noticed::<TwoPhase, Laws>(&law, 1_000).is_some(), "{law:?}");
+        assert!(
+            noticed::<TwoPhase, Checker>(&law, 1_000).is_some(),
+            "{law:?}"
+        );
     }
 }
 
 /// One transaction, every order of events, two crashes. Timers fire at any moment.
 #[test]
-fn laws_of_commit_hold_in_every_state_of_small_worlds() {
+fn two_phase_commit_passes_model_checking() {
     for (name, presumption) in [
         ("nothing", Presumption::Nothing),
         ("abort", Presumption::Abort),
@@ -334,23 +337,23 @@ fn laws_of_commit_hold_in_every_state_of_small_worlds() {
             is_reduced: true,
             ..Bounds::default()
         };
-        crate::search::<TwoPhase, Laws>(name, (3, Protocol::TwoPhase(presumption)), bounds);
+        crate::search::<TwoPhase, Checker>(name, (3, Protocol::TwoPhase(presumption)), bounds);
     }
 }
 
 #[test]
-fn laws_of_commit_hold_where_coordinators_agree_by_paxos() {
-    crate::storms::<Paxos, Laws>(300);
+fn paxos_commit_keeps_its_invariants_in_simulation() {
+    crate::simulate::<Paxos, Checker>(300);
 }
 
 #[test]
-fn each_law_notices_its_fault_where_coordinators_agree() {
-    crate::faults::<Paxos, Laws>();
+fn each_paxos_commit_invariant_detects_its_fault_alone() {
+    crate::faults::<Paxos, Checker>();
     let law = law("one-decision", "", Fault::Own(UNREAD));
-    assert!(noticed::<Paxos, Laws>(&law, 1_000).is_some(), "{law:?}");
+    assert!(noticed::<Paxos, Checker>(&law, 1_000).is_some(), "{law:?}");
 }
 
 #[test]
-fn laws_of_commit_hold_wherever_one_of_several_coordinators_crashes() {
-    crate::crash_points::<Paxos, Laws>(3);
+fn paxos_commit_keeps_its_invariants_at_every_crash_point() {
+    crate::crash_points::<Paxos, Checker>(3);
 }

@@ -40,7 +40,7 @@ struct State {
     /// The edges as the awaited processes see them.
     open: BTreeSet<Edge>,
     /// Every cycle that ever existed, starting at its highest member.
-    circles: BTreeSet<Vec<(usize, u32)>>,
+    cycles: BTreeSet<Vec<(usize, u32)>>,
     /// The number of waits that may still begin.
     begins: u8,
     /// The number of waits that may still end, by withdrawal or by a grant.
@@ -60,7 +60,7 @@ impl State {
             wires: Vec::new(),
             waits: BTreeSet::new(),
             open: BTreeSet::new(),
-            circles: BTreeSet::new(),
+            cycles: BTreeSet::new(),
             begins,
             ends: 1,
             // Only the highest member's probe can return.
@@ -78,13 +78,13 @@ impl State {
     fn present(&self) -> BTreeSet<Vec<(usize, u32)>> {
         let edges: Vec<&Edge> = self.waits.intersection(&self.open).collect();
         let mut paths: Vec<Vec<&Edge>> = edges.iter().map(|edge| vec![*edge]).collect();
-        let mut circles = BTreeSet::new();
+        let mut cycles = BTreeSet::new();
         while let Some(path) = paths.pop() {
             let (first, last) = (path[0], path[path.len() - 1]);
             if last.1 == first.0 {
                 let is_highest = path.iter().all(|edge| edge.0 <= first.0);
-                let circle = path.iter().map(|edge| (edge.0, edge.2)).collect();
-                circles.extend(is_highest.then_some(circle));
+                let cycle = path.iter().map(|edge| (edge.0, edge.2)).collect();
+                cycles.extend(is_highest.then_some(cycle));
                 continue;
             }
             for next in edges.iter().filter(|edge| edge.0 == last.1) {
@@ -93,7 +93,7 @@ impl State {
                 }
             }
         }
-        circles
+        cycles
     }
 
     fn deliver(&mut self, place: usize) {
@@ -120,24 +120,24 @@ impl State {
 
     /// Polls the detectors, and checks their reports.
     fn look(mut self, flaw: Flaw) -> Result<(Self, usize), String> {
-        self.circles.extend(self.present());
+        self.cycles.extend(self.present());
         let mut reports = 0;
         for me in 0..MEMBERS {
-            let mut circles = Vec::new();
+            let mut cycles = Vec::new();
             while let Some((to, probe)) = self.detectors[me].poll_probe() {
                 let is_back = probe.round == Round::Second && probe.path[0].member == member(me);
                 if flaw == Flaw::OneRound && is_back {
-                    circles.push(probe.path.clone());
+                    cycles.push(probe.path.clone());
                 }
                 self.wires.push((me, to.index(), Packet::Probe(probe)));
             }
-            circles.extend(self.detectors[me].poll_deadlock());
-            for circle in circles {
+            cycles.extend(self.detectors[me].poll_deadlock());
+            for cycle in cycles {
                 reports += 1;
-                let circle = circle
+                let cycle = cycle
                     .iter()
                     .map(|Wait { member, number }| (member.index(), *number));
-                if !self.circles.contains(&circle.collect::<Vec<_>>()) {
+                if !self.cycles.contains(&cycle.collect::<Vec<_>>()) {
                     return Err("a phantom is reported".into());
                 }
             }
@@ -147,7 +147,7 @@ impl State {
 
     /// Checks that a lasting cycle is reported by one of its members, once per round of timeouts.
     fn is_found(&self) -> Result<(), String> {
-        let circles = self.present();
+        let cycles = self.present();
         let mut state = self.clone();
         let mut reports = 0;
         for me in 0..MEMBERS {
@@ -161,9 +161,9 @@ impl State {
                 state.deliver(0);
             }
         }
-        match reports == circles.len() {
+        match reports == cycles.len() {
             true => Ok(()),
-            false => Err(format!("{reports} reports of {} circles", circles.len())),
+            false => Err(format!("{reports} reports of {} circles", cycles.len())),
         }
     }
 }
@@ -222,7 +222,7 @@ fn next(state: &State, flaw: Flaw) -> Result<Vec<State>, String> {
 }
 
 #[test]
-fn each_circle_is_reported_once_and_phantoms_never() {
+fn each_cycle_is_reported_once_and_phantoms_never() {
     let states = explore(State::new(3), |state| next(state, Flaw::None)).unwrap();
     println!("{states} states");
     assert!(states > 10_000, "{states}");
@@ -235,7 +235,7 @@ fn a_probe_that_goes_round_once_reports_phantoms() {
 }
 
 #[test]
-fn the_highest_member_of_a_circle_gives_up() {
+fn the_highest_member_of_a_cycle_reports_it() {
     let mut state = State::new(0);
     for me in 0..MEMBERS {
         state.begin(me, (me + 1) % MEMBERS);
@@ -258,17 +258,17 @@ fn the_highest_member_of_a_circle_gives_up() {
             if let Packet::Probe(probe) = packet {
                 state.detectors[to].handle_probe(probe);
             }
-            if let Some(circle) = state.detectors[to].poll_deadlock() {
-                assert_eq!((to, circle.len()), (2, MEMBERS));
+            if let Some(cycle) = state.detectors[to].poll_deadlock() {
+                assert_eq!((to, cycle.len()), (2, MEMBERS));
                 return;
             }
         }
     }
-    panic!("nobody has found it");
+    panic!("the cycle was not detected");
 }
 
 #[test]
-fn a_late_copy_of_a_request_keeps_nobody_waiting() {
+fn a_late_duplicate_request_reopens_no_wait() {
     let first = |number| Probe {
         round: Round::First,
         path: [Wait {
@@ -291,7 +291,7 @@ fn a_late_copy_of_a_request_keeps_nobody_waiting() {
 
 /// Under either rule, the waits that are allowed can form no cycle.
 #[test]
-fn prevention_lets_nobody_wait_in_a_circle() {
+fn prevention_allows_no_wait_cycle() {
     const AGES: u32 = 5;
     let rules: [fn(&u32, &u32) -> bool; 2] = [
         |asks, holds| wait_die(asks, holds) == WaitDie::Wait,
@@ -306,7 +306,7 @@ fn prevention_lets_nobody_wait_in_a_circle() {
         assert_eq!(
             reach.len() as u32,
             AGES * (AGES - 1) / 2,
-            "somebody may wait"
+            "one of each pair may wait"
         );
         for _ in 0..AGES {
             let further = reach.iter().flat_map(|(from, over)| {

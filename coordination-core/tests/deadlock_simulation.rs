@@ -318,7 +318,7 @@ type All = (Invariants, Timely);
 
 #[test]
 fn every_deadlock_ends_with_few_probes_and_without_phantoms() {
-    crate::storms::<Peer, All>(300);
+    crate::simulate::<Peer, All>(300);
     crate::faults::<Peer, All>();
 }
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::hazard_checks::{self, Timely, timeout_with};
 use crate::ms;
 
-const PATIENCE: Duration = ms(100);
+const TIMEOUT: Duration = ms(100);
 /// A planted bug: a ring member takes a bid for an announcement.
 const CREDULOUS: &str = "credulous";
 
@@ -65,12 +65,12 @@ impl Peer {
 }
 
 /// A member leads, with this token.
-type Reign = Token;
+type Leadership = Token;
 
 impl Process for Peer {
     type Plan = Kind;
     type Wish = Member;
-    type Fact = Reign;
+    type Fact = Leadership;
 
     fn plan(chance: &mut Random) -> (usize, Kind) {
         (2 + chance.index(4), chance.pick(&[Kind::Bully, Kind::Ring]))
@@ -100,9 +100,9 @@ impl Process for Peer {
         );
         let stored = seat.disk.last(0);
         let machine = match seat.plan {
-            Kind::Bully => Machine::Bully(Bully::restore(seat.now, me, members, stored, PATIENCE)),
+            Kind::Bully => Machine::Bully(Bully::restore(seat.now, me, members, stored, TIMEOUT)),
             Kind::Ring => {
-                let patience = PATIENCE.saturating_mul(2);
+                let patience = TIMEOUT.saturating_mul(2);
                 Machine::Ring(Ring::restore(seat.now, me, members, stored, patience))
             }
         };
@@ -117,7 +117,7 @@ impl Process for Peer {
         }
     }
 
-    fn handle(&mut self, now: Instant, input: Input<'_, Member>, out: &mut Out<Reign>) {
+    fn handle(&mut self, now: Instant, input: Input<'_, Member>, out: &mut Out<Leadership>) {
         if let Input::Wish(removed) = input {
             self.removed = Some(*removed);
             if let Machine::Ring(ring) = &mut self.machine {
@@ -204,12 +204,12 @@ impl Process for Peer {
 }
 
 #[derive(Clone, Default, Hash)]
-struct Laws {
+struct Checker {
     tokens: BTreeSet<Token>,
     removed: Option<Member>,
 }
 
-impl Judge<Peer> for Laws {
+impl Judge<Peer> for Checker {
     fn laws() -> Vec<Law> {
         vec![
             law(
@@ -301,18 +301,21 @@ impl Judge<Peer> for OneLeader {
 
 #[test]
 fn elections_end_and_no_token_is_used_twice() {
-    crate::storms::<Peer, (Laws, Timely)>(1_000);
-    crate::faults::<Peer, (Laws, Timely)>();
+    crate::simulate::<Peer, (Checker, Timely)>(1_000);
+    crate::faults::<Peer, (Checker, Timely)>();
 }
 
 #[test]
 fn elections_respond_to_hazards_as_declared() {
-    hazard_checks::check::<Peer, (Laws, Timely)>("Bully and ring elections", 400);
-    hazard_checks::each_plan_needs_the_duties::<Peer, (Laws, Timely)>(&[Kind::Bully, Kind::Ring]);
+    hazard_checks::check::<Peer, (Checker, Timely)>("Bully and ring elections", 400);
+    hazard_checks::each_plan_needs_the_duties::<Peer, (Checker, Timely)>(&[
+        Kind::Bully,
+        Kind::Ring,
+    ]);
 }
 
 #[test]
-fn storms_find_two_leaders() {
+fn simulation_finds_two_leaders() {
     let law = OneLeader::laws()[0];
     assert!(noticed::<Peer, OneLeader>(&law, 100).is_some());
 }
@@ -340,7 +343,7 @@ fn run(members: &mut [Bully], cut: MemberSet, now: &mut Instant) {
 fn bully_must_fail_under_partition_and_a_fence_makes_it_harmless() {
     let mut now = Instant::ZERO;
     let all = MemberSet::first(3);
-    let member = |me| Bully::restore(now, Member::new(me).unwrap(), all, None, PATIENCE);
+    let member = |me| Bully::restore(now, Member::new(me).unwrap(), all, None, TIMEOUT);
     let mut members = [0, 1, 2].map(member);
     run(&mut members, MemberSet::EMPTY, &mut now);
     let leader = members[0].leader().unwrap();
@@ -377,9 +380,9 @@ fn a_ring_elects_the_highest_with_few_messages() {
     const MEMBERS: usize = 8;
     let mut now = Instant::ZERO;
     let all = MemberSet::first(MEMBERS);
-    let member = |me| Ring::restore(now, Member::new(me).unwrap(), all, None, PATIENCE);
+    let member = |me| Ring::restore(now, Member::new(me).unwrap(), all, None, TIMEOUT);
     let mut members: [Ring; MEMBERS] = core::array::from_fn(member);
-    now = now.saturating_add(PATIENCE);
+    now = now.saturating_add(TIMEOUT);
     members[3].handle_timeout(now);
     let mut messages = 0;
     loop {

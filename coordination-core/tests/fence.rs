@@ -20,7 +20,7 @@ fn enter(fence: &mut Fence, token: Token) -> bool {
 }
 
 #[test]
-fn nobody_passes_before_the_token_is_stored() {
+fn a_new_token_is_admitted_only_once_it_is_stored() {
     let mut fence = Fence::restore(Mark::BLANK);
     assert!(enter(&mut fence, exclusive(4)));
     let Err(Refused::Unstored(mark)) = fence.admit(exclusive(5)) else {
@@ -39,13 +39,13 @@ fn nobody_passes_before_the_token_is_stored() {
 #[test]
 fn the_latest_write_has_the_greatest_token() {
     let mut fence = Fence::restore(Mark::BLANK);
-    let mut medium = Mark::BLANK;
+    let mut storage = Mark::BLANK;
     for token in [exclusive(6), exclusive(5), shared(7), shared(6)] {
         if let Err(Refused::Unstored(mark)) = fence.admit(token) {
-            medium = mark;
+            storage = mark;
         }
     }
-    let mut fence = Fence::restore(medium);
+    let mut fence = Fence::restore(storage);
     assert_eq!(fence.admit(shared(7)), Ok(()));
     assert!(matches!(
         fence.admit(exclusive(6)),
@@ -55,7 +55,7 @@ fn the_latest_write_has_the_greatest_token() {
 }
 
 #[test]
-fn a_writer_ends_the_time_of_all_readers_before() {
+fn an_exclusive_token_fences_all_earlier_shared_ones() {
     let mut fence = Fence::restore(Mark::BLANK);
     assert!(enter(&mut fence, exclusive(1)));
     // Readers come in any order.
@@ -70,7 +70,7 @@ fn a_writer_ends_the_time_of_all_readers_before() {
 proptest! {
     /// Once an exclusive holder has passed, no earlier holder passes.
     #[test]
-    fn nobody_passes_after_a_successor(tokens in prop::collection::vec((1..12u64, any::<bool>()), 0..40)) {
+    fn no_holder_passes_after_its_successor(tokens in prop::collection::vec((1..12u64, any::<bool>()), 0..40)) {
         let mut fence = Fence::restore(Mark::BLANK);
         let mut passed: Vec<Token> = Vec::new();
         for (number, is_shared) in tokens {

@@ -3,7 +3,7 @@
 use golden::coordination::check;
 
 #[test]
-fn locks_and_payments_go_in_the_same_way_everywhere() {
+fn locks_and_commit_match_the_golden_vectors() {
     assert_eq!(check(false), Ok(()));
     assert!(check(true).is_err());
 }

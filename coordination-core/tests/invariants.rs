@@ -17,7 +17,7 @@ use proptest::prelude::*;
 
 use crate::ms;
 
-const PATIENCE: Duration = ms(10);
+const TIMEOUT: Duration = ms(10);
 const TRANSACTIONS: usize = 3;
 
 /// One machine of each kind. All get the same random inputs.
@@ -26,14 +26,14 @@ struct Machines {
     now: Instant,
     table: Table<u8, 4>,
     coordinator: Coordinator<TRANSACTIONS>,
-    chair: paxos::Coordinator<TRANSACTIONS>,
+    paxos_node: paxos::Coordinator<TRANSACTIONS>,
     participant: Participant<TRANSACTIONS>,
     station: Station,
     bully: Bully,
     ring: Ring,
     detector: Detector<4>,
     /// The most messages sent after one call.
-    loudest: usize,
+    sent_max: usize,
 }
 
 impl Machines {
@@ -42,14 +42,14 @@ impl Machines {
         Self {
             now,
             table: Table::new(),
-            coordinator: Coordinator::new(Presumption::Nothing, PATIENCE),
-            chair: paxos::Coordinator::new(me, all, PATIENCE, 1).unwrap(),
-            participant: Participant::new(PATIENCE),
-            station: Station::restore(now, Place::Inner, State::Idle, PATIENCE),
-            bully: Bully::restore(now, me, all, None, PATIENCE),
-            ring: Ring::restore(now, me, all, None, PATIENCE),
-            detector: Detector::new(me, 0, PATIENCE),
-            loudest: 0,
+            coordinator: Coordinator::new(Presumption::Nothing, TIMEOUT),
+            paxos_node: paxos::Coordinator::new(me, all, TIMEOUT, 1).unwrap(),
+            participant: Participant::new(TIMEOUT),
+            station: Station::restore(now, Place::Inner, State::Idle, TIMEOUT),
+            bully: Bully::restore(now, me, all, None, TIMEOUT),
+            ring: Ring::restore(now, me, all, None, TIMEOUT),
+            detector: Detector::new(me, 0, TIMEOUT),
+            sent_max: 0,
         }
     }
 
@@ -120,11 +120,11 @@ impl Machines {
             15 => self.station.retry().is_err(),
             16 => {
                 let participants = MemberSet::from_bits(number % 16);
-                self.chair
+                self.paxos_node
                     .begin(now, transaction, participants, until)
                     .is_err()
             }
-            17 => self.chair.abort(now, transaction).is_err(),
+            17 => self.paxos_node.abort(now, transaction).is_err(),
             18 => {
                 let messages = [
                     paxos::Message::Commit(Message::Voted(Vote::Yes)),
@@ -133,7 +133,8 @@ impl Machines {
                     paxos::Message::Over(Decision::Abort),
                 ];
                 let message = messages[usize::from(who / 64)];
-                self.chair.handle_message(now, from, transaction, message);
+                self.paxos_node
+                    .handle_message(now, from, transaction, message);
                 false
             }
             11 => {
@@ -165,7 +166,7 @@ impl Machines {
     fn handle_timeout(&mut self, now: Instant) {
         self.table.handle_time(Stamp { term: 0, at: now });
         self.coordinator.handle_timeout(now);
-        self.chair.handle_timeout(now);
+        self.paxos_node.handle_timeout(now);
         self.participant.handle_timeout(now);
         self.station.handle_timeout(now);
         self.bully.handle_timeout(now);
@@ -182,11 +183,11 @@ impl Machines {
             while let Some(record) = self.coordinator.poll_persist() {
                 self.coordinator.handle_persisted(now, record);
             }
-            while let Some(transaction) = self.chair.poll_fetch() {
-                self.chair.handle_fetched(now, transaction, None);
+            while let Some(transaction) = self.paxos_node.poll_fetch() {
+                self.paxos_node.handle_fetched(now, transaction, None);
             }
-            while let Some(record) = self.chair.poll_persist() {
-                self.chair.handle_persisted(now, record);
+            while let Some(record) = self.paxos_node.poll_persist() {
+                self.paxos_node.handle_persisted(now, record);
             }
             while let Some(promise) = self.participant.poll_persist() {
                 self.participant.handle_persisted(now, promise);
@@ -205,14 +206,14 @@ impl Machines {
                 self.ring.handle_persisted(bid);
             }
             said += usize::from(self.coordinator.poll_transmit().is_some());
-            said += usize::from(self.chair.poll_transmit().is_some());
+            said += usize::from(self.paxos_node.poll_transmit().is_some());
             said += usize::from(self.participant.poll_transmit().is_some());
             said += usize::from(self.station.poll_transmit().is_some());
             said += usize::from(self.bully.poll_transmit().is_some());
             said += usize::from(self.ring.poll_transmit().is_some());
             said += usize::from(self.detector.poll_probe().is_some());
             if said == before {
-                self.loudest = self.loudest.max(said);
+                self.sent_max = self.sent_max.max(said);
                 return;
             }
         }
@@ -223,7 +224,7 @@ impl Machines {
         [
             self.table.poll_timeout(0),
             self.coordinator.poll_timeout(),
-            self.chair.poll_timeout(),
+            self.paxos_node.poll_timeout(),
             self.participant.poll_timeout(),
             self.station.poll_timeout(),
             self.bully.poll_timeout(),
@@ -295,6 +296,6 @@ proptest! {
     #[test]
     fn bounded_work(steps in steps()) {
         let most = 2 * (TRANSACTIONS * 8 + 1) + 20;
-        prop_assert!(Machines::after(&steps).loudest <= most);
+        prop_assert!(Machines::after(&steps).sent_max <= most);
     }
 }

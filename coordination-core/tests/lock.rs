@@ -93,7 +93,7 @@ fn clocks_of_two_leaders_are_never_compared() {
 }
 
 #[test]
-fn who_waits_and_vanishes_gets_no_turn() {
+fn an_expired_waiter_is_not_granted_the_lock() {
     let mut table = Table::<u8, 4>::new();
     table.handle_time(stamp(0));
     let _ = table.acquire(0, ANNA, Mode::Exclusive, TIME);
@@ -130,7 +130,7 @@ fn writers_are_not_starved_by_readers() {
 }
 
 #[test]
-fn a_counted_lock_has_so_many_holders() {
+fn a_counted_lock_keeps_its_limit() {
     let mut table = Table::<u8, 8>::new();
     let claims = [4, 5, 6, 7].map(|owner| {
         let standing = table.acquire(0, Owner(owner), Mode::Counted(3), TIME);
@@ -163,7 +163,7 @@ fn a_late_release_does_not_free_the_next_grant() {
 }
 
 #[test]
-fn who_withdraws_too_late_is_told_what_to_release() {
+fn a_late_withdrawal_returns_the_token_to_release() {
     let mut table = Table::<u8, 4>::new();
     let anna = granted(table.acquire(0, ANNA, Mode::Exclusive, TIME).unwrap());
     let _ = table.acquire(0, BEN, Mode::Exclusive, TIME);
@@ -194,7 +194,7 @@ fn a_refused_claim_changes_nothing() {
 }
 
 #[test]
-fn a_lease_ends_before_the_table_lends_again() {
+fn a_lease_ends_before_the_table_grants_again() {
     let grant = |time| Grant {
         lock: 0,
         owner: ANNA,
@@ -208,7 +208,7 @@ fn a_lease_ends_before_the_table_lends_again() {
         let shown = u128::from(lease.until().as_micros());
         let holder_ends = shown * 1_000_000 * (1_000_000 + drift);
         let table_ends = u128::from(time) * 1_000 * 1_000_000 * (1_000_000 - drift);
-        assert!(holder_ends <= table_ends, "{time} ms, {drift} millionths");
+        assert!(holder_ends <= table_ends, "{time} ms, {drift} ppm");
     }
     let mut lease = Lease::new(&grant(ms(100)), at(50), 0);
     assert_eq!(lease.until(), Instant::from_micros(149_999));

@@ -56,7 +56,7 @@ impl Locks {
 }
 
 #[test]
-fn a_late_copy_of_a_wish_takes_no_lock() {
+fn a_late_duplicate_request_takes_no_lock() {
     let mut locks = Locks::default();
     let session = locks
         .sessions

@@ -55,7 +55,7 @@ enum Fact {
 
 #[derive(Clone)]
 enum Role {
-    Keeper {
+    Server {
         table: Table<u8, 4>,
         stamper: Stamper,
         term: u64,
@@ -85,7 +85,7 @@ struct Peer {
 
 impl Peer {
     fn keep(&mut self, now: Instant, input: &Input<'_, ()>, out: &mut Out<Fact>) {
-        let Role::Keeper {
+        let Role::Server {
             table,
             stamper,
             term,
@@ -247,7 +247,7 @@ impl Process for Peer {
 
     fn start(seat: Seat<'_, ()>) -> Self {
         let role = match seat.me {
-            0 => Role::Keeper {
+            0 => Role::Server {
                 table: seat.disk.last(0).unwrap_or_default(),
                 stamper: Stamper::new(seat.now),
                 term: seat.seed,
@@ -280,7 +280,7 @@ impl Process for Peer {
 
     fn poll_timeout(&self) -> Option<Instant> {
         let timeout = match &self.role {
-            Role::Keeper {
+            Role::Server {
                 table,
                 stamper,
                 term,
@@ -294,7 +294,7 @@ impl Process for Peer {
 
     fn print(&self, print: &mut Print<'_>) {
         match &self.role {
-            Role::Keeper {
+            Role::Server {
                 table,
                 stamper,
                 term,
@@ -318,7 +318,7 @@ impl Process for Peer {
 }
 
 #[derive(Clone, Default, Hash)]
-struct Laws {
+struct Checker {
     lent: BTreeMap<Token, Owner>,
     taken: Option<Token>,
     /// The members that have held the lock since the faults stopped.
@@ -327,7 +327,7 @@ struct Laws {
     writes: [u64; PLACES],
 }
 
-impl Judge<Peer> for Laws {
+impl Judge<Peer> for Checker {
     fn laws() -> Vec<Law> {
         vec![
             law(
@@ -342,7 +342,7 @@ impl Judge<Peer> for Laws {
             ),
             law(
                 "fenced",
-                "after a holder has written, nobody writes who had the lock before",
+                "after a holder has written, no earlier holder writes",
                 Fault::Own(UNFENCED),
             ),
             law(
@@ -414,18 +414,18 @@ impl Judge<Peer> for Laws {
 }
 
 #[test]
-fn laws_of_locks_hold_in_storms() {
-    crate::storms::<Peer, (Laws, Timely)>(1_000);
+fn locks_keep_their_invariants_in_simulation() {
+    crate::simulate::<Peer, (Checker, Timely)>(1_000);
 }
 
 #[test]
-fn each_law_of_locks_notices_its_fault_alone() {
-    crate::faults::<Peer, (Laws, Timely)>();
+fn each_lock_invariant_detects_its_fault_alone() {
+    crate::faults::<Peer, (Checker, Timely)>();
 }
 
 #[test]
 fn locks_respond_to_hazards_as_declared() {
-    hazard_checks::check::<Peer, (Laws, Timely)>("locks (with `Stamper`) and fences", 150);
+    hazard_checks::check::<Peer, (Checker, Timely)>("locks (with `Stamper`) and fences", 150);
 }
 
 /// The table's own violations come first in most runs, so this looks at the fence alone.
@@ -440,7 +440,7 @@ fn a_fence_needs_its_mark_too() {
         Hazard::RolledBackDisk,
         Hazard::DuplicateId,
     ] {
-        let run = |seed| hazard::run::<Peer, (Laws, Timely)>(hazard, seed, options).breach;
+        let run = |seed| hazard::run::<Peer, (Checker, Timely)>(hazard, seed, options).breach;
         assert!((1..2_000).find_map(run).is_some(), "{hazard:?}");
     }
 }
@@ -457,7 +457,7 @@ fn no_two_use_the_resource_in_a_hundred_million_events() {
     for options in [Options::default(), any_clocks] {
         let (mut events, mut seed) = (0, 0);
         while events < 100_000_000 {
-            let history = storm::run::<Peer, (Laws, Timely)>(seed, options);
+            let history = storm::run::<Peer, (Checker, Timely)>(seed, options);
             assert!(
                 history.breach.is_none(),
                 "seed {seed}: {:?}",

@@ -9,7 +9,7 @@ use coordination_core::{Instant, Member, MemberSet};
 use crate::ms;
 
 const NOW: Instant = Instant::ZERO;
-const CHAIRS: MemberSet = MemberSet::from_bits(0b111);
+const COORDINATORS: MemberSet = MemberSet::from_bits(0b111);
 
 fn member(index: usize) -> Member {
     Member::new(index).unwrap()
@@ -17,31 +17,33 @@ fn member(index: usize) -> Member {
 
 /// Three coordinators with room for one transaction each, and what the only participant was told.
 struct Group {
-    chairs: Vec<(Coordinator<1>, BTreeMap<Transaction, Memory>)>,
+    paxos_nodes: Vec<(Coordinator<1>, BTreeMap<Transaction, Memory>)>,
     told: BTreeMap<Transaction, Decision>,
 }
 
 impl Group {
     fn new() -> Self {
-        let chair = |me| Coordinator::new(me, CHAIRS, ms(100), 1).unwrap();
-        let chairs = CHAIRS.iter().map(|me| (chair(me), BTreeMap::new()));
+        let paxos_node = |me| Coordinator::new(me, COORDINATORS, ms(100), 1).unwrap();
+        let paxos_nodes = COORDINATORS
+            .iter()
+            .map(|me| (paxos_node(me), BTreeMap::new()));
         Self {
-            chairs: chairs.collect(),
+            paxos_nodes: paxos_nodes.collect(),
             told: BTreeMap::new(),
         }
     }
 
     /// The participant sends a message to a coordinator.
     fn say(&mut self, to: usize, transaction: u64, message: commit::Message) {
-        let (chair, _) = &mut self.chairs[to];
+        let (paxos_node, _) = &mut self.paxos_nodes[to];
         let message = Message::Commit(message);
-        chair.handle_message(NOW, member(3), Transaction(transaction), message);
+        paxos_node.handle_message(NOW, member(3), Transaction(transaction), message);
     }
 
     /// A coordinator begins a transaction, and the participant votes yes.
     fn begin(&mut self, at: usize, transaction: u64) {
-        let ((chair, _), bank) = (&mut self.chairs[at], MemberSet::single(member(3)));
-        let begun = chair.begin(NOW, Transaction(transaction), bank, Instant::MAX);
+        let ((paxos_node, _), bank) = (&mut self.paxos_nodes[at], MemberSet::single(member(3)));
+        let begun = paxos_node.begin(NOW, Transaction(transaction), bank, Instant::MAX);
         assert_eq!(begun, Ok(()));
         self.say(at, transaction, commit::Message::Voted(Vote::Yes));
     }
@@ -50,21 +52,21 @@ impl Group {
     fn settle(&mut self) {
         for round in 0..100 {
             let now = crate::at(round * 20);
-            for me in CHAIRS {
-                let (chair, medium) = &mut self.chairs[me.index()];
-                chair.handle_timeout(now);
-                while let Some(it) = chair.poll_fetch() {
-                    chair.handle_fetched(now, it, medium.get(&it).copied());
+            for me in COORDINATORS {
+                let (paxos_node, storage) = &mut self.paxos_nodes[me.index()];
+                paxos_node.handle_timeout(now);
+                while let Some(it) = paxos_node.poll_fetch() {
+                    paxos_node.handle_fetched(now, it, storage.get(&it).copied());
                 }
-                while let Some(record) = chair.poll_persist() {
+                while let Some(record) = paxos_node.poll_persist() {
                     match record {
-                        Record::Open(it, memory) => medium.insert(it, memory),
-                        Record::Over(it) => medium.remove(&it),
+                        Record::Open(it, memory) => storage.insert(it, memory),
+                        Record::Over(it) => storage.remove(&it),
                     };
-                    chair.handle_persisted(now, record);
+                    paxos_node.handle_persisted(now, record);
                 }
-                while let Some(it) = self.chairs[me.index()].0.poll_transmit() {
-                    if let Some((other, _)) = self.chairs.get_mut(it.to.index()) {
+                while let Some(it) = self.paxos_nodes[me.index()].0.poll_transmit() {
+                    if let Some((other, _)) = self.paxos_nodes.get_mut(it.to.index()) {
                         other.handle_message(now, me, it.transaction, it.message);
                     } else if let Message::Commit(commit::Message::Decided { decision, .. }) =
                         it.message
@@ -77,7 +79,7 @@ impl Group {
     }
 
     fn records(&self) -> Vec<usize> {
-        self.chairs.iter().map(|(_, it)| it.len()).collect()
+        self.paxos_nodes.iter().map(|(_, it)| it.len()).collect()
     }
 }
 
@@ -121,7 +123,7 @@ fn choice_that_has_left_ram_is_read_back() {
         group.settle();
         assert_eq!(group.told[&Transaction(unknown)], Decision::Abort);
     }
-    group.chairs[0].0 = Coordinator::new(member(0), CHAIRS, ms(100), 2).unwrap();
+    group.paxos_nodes[0].0 = Coordinator::new(member(0), COORDINATORS, ms(100), 2).unwrap();
     group.told.clear();
     group.say(2, 0, commit::Message::Inquire);
     group.settle();
@@ -130,16 +132,16 @@ fn choice_that_has_left_ram_is_read_back() {
 
 #[test]
 fn participant_cannot_end_a_choice() {
-    let (mut chair, _) = Group::new().chairs.remove(0);
-    let before = chair.clone();
+    let (mut paxos_node, _) = Group::new().paxos_nodes.remove(0);
+    let before = paxos_node.clone();
     let over = Message::Over(Decision::Abort);
-    chair.handle_message(NOW, member(3), Transaction(1), over);
-    assert_eq!(chair, before);
+    paxos_node.handle_message(NOW, member(3), Transaction(1), over);
+    assert_eq!(paxos_node, before);
 }
 
 #[test]
 fn coordinator_has_to_be_among_the_coordinators() {
-    for coordinators in [CHAIRS, MemberSet::EMPTY] {
+    for coordinators in [COORDINATORS, MemberSet::EMPTY] {
         let made = Coordinator::<1>::new(member(3), coordinators, ms(100), 1);
         assert_eq!(made, Err(ConfigError::Stranger));
     }
@@ -148,13 +150,13 @@ fn coordinator_has_to_be_among_the_coordinators() {
 /// With timers they would ask each other about transactions that are long over.
 #[test]
 fn coordinator_that_only_helps_has_no_timer() {
-    let (mut chair, _) = Group::new().chairs.remove(0);
+    let (mut paxos_node, _) = Group::new().paxos_nodes.remove(0);
     let ballot = paxos_core::Ballot::first(paxos_core::Epoch::FIRST, member(1));
     let prepare = Message::Agree(paxos_core::synod::Message::Prepare { ballot });
-    chair.handle_message(NOW, member(1), Transaction(1), prepare);
-    chair.handle_fetched(NOW, Transaction(1), None);
-    assert!(chair.poll_persist().is_some());
-    assert_eq!(chair.poll_timeout(), None);
+    paxos_node.handle_message(NOW, member(1), Transaction(1), prepare);
+    paxos_node.handle_fetched(NOW, Transaction(1), None);
+    assert!(paxos_node.poll_persist().is_some());
+    assert_eq!(paxos_node.poll_timeout(), None);
 }
 
 /// After a deletion, a late inquiry can start a Paxos instance that never ends.
@@ -162,10 +164,10 @@ fn coordinator_that_only_helps_has_no_timer() {
 fn attempt_to_answer_a_question_is_given_up() {
     let mut group = Group::new();
     group.say(0, 1, commit::Message::Inquire);
-    let (mut chair, _) = group.chairs.remove(0);
-    chair.handle_fetched(NOW, Transaction(1), None);
-    chair.handle_timeout(crate::at(3_199));
-    assert_eq!(chair.poll_timeout(), Some(crate::at(3_200)));
-    chair.handle_timeout(crate::at(3_200));
-    assert_eq!(chair.poll_timeout(), None);
+    let (mut paxos_node, _) = group.paxos_nodes.remove(0);
+    paxos_node.handle_fetched(NOW, Transaction(1), None);
+    paxos_node.handle_timeout(crate::at(3_199));
+    assert_eq!(paxos_node.poll_timeout(), Some(crate::at(3_200)));
+    paxos_node.handle_timeout(crate::at(3_200));
+    assert_eq!(paxos_node.poll_timeout(), None);
 }

@@ -33,7 +33,7 @@ fn run(
 }
 
 #[test]
-fn whatever_fails_the_steps_before_are_taken_back_in_reverse_order() {
+fn after_any_failure_earlier_steps_are_compensated_in_reverse_order() {
     use Task::{Act, Compensate};
     for crashes in [false, true] {
         for (bad, outcome, first_back) in [
@@ -65,7 +65,7 @@ fn whatever_fails_the_steps_before_are_taken_back_in_reverse_order() {
 }
 
 #[test]
-fn a_compensation_that_fails_is_stuck_until_somebody_helps() {
+fn a_failed_compensation_is_stuck_until_it_is_retried() {
     let mut saga = Saga::new(2);
     assert_eq!(saga.retry(), Err(NotStuck));
     let fails = |task| match task {
@@ -102,7 +102,7 @@ fn a_late_outcome_changes_nothing() {
 }
 
 #[test]
-fn services_without_a_conductor_pass_the_word_on() {
+fn a_choreography_runs_without_an_orchestrator() {
     let station = |place| Station::restore(at(0), place, choreography::State::Idle, ms(100));
     let mut stations = [Place::Inner, Place::Inner, Place::Last].map(station);
     stations[0].begin().unwrap();

@@ -10,21 +10,21 @@ use crate::saga_service::Fact;
 use crate::saga_simulation::{EAGER, HASTY, HOPEFUL, Kind, Peer, Want};
 
 #[derive(Clone, Default, Hash)]
-struct Laws {
+struct Checker {
     /// The steps whose effects are there.
     effects: BTreeMap<u64, u32>,
     ended: BTreeMap<u64, bool>,
     cancelled: BTreeSet<u64>,
 }
 
-impl Laws {
+impl Checker {
     fn check_cancellation(&self, saga: u64, court: &mut Court) {
         let is_both = self.cancelled.contains(&saga) && self.ended.get(&saga) == Some(&true);
         court.must("cancelled", !is_both, || format!("{saga} is done"));
     }
 }
 
-impl Judge<Peer> for Laws {
+impl Judge<Peer> for Checker {
     fn laws() -> Vec<Law> {
         vec![
             law(
@@ -134,30 +134,30 @@ impl Judge<Peer> for Laws {
 }
 
 #[test]
-fn laws_of_sagas_hold_in_storms() {
-    crate::storms::<Peer, (Laws, Timely)>(1_500);
+fn sagas_keep_their_invariants_in_simulation() {
+    crate::simulate::<Peer, (Checker, Timely)>(1_500);
 }
 
 #[test]
 fn sagas_respond_to_hazards_as_declared() {
-    hazard_checks::check::<Peer, (Laws, Timely)>("sagas", 450);
+    hazard_checks::check::<Peer, (Checker, Timely)>("sagas", 450);
     let kinds = [Kind::Conducted, Kind::Orchestrated, Kind::Choreographed];
-    hazard_checks::each_plan_needs_the_duties::<Peer, (Laws, Timely)>(&kinds);
+    hazard_checks::each_plan_needs_the_duties::<Peer, (Checker, Timely)>(&kinds);
 }
 
 #[test]
-fn laws_of_sagas_hold_wherever_a_member_crashes_while_it_writes() {
-    crate::crash_points::<Peer, (Laws, Timely)>(30);
+fn sagas_keep_their_invariants_at_every_crash_point() {
+    crate::crash_points::<Peer, (Checker, Timely)>(30);
 }
 
 #[test]
-fn each_law_of_sagas_notices_its_fault_alone() {
-    crate::faults::<Peer, (Laws, Timely)>();
+fn each_saga_invariant_detects_its_fault_alone() {
+    crate::faults::<Peer, (Checker, Timely)>();
 }
 
 /// Two sagas, every order of events, two crashes. The first saga gets stuck while it compensates.
 #[test]
-fn laws_of_sagas_hold_in_every_state_of_small_worlds() {
+fn sagas_pass_model_checking() {
     let both = vec![Want::Begin, Want::Help, Want::Begin];
     for (name, group, wishes) in [
         ("conducted", (4, Kind::Conducted), vec![both.clone()]),
@@ -173,6 +173,6 @@ fn laws_of_sagas_hold_in_every_state_of_small_worlds() {
             is_reduced: true,
             ..Bounds::default()
         };
-        crate::search::<Peer, Laws>(name, group, bounds);
+        crate::search::<Peer, Checker>(name, group, bounds);
     }
 }

@@ -17,14 +17,14 @@ use crate::hazard_checks::timeout_with;
 use crate::ms;
 use crate::saga_service::{Fact, Service};
 
-const PATIENCE: Duration = ms(100);
+const TIMEOUT: Duration = ms(100);
 /// A planted bug: a step without a reply counts as refused.
 pub(crate) const HOPEFUL: &str = "hopeful";
 /// A planted bug: all steps are compensated at once.
 pub(crate) const HASTY: &str = "hasty";
 /// A planted bug: a cancellation is confirmed before it is stored.
 pub(crate) const EAGER: &str = "eager";
-const RETRIES: Retries = Retries::new(PATIENCE);
+const RETRIES: Retries = Retries::new(TIMEOUT);
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum Kind {
@@ -93,7 +93,7 @@ impl Peer {
         };
         let idle = choreography::State::Idle;
         let station = self.stations.entry(saga);
-        station.or_insert_with(|| Station::restore(now, place, idle, PATIENCE))
+        station.or_insert_with(|| Station::restore(now, place, idle, TIMEOUT))
     }
 
     /// Drives a plain `Saga`: calls the services, and times out their replies.
@@ -103,7 +103,7 @@ impl Peer {
             return;
         };
         if let Some((task, since, times)) = self.asked
-            && !(since..since.saturating_add(PATIENCE)).contains(&now)
+            && !(since..since.saturating_add(TIMEOUT)).contains(&now)
         {
             if times == 2 && matches!(task, Task::Act(_)) {
                 self.asked = None;
@@ -353,7 +353,7 @@ impl Process for Peer {
                         true => Place::Last,
                         false => Place::Inner,
                     };
-                    let mut station = Station::restore(seat.now, place, state, PATIENCE);
+                    let mut station = Station::restore(seat.now, place, state, TIMEOUT);
                     // A finished station answers when it is asked. If all of them spoke at every
                     // start, frequent restarts would flood the simulated network.
                     if let choreography::State::Completed | choreography::State::Undone = state {
@@ -423,7 +423,7 @@ impl Process for Peer {
     fn poll_timeout(&self) -> Option<Instant> {
         let asked = self
             .asked
-            .map(|(_, since, _)| since.saturating_add(PATIENCE));
+            .map(|(_, since, _)| since.saturating_add(TIMEOUT));
         let stations = self.stations.values().filter_map(Station::poll_timeout);
         let attempt = self
             .orchestrator

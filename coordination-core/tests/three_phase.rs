@@ -91,7 +91,7 @@ fn next(state: &State) -> Result<Vec<State>, String> {
     } else if is_idle {
         let undecided = |site: &Site| site.decision().is_none();
         if state.sites.iter().flatten().any(undecided) {
-            return Err("somebody waits for ever".into());
+            return Err("a member blocks for ever".into());
         }
     }
     Ok(states)
@@ -113,7 +113,7 @@ fn visit(votes: [Vote; SITES], crashes: u8, can_cut: bool) -> Result<usize, Stri
 }
 
 #[test]
-fn without_a_cut_two_may_crash_and_nobody_waits() {
+fn without_a_partition_two_crashes_block_no_member() {
     let states = visit([Vote::Yes; SITES], 2, false).unwrap();
     println!("{states} states");
     assert!(states > 500, "{states}");
@@ -128,7 +128,7 @@ fn three_phase_commit_must_fail_when_the_network_is_divided() {
 }
 
 #[test]
-fn what_one_member_knows_commits_for_all_that_are_left() {
+fn one_pre_committed_survivor_makes_all_commit() {
     let all = MemberSet::first(SITES);
     let member = |me| Member::new(me).unwrap();
     let [mut second, mut third] =

@@ -22,8 +22,8 @@ use crate::random::Random;
 const STEPS_MAX: u64 = 4 * search::STEPS_MAX;
 /// The limit on writes with an unknown outcome. Each doubles the orders that may have to be tried.
 const UNKNOWN_MAX: usize = 12;
-/// Operations start in bursts of `CROWD`, every `PAUSE` timeouts, so that they contend.
-const CROWD: usize = 8;
+/// Operations start in bursts of `BURST`, every `PAUSE` timeouts, so that they contend.
+const BURST: usize = 8;
 const PAUSE: u64 = 5;
 /// Timeouts after which a client retries at another node.
 const WAIT: u64 = 4;
@@ -84,6 +84,7 @@ pub trait Tells {
 
 /// The parameters of the client workload.
 #[derive(Clone, Copy, Debug)]
+#[doc(alias = "Workload")]
 pub struct Habits {
     /// Whether retries are safe, because a request takes effect at most once.
     pub is_repeatable: bool,
@@ -144,7 +145,7 @@ enum Stage {
 
 /// A client operation.
 #[derive(Clone, Debug)]
-struct Errand {
+struct ClientOp {
     request: Request,
     stage: Stage,
     /// The node of the latest attempt. `first` and `last` are the attempts' times in microseconds.
@@ -155,7 +156,7 @@ struct Errand {
     call: u64,
 }
 
-impl Errand {
+impl ClientOp {
     const fn value(&self) -> Option<u32> {
         match self.stage {
             Stage::Done(value, _) => Some(value),
@@ -197,7 +198,7 @@ impl Errand {
 /// A register workload, and the linearizability check of its history.
 #[derive(Clone, Debug, Default)]
 pub struct Clients {
-    errands: Vec<Errand>,
+    ops: Vec<ClientOp>,
     /// A logical clock that counts calls and responses.
     clock: u64,
     /// The number of operations started in the recovery phase.
@@ -206,19 +207,18 @@ pub struct Clients {
 
 impl Clients {
     fn next(&self) -> u32 {
-        let numbers = self.errands.iter().map(|errand| errand.request.number + 1);
+        let numbers = self.ops.iter().map(|op| op.request.number + 1);
         numbers.max().unwrap_or(0)
     }
 
     /// Draws a new request.
     fn begin(&self, habits: &Habits, chance: &mut Random) -> Request {
         let (number, key) = (self.next(), chance.below(habits.keys.into()) as u32);
-        let of_key = |errand: &&Errand| errand.request.key == key;
-        let mut seen = self.errands.iter().rev().filter(of_key);
-        let seen = seen.find_map(Errand::value).unwrap_or(0);
-        let is_unknown =
-            |errand: &&Errand| errand.value().is_none() && errand.request.want != Want::Read;
-        let unknown = self.errands.iter().filter(is_unknown).count();
+        let of_key = |op: &&ClientOp| op.request.key == key;
+        let mut seen = self.ops.iter().rev().filter(of_key);
+        let seen = seen.find_map(ClientOp::value).unwrap_or(0);
+        let is_unknown = |op: &&ClientOp| op.value().is_none() && op.request.want != Want::Read;
+        let unknown = self.ops.iter().filter(is_unknown).count();
         let want = match chance.below(10) {
             _ if unknown >= UNKNOWN_MAX => Want::Read,
             0..4 => Want::Read,
@@ -238,31 +238,31 @@ impl Clients {
             0 => Want::Write(number + 1),
             _ => Want::Read,
         };
-        let is_next = key < keys && self.errands.iter().all(Errand::is_over);
+        let is_next = key < keys && self.ops.iter().all(ClientOp::is_over);
         is_next.then_some((step.saturating_sub(1), Request { number, key, want }))
     }
 
     fn note_asked(&mut self, member: usize, request: Request, now: u64, is_repeatable: bool) {
         let mut stage = Stage::Asked;
-        let mut errands = self.errands.iter_mut().rev();
-        if let Some(errand) = errands.find(|errand| errand.request == request) {
-            if is_repeatable || errand.stage == Stage::Again {
-                (errand.member, errand.last) = (member, now);
-                errand.repeats += 1;
-                if !errand.is_over() {
-                    errand.stage = Stage::Asked;
+        let mut ops = self.ops.iter_mut().rev();
+        if let Some(op) = ops.find(|op| op.request == request) {
+            if is_repeatable || op.stage == Stage::Again {
+                (op.member, op.last) = (member, now);
+                op.repeats += 1;
+                if !op.is_over() {
+                    op.stage = Stage::Asked;
                 }
                 return;
             }
             // An edited trace can repeat a request that is not repeatable. It may then take effect
             // twice, and responses cannot be matched to attempts.
             stage = Stage::Lost;
-            if errand.stage == Stage::Asked {
-                errand.stage = stage;
+            if op.stage == Stage::Asked {
+                op.stage = stage;
             }
         }
         self.clock += 1;
-        self.errands.push(Errand {
+        self.ops.push(ClientOp {
             request,
             stage,
             member,
@@ -280,16 +280,16 @@ impl Clients {
         is_calm: bool,
         is_repeatable: bool,
     ) {
-        let is_meant = |errand: &&mut Errand| {
-            let was_asked = is_repeatable || errand.member == member;
-            errand.request.number == number && was_asked && !errand.is_over()
+        let is_meant = |op: &&mut ClientOp| {
+            let was_asked = is_repeatable || op.member == member;
+            op.request.number == number && was_asked && !op.is_over()
         };
-        let Some(errand) = self.errands.iter_mut().rev().find(is_meant) else {
+        let Some(op) = self.ops.iter_mut().rev().find(is_meant) else {
             return;
         };
         // This uses no RNG, so that a replay misses the same responses.
-        let is_missed = !is_calm && (number + errand.repeats) % MISSED == 1;
-        errand.stage = match answer {
+        let is_missed = !is_calm && (number + op.repeats) % MISSED == 1;
+        op.stage = match answer {
             Answer::Done(value) if !is_missed => {
                 self.clock += 1;
                 Stage::Done(value, self.clock)
@@ -302,10 +302,10 @@ impl Clients {
 
     /// Abandons operations older than `patience` microseconds, unless they were just retried.
     fn give_up(&mut self, now: u64, patience: u64) {
-        let is_late = |errand: &&mut Errand| now > errand.first + patience && now > errand.last;
-        for errand in self.errands.iter_mut().filter(is_late) {
-            if !errand.is_over() {
-                errand.stage = Stage::Lost;
+        let is_late = |op: &&mut ClientOp| now > op.first + patience && now > op.last;
+        for op in self.ops.iter_mut().filter(is_late) {
+            if !op.is_over() {
+                op.stage = Stage::Lost;
             }
         }
     }
@@ -348,10 +348,9 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
                 }
             }
             Event::Crashed(me) => {
-                let is_there =
-                    |errand: &&mut Errand| errand.stage == Stage::Asked && errand.member == *me;
-                for errand in self.errands.iter_mut().filter(is_there) {
-                    errand.stage = match habits.is_repeatable {
+                let is_there = |op: &&mut ClientOp| op.stage == Stage::Asked && op.member == *me;
+                for op in self.ops.iter_mut().filter(is_there) {
+                    op.stage = match habits.is_repeatable {
                         true => Stage::Again,
                         false => Stage::Lost,
                     };
@@ -362,29 +361,28 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
     }
 
     fn wish(&self, group: &Group<'_, P>, chance: &mut Random) -> Option<(usize, P::Wish)> {
-        let (habits, errands) = (group.plan.as_ref(), || self.errands.iter());
+        let (habits, ops) = (group.plan.as_ref(), || self.ops.iter());
         let patience = P::patience(group.plan).as_micros().max(1);
         let patiences = |since: u64| (group.now().as_micros() - since) / patience;
-        let is_due = |errand: &&Errand| match errand.stage {
-            Stage::Asked => habits.is_repeatable && patiences(errand.last) >= WAIT,
+        let is_due = |op: &&ClientOp| match op.stage {
+            Stage::Asked => habits.is_repeatable && patiences(op.last) >= WAIT,
             Stage::Again => true,
             Stage::Lost | Stage::Done(..) => false,
         };
-        let again = errands().filter(is_due).min_by_key(|errand| errand.last);
+        let again = ops().filter(is_due).min_by_key(|op| op.last);
         let again = again.filter(|_| group.is_calm() || chance.chance(800));
         let request = match again {
-            Some(errand) => errand.request,
+            Some(op) => op.request,
             None if group.is_calm() => {
                 let (member, request) = self.probe(habits.keys, group.len())?;
                 return Some((member, P::Wish::ask(request)));
             }
             None => {
-                let is_open = |errand: &&Errand| {
-                    errand.stage == Stage::Asked && patiences(errand.last) < WAIT
-                };
+                let is_open =
+                    |op: &&ClientOp| op.stage == Stage::Asked && patiences(op.last) < WAIT;
                 let crowds = 1 + patiences(0) / PAUSE;
-                let may_begin = errands().filter(is_open).count() < habits.open_max
-                    && self.errands.len() < habits.operations_max.min(CROWD * crowds as usize);
+                let may_begin = ops().filter(is_open).count() < habits.open_max
+                    && self.ops.len() < habits.operations_max.min(BURST * crowds as usize);
                 may_begin.then(|| self.begin(habits, chance))?
             }
         };
@@ -398,13 +396,13 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
 
     fn is_well(&self, group: &Group<'_, P>) -> bool {
         let probes = group.plan.as_ref().keys as usize * (group.len() + 1);
-        self.probes >= probes && self.errands.iter().all(Errand::is_over)
+        self.probes >= probes && self.ops.iter().all(ClientOp::is_over)
     }
 
     fn close(&mut self, _: &Group<'_, P>, court: &mut Court) {
-        let operations: Vec<Operation> = self.errands.iter().map(Errand::operation).collect();
-        for (errand, operation) in self.errands.iter().zip(&operations) {
-            let case = match (operation.action, errand.request.want) {
+        let operations: Vec<Operation> = self.ops.iter().map(ClientOp::operation).collect();
+        for (op, operation) in self.ops.iter().zip(&operations) {
+            let case = match (operation.action, op.request.want) {
                 _ if operation.end.is_none() => "operations given up",
                 (Action::Write(_), _) => "writes done",
                 (Action::Swap { .. }, _) => "swaps done",
@@ -412,7 +410,7 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
                 _ => "swaps that found another value",
             };
             court.meet(case, 1);
-            court.meet("questions asked again", errand.repeats.into());
+            court.meet("questions asked again", op.repeats.into());
         }
         let verdict = search::check(&operations, STEPS_MAX);
         court.meet(UNDECIDED, (verdict == Verdict::Undecided).into());
@@ -424,10 +422,10 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
     }
 
     fn print(&self, print: &mut Print<'_>) {
-        for errand in &self.errands {
-            let Operation { call, end, .. } = errand.operation();
-            print.member(errand.member);
-            print.value(&(errand.request, errand.value(), call, end));
+        for op in &self.ops {
+            let Operation { call, end, .. } = op.operation();
+            print.member(op.member);
+            print.value(&(op.request, op.value(), call, end));
         }
     }
 }

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_stands_still_goes_on_from_there_or_catches_up() {
+    fn a_stopped_clock_resumes_or_catches_up() {
         let at = |millis: u64| Moment(millis * 1000);
         let mut clock = HostClock::new(Duration::from_millis(5), 100_000);
         clock.stop(at(10));

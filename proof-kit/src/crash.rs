@@ -5,7 +5,7 @@ use crate::decision::Decision;
 use crate::law::{Breach, Fault, Judge};
 use crate::process::Process;
 use crate::storm::{self, Options};
-use crate::story::{Lines, Story, go_on};
+use crate::story::{Lines, Story, play_events};
 
 /// The limit on crash points per run. They are evenly spaced, at an offset that depends on the
 /// seed.
@@ -69,7 +69,7 @@ pub fn everywhere<P: Process, J: Judge<P>>(
         lines.extend(story.lines[place..].iter().take(LINES_MAX).cloned());
         let last = lines.last().map_or(world.now, |(at, _)| *at);
         lines.push((last, Decision::Calm));
-        if let Some(breach) = go_on(world.clone(), &lines) {
+        if let Some(breach) = play_events(world.clone(), &lines) {
             let lines = [&story.lines[..place], &lines].concat();
             let expect = Some(breach.law.into());
             let story = Story {

@@ -233,7 +233,7 @@ impl<W: DeserializeOwned> FromStr for Decision<W> {
             }
             "written" => {
                 let (file, fate) = match first_word(second) {
-                    (file, fate) if file.starts_with(|letter: char| letter.is_ascii_digit()) => {
+                    (file, fate) if file.starts_with(|ch: char| ch.is_ascii_digit()) => {
                         let file = file.parse();
                         (file.map_err(|_| "files are numbered from 0 to 255")?, fate)
                     }

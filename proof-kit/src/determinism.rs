@@ -11,7 +11,8 @@ use crate::process::Process;
 use crate::prove::Seeds;
 use crate::storm::{Options, Schedule, Storm};
 
-/// Runs each seed twice, by default 20 of them, and compares all requests, packets, facts and disks.
+/// Runs each seed twice, by default 20 of them, and compares all requests, packets, facts and
+/// disks.
 ///
 /// # Errors
 ///
@@ -35,7 +36,7 @@ pub fn check<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
 }
 
 fn events<P: Process, J: Judge<P>>(seed: u64) -> Vec<String> {
-    let start = || Storm::<P, (Log, J)>::with(Schedule::Usual, seed, Options::default());
+    let start = || Storm::<P, (Log, J)>::with(Schedule::Standard, seed, Options::default());
     // The other checks report panics and violations.
     let Ok(mut storm) = crate::panics::catch(start) else {
         return Vec::new();

@@ -24,7 +24,7 @@ struct Damage {
 pub(crate) struct Write {
     pub(crate) file: u8,
     /// Whether it replaces the file's contents instead of appending.
-    pub(crate) is_anew: bool,
+    pub(crate) is_replacement: bool,
     pub(crate) record: Vec<u8>,
 }
 
@@ -84,7 +84,7 @@ impl Disk {
     }
 
     pub(crate) fn store(&mut self, write: Write) {
-        if write.is_anew {
+        if write.is_replacement {
             self.0.retain(|(file, _)| *file != write.file);
             self.1.take_if(|damage| damage.file == write.file);
         }
@@ -98,6 +98,7 @@ impl Disk {
 
 /// The outcome of a write.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[doc(alias = "WriteOutcome")]
 pub enum Fate {
     /// It is stored.
     Stored,

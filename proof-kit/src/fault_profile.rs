@@ -10,7 +10,7 @@ use crate::random::Random;
 
 /// Times are in microseconds, shares in thousandths.
 #[derive(Clone, Debug)]
-pub(crate) struct Weather {
+pub(crate) struct FaultProfile {
     pub(crate) patience: u64,
     /// How long the faults last.
     pub(crate) storm: u64,
@@ -30,13 +30,13 @@ pub(crate) struct Weather {
     /// The maximum clock drift, in ppm.
     pub(crate) drift: i64,
     /// The mean time between faults.
-    pub(crate) calm_spell: u64,
+    pub(crate) fault_interval: u64,
     /// The share of faults that are crashes. The others cut links.
     pub(crate) crashes: u64,
     /// The maximum time between client requests.
     pub(crate) pause: u64,
     /// Events that are followed by an immediate restart.
-    pub(crate) bounces: u64,
+    pub(crate) quick_restarts: u64,
     /// Of these restarts, those after which packets may arrive before the first timer fires.
     pub(crate) late_starts: u64,
     /// Of the faults, those that are a pause, a crash of all or a partition.
@@ -45,7 +45,7 @@ pub(crate) struct Weather {
     pub(crate) swaps: u64,
 }
 
-impl Weather {
+impl FaultProfile {
     pub(crate) fn draw(
         chance: &mut Random,
         (patience, drift): (Duration, i64),
@@ -61,7 +61,7 @@ impl Weather {
         let (failures, breaks, idleness) = (rarely(200), rarely(60), rarely(400));
         let crashes = rarely(800);
         let storm = percent(chance.between(500, 10_000));
-        let mut weather = Weather {
+        let mut profile = FaultProfile {
             patience,
             storm,
             delay_max: percent(chance.between(2, 150)),
@@ -73,24 +73,24 @@ impl Weather {
             breaks,
             idleness,
             drift,
-            calm_spell: percent(chance.between(50, 2_000)),
+            fault_interval: percent(chance.between(50, 2_000)),
             crashes,
             pause: percent(chance.between(5, 100)),
             late_max: 30 * patience,
-            bounces: 0,
+            quick_restarts: 0,
             late_starts: 0,
             wide: 0,
             swaps: 0,
         };
         if fault == Fault::ClocksRunAway {
-            weather.run_away();
+            profile.isolate_drift();
         }
-        weather
+        profile
     }
 
     /// Frequent restarts, and duplicates that are still in flight after them.
     pub(crate) fn add_restarts(&mut self, chance: &mut Random) {
-        self.bounces = chance.pick(&[2, 10, 30, 100]);
+        self.quick_restarts = chance.pick(&[2, 10, 30, 100]);
         self.late_starts = chance.pick(&[0, 500, 1_000]);
         self.wide = chance.pick(&[0, 500, 900]);
         self.repeats = chance.pick(&[self.repeats, 300, 600]);
@@ -99,37 +99,38 @@ impl Weather {
         // What happens within one round trip decides most races, so most runs are short and fast.
         if chance.chance(750) {
             self.storm = self.patience * chance.between(3, 12);
-            self.calm_spell = self.patience * chance.between(1, 6);
+            self.fault_interval = self.patience * chance.between(1, 6);
             self.delay_max = (self.patience * chance.between(5, 60) / 100).max(1);
             self.write_max = (self.patience * chance.between(1, 20) / 100).max(1);
         }
     }
 
-    /// Half of the runs are mild, so that the cluster has something to lose when the hazard strikes.
+    /// Half of the runs are mild, so that the cluster has something to lose when the hazard
+    /// strikes.
     pub(crate) fn add_hazard(&mut self, chance: &mut Random) {
         self.swaps = chance.pick(&[20, 100, 400]);
         if chance.chance(500) {
-            self.clear_up();
+            self.stop_faults();
         }
     }
 
     /// No fault at all, for long enough to compare the clients.
     pub(crate) fn overload(&mut self) {
-        self.clear_up();
+        self.stop_faults();
         self.storm = 100 * self.patience;
-        self.calm_spell = 2 * self.storm;
+        self.fault_interval = 2 * self.storm;
     }
 
     /// Turns off the faults that could hide excessive clock drift.
-    fn run_away(&mut self) {
+    fn isolate_drift(&mut self) {
         (self.loss, self.breaks, self.crashes) = (0, 0, 0);
         self.delay_max = self.delay_max.min(self.patience / 8);
         self.write_max = self.write_max.min(self.patience / 8);
-        self.calm_spell = 10 * self.patience;
+        self.fault_interval = 10 * self.patience;
     }
 
     /// Stops the faults, and makes packets and writes fast enough that no request times out.
-    pub(crate) fn clear_up(&mut self) {
+    pub(crate) fn stop_faults(&mut self) {
         (self.loss, self.repeats, self.late, self.failures) = (0, 0, 0, 0);
         (self.breaks, self.idleness) = (0, 0);
         self.delay_max = self.delay_max.min(self.patience / 8).max(1);

@@ -13,7 +13,7 @@ pub struct Print<'a> {
     now: Instant,
     /// The permutation of node ids, for symmetry reduction.
     names: &'a [u8],
-    words: Words,
+    words: WordHasher,
 }
 
 impl<'a> Print<'a> {
@@ -21,7 +21,7 @@ impl<'a> Print<'a> {
         Print {
             now,
             names,
-            words: Words(0),
+            words: WordHasher(0),
         }
     }
 
@@ -56,9 +56,9 @@ impl<'a> Print<'a> {
 
 /// A hasher that works on 64-bit words.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Words(pub(crate) u64);
+pub(crate) struct WordHasher(pub(crate) u64);
 
-impl Hasher for Words {
+impl Hasher for WordHasher {
     fn finish(&self) -> u64 {
         mix(self.0)
     }

@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_is_new_although_its_parts_are_not() {
+    fn a_new_transition_between_known_situations_is_novel() {
         let mut novelty = Novelty::default();
         let (one, other) = (0x1234_5678 << 32, 0x8765_4321 << 32);
         assert!(novelty.visit(one));

@@ -11,7 +11,7 @@ use crate::decision::{Decision, Members};
 use crate::law::{ENDS, Judge};
 use crate::panics;
 use crate::process::Process;
-use crate::story::{Story, go_on};
+use crate::story::{Story, play_events};
 
 /// The largest cluster that is tested. Five nodes have a million link graphs.
 pub const MEMBERS_MAX: usize = 4;
@@ -46,7 +46,9 @@ pub fn every<P: Process, J: Judge<P>>(seed: u64) -> Result<u64, Box<Finding<P::W
             ..blank.clone()
         };
         let world = story.begin::<P, J>(group.clone());
-        let breach = world.ok().and_then(|world| go_on(world, &story.lines));
+        let breach = world
+            .ok()
+            .and_then(|world| play_events(world, &story.lines));
         if let Some(breach) = breach {
             let expect = Some(breach.law.into());
             let story = Story { expect, ..story };

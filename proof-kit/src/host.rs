@@ -11,7 +11,7 @@ use crate::law::Fault;
 use crate::process::{Input, Out, Process, Seat};
 
 /// The limit on tasks in one step, which catches a node that never becomes idle.
-const THINGS_MAX: u32 = 100_000;
+const TASKS_MAX: u32 = 100_000;
 
 /// A host's clock.
 #[derive(Clone, Debug)]
@@ -45,7 +45,7 @@ impl Driver {
 
 /// Settings that all hosts of a cluster share.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Habit {
+pub(crate) struct HostConfig {
     pub(crate) fault: Fault,
     pub(crate) driver: Driver,
 }
@@ -157,7 +157,7 @@ impl<P: Process> Host<P> {
 
     /// A node's first input, which is the time. A timeless run has none, because it would fire
     /// every timer.
-    pub(crate) fn greeting<'a>(&self) -> Option<Input<'a, P::Wish>> {
+    pub(crate) fn first_input<'a>(&self) -> Option<Input<'a, P::Wish>> {
         let is_timeless = matches!(self.watch, Watch::Stands(shown, _) if shown == Instant::MAX);
         (!is_timeless).then_some(Input::Time)
     }
@@ -195,11 +195,11 @@ impl<P: Process> Host<P> {
 
     /// Gives the node an input, and lets its driver do the resulting work. Returns false if the
     /// node is down.
-    pub(crate) fn tend(
+    pub(crate) fn drive(
         &mut self,
         now: Moment,
         input: Option<Input<'_, P::Wish>>,
-        habit: Habit,
+        host_config: HostConfig,
         out: &mut Out<P::Fact>,
     ) -> bool {
         let now = self.watch.show(now);
@@ -212,15 +212,15 @@ impl<P: Process> Host<P> {
         if let Some(input) = input {
             process.handle(now, input, out);
         }
-        let is_early = habit.fault == Fault::ReportsEarly;
-        let is_idle = self.is_idle || habit.driver == Driver::Lazy;
-        let mut things = 0;
+        let is_early = host_config.fault == Fault::ReportsEarly;
+        let is_idle = self.is_idle || host_config.driver == Driver::Lazy;
+        let mut tasks = 0;
         loop {
             while !is_idle && !process.has_halted() && process.serve(now, out) {
-                things += 1;
-                assert!(things < THINGS_MAX, "a member never becomes idle");
+                tasks += 1;
+                assert!(tasks < TASKS_MAX, "a member never becomes idle");
             }
-            if habit.driver != Driver::Swift && !is_early {
+            if host_config.driver != Driver::Swift && !is_early {
                 self.writing.append(&mut out.writes);
                 break;
             }
@@ -233,8 +233,8 @@ impl<P: Process> Host<P> {
                 true => self.writing.push(write),
                 false => self.disk.store(write),
             }
-            things += 1;
-            assert!(things < THINGS_MAX, "a member never stops writing");
+            tasks += 1;
+            assert!(tasks < TASKS_MAX, "a member never stops writing");
             process.handle(now, Input::Written(file, true), out);
         }
         out.kept.drain(..).for_each(|write| self.disk.store(write));

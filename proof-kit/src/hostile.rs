@@ -13,7 +13,7 @@ use crate::law::{Court, Judge, Law};
 use crate::process::Process;
 use crate::random::{Random, Stream};
 use crate::storm::{Options, Storm};
-use crate::story::{Lines, go_on};
+use crate::story::{Lines, play_events};
 
 /// The number of events in an episode.
 pub const STEPS: u64 = 200;
@@ -28,7 +28,7 @@ pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::
         keeps_story: true,
         ..Options::default()
     };
-    let mut storm = Storm::<P, (Ear, J)>::new(seed, options);
+    let mut storm = Storm::<P, (PacketRecorder, J)>::new(seed, options);
     while !storm.world.is_calm && !storm.is_over() {
         storm.step();
     }
@@ -41,19 +41,19 @@ pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::
     let storm = story.lines.iter().position(is_calm).unwrap_or(0);
     let later = story.lines.split_off(chance.index(storm + 1));
     let group = story.group::<P>();
-    let liars = Liars {
+    let peers = ByzantinePeers {
         members: group.0,
         victim: chance.index(group.0),
         patience: P::patience(&group.1).as_micros(),
         heard,
     };
     let now = story.lines.last().map_or(0, |(at, _)| at.as_micros());
-    let lies = liars.lie::<P>(now, later, &mut chance);
+    let lies = peers.lie::<P>(now, later, &mut chance);
     story.lines.extend(lies);
     let Ok(world) = story.begin::<P, J>(group) else {
         return Ok(());
     };
-    match go_on(world, &story.lines) {
+    match play_events(world, &story.lines) {
         None => Ok(()),
         Some(breach) => {
             story.expect = Some(breach.law.into());
@@ -62,14 +62,14 @@ pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::
     }
 }
 
-struct Liars {
+struct ByzantinePeers {
     members: usize,
     victim: usize,
     patience: u64,
     heard: Vec<(usize, usize, Vec<u8>)>,
 }
 
-impl Liars {
+impl ByzantinePeers {
     /// Generates the episode's events from time `at`. Client requests come from the rest of the
     /// original run.
     fn lie<P: Process>(
@@ -138,9 +138,9 @@ impl Liars {
 
 /// A checker that only records the packets sent.
 #[derive(Clone, Default)]
-struct Ear(Vec<(usize, usize, Vec<u8>)>);
+struct PacketRecorder(Vec<(usize, usize, Vec<u8>)>);
 
-impl<P: Process> Judge<P> for Ear {
+impl<P: Process> Judge<P> for PacketRecorder {
     fn laws() -> Vec<Law> {
         Vec::new()
     }

@@ -35,7 +35,8 @@ pub enum Injection {
     Swap,
     /// `foreign`: these bytes arrive from the node with this id in another cluster.
     Foreign(usize, Vec<u8>),
-    /// `clock-jump`: one reading of the clock is so many seconds ahead, and the next one is right.
+    /// `clock-jump`: one reading of the clock is this many seconds ahead, and the next one is
+    /// right.
     ClockJump(u32),
     /// `overload`: clients ask as fast as they can until `calm`, when fairness is checked.
     Overload,

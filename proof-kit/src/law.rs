@@ -255,12 +255,12 @@ impl Court {
     pub fn must(&mut self, law: &'static str, holds: bool, what: impl FnOnce() -> String) {
         self.looks += 1;
         if !holds {
-            self.accuse(law, what);
+            self.record_violation(law, what);
         }
     }
 
     #[cold]
-    fn accuse(&mut self, law: &'static str, what: impl FnOnce() -> String) {
+    fn record_violation(&mut self, law: &'static str, what: impl FnOnce() -> String) {
         if self.breach.is_none() && (self.only.is_empty() || self.only.contains(&law)) {
             self.breach = Some(Breach { law, what: what() });
         }

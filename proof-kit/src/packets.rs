@@ -15,7 +15,7 @@ struct Packet {
 /// A slab of packets. A slot is reused once its packet has arrived.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Packets {
-    places: Vec<Packet>,
+    slots: Vec<Packet>,
     free: Vec<u32>,
     sent: u64,
     /// The slots of packets whose arrival is not scheduled yet.
@@ -29,51 +29,51 @@ impl Packets {
         if let Some(capture) = &mut self.capture {
             capture.push((from, to, bytes.clone()));
         }
-        let place = self.free.pop().unwrap_or_else(|| {
-            self.places.push(Packet::default());
-            self.places.len() as u32 - 1
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(Packet::default());
+            self.slots.len() as u32 - 1
         });
         self.sent += 1;
-        self.places[place as usize] = Packet {
+        self.slots[slot as usize] = Packet {
             from,
             to,
             number: self.sent,
             bytes,
         };
-        self.fresh.push(place);
+        self.fresh.push(slot);
     }
 
     /// Takes the bytes of a packet out, with its sender, its receiver and its number.
-    pub(crate) fn take(&mut self, place: u32) -> Option<(usize, usize, u64, Vec<u8>)> {
-        let packet = self.places.get_mut(place as usize)?;
+    pub(crate) fn take(&mut self, slot: u32) -> Option<(usize, usize, u64, Vec<u8>)> {
+        let packet = self.slots.get_mut(slot as usize)?;
         let bytes = core::mem::take(&mut packet.bytes);
         (packet.number > 0).then_some((packet.from, packet.to, packet.number, bytes))
     }
 
     /// Puts a packet back in flight, as a duplicate.
-    pub(crate) fn put_back(&mut self, place: u32, bytes: Vec<u8>) {
-        if let Some(packet) = self.places.get_mut(place as usize) {
+    pub(crate) fn put_back(&mut self, slot: u32, bytes: Vec<u8>) {
+        if let Some(packet) = self.slots.get_mut(slot as usize) {
             packet.bytes = bytes;
-            self.fresh.push(place);
+            self.fresh.push(slot);
         }
     }
 
-    pub(crate) fn receiver(&self, place: u32) -> usize {
-        self.places[place as usize].to
+    pub(crate) fn receiver(&self, slot: u32) -> usize {
+        self.slots[slot as usize].to
     }
 
-    pub(crate) fn remove(&mut self, place: u32) -> bool {
-        let packet = self.places.get_mut(place as usize);
+    pub(crate) fn remove(&mut self, slot: u32) -> bool {
+        let packet = self.slots.get_mut(slot as usize);
         let Some(packet) = packet.filter(|packet| packet.number > 0) else {
             return false;
         };
         packet.number = 0;
-        self.free.push(place);
+        self.free.push(slot);
         true
     }
 
-    pub(crate) fn name<P: Process>(&self, place: u32) -> Option<Which> {
-        let packet = self.places.get(place as usize)?;
+    pub(crate) fn name<P: Process>(&self, slot: u32) -> Option<Which> {
+        let packet = self.slots.get(slot as usize)?;
         Some(Which::Named {
             from: packet.from,
             to: packet.to,
@@ -84,10 +84,10 @@ impl Packets {
     /// The oldest packet on a link with this description, or else the newest of the same kind,
     /// because older ones may be meant as lost.
     pub(crate) fn find<P: Process>(&self, from: usize, to: usize, words: &str) -> Option<u32> {
-        let packets = self.places.iter().enumerate();
+        let packets = self.slots.iter().enumerate();
         let on_link = packets
             .filter(|(_, packet)| packet.number > 0 && (packet.from, packet.to) == (from, to));
-        let fitting = on_link.filter_map(|(place, packet)| {
+        let fitting = on_link.filter_map(|(slot, packet)| {
             let own = P::words(&packet.bytes);
             let is_kind = kind(&own) == kind(words);
             let is_other = own != words;
@@ -96,26 +96,25 @@ impl Packets {
             } else {
                 packet.number
             };
-            is_kind.then_some((is_other, age, place as u32))
+            is_kind.then_some((is_other, age, slot as u32))
         });
-        fitting.min().map(|(.., place)| place)
+        fitting.min().map(|(.., slot)| slot)
     }
 
     /// The slots of all packets in flight, oldest first.
     pub(crate) fn in_order(&self) -> Vec<u32> {
-        let packets = (0..).zip(&self.places);
+        let packets = (0..).zip(&self.slots);
         let packets = packets.filter(|(_, packet)| packet.number > 0);
         let mut packets: Vec<(u64, u32)> = packets
-            .map(|(place, packet)| (packet.number, place))
+            .map(|(slot, packet)| (packet.number, slot))
             .collect();
         packets.sort_unstable();
-        packets.into_iter().map(|(_, place)| place).collect()
+        packets.into_iter().map(|(_, slot)| slot).collect()
     }
 }
 
 /// A packet's kind, which is the first word of its description.
 pub(crate) fn kind(words: &str) -> &str {
-    let end =
-        words.find(|letter: char| !letter.is_alphanumeric() && letter != '-' && letter != '_');
+    let end = words.find(|ch: char| !ch.is_alphanumeric() && ch != '-' && ch != '_');
     &words[..end.unwrap_or(words.len())]
 }

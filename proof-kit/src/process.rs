@@ -253,7 +253,7 @@ impl<F> Out<F> {
         let record = self.encode(what);
         self.kept.push(Write {
             file,
-            is_anew: true,
+            is_replacement: true,
             record,
         });
     }
@@ -264,10 +264,10 @@ impl<F> Out<F> {
         self.facts.push(fact);
     }
 
-    fn write(&mut self, file: u8, is_anew: bool, record: Vec<u8>) {
+    fn write(&mut self, file: u8, is_replacement: bool, record: Vec<u8>) {
         self.writes.push(Write {
             file,
-            is_anew,
+            is_replacement,
             record,
         });
     }

@@ -223,7 +223,7 @@ fn storms<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<String, String> {
     for seed in seeds.take(seeds.seeds.unwrap_or(10_000)) {
         let history = storm::run::<P, J>(seed, Options::default());
         if let Some(breach) = history.breach {
-            return Err(failure::<P, J>(Schedule::Usual, seed, breach));
+            return Err(failure::<P, J>(Schedule::Standard, seed, breach));
         }
         (events, looks) = (events + history.events, looks + history.court.looks);
         for (case, times) in history.court.met() {

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_due_comes_in_order_of_time_and_then_as_it_was_put_in() {
+    fn events_pop_in_order_of_time_and_then_of_insertion() {
         let mut queue = Queue::default();
         for (at, due) in [(5, 1), (3, 2), (5, 3), (3, 4), (4, 5)] {
             queue.push(Moment::from_micros(at), due);

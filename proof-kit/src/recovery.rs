@@ -9,7 +9,7 @@ use crate::random::{Random, Stream};
 use crate::world::{WAKES_MAX, World};
 
 /// The number of timeouts within which the cluster must recover.
-const PATIENCES: u64 = 200;
+const RECOVERY_TIMEOUTS: u64 = 200;
 /// Rounds per timeout. Each round delivers all packets and completes all writes.
 const PARTS: u64 = 8;
 
@@ -23,29 +23,30 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         self.perform(Decision::Calm);
         let mut chance = Random::new(self.seed, Stream::Workload);
         let part = P::patience(&self.plan).as_micros().div_ceil(PARTS).max(1);
-        for _ in 0..PATIENCES * PARTS {
+        for _ in 0..RECOVERY_TIMEOUTS * PARTS {
             if self.court.breach.is_some() || self.is_well() {
                 return;
             }
             if let Some((me, wish)) = self.judge.wish(&self.group(), &mut chance) {
                 self.perform(Decision::Ask(me, wish));
             }
-            self.bring_all(&mut chance);
+            self.complete_all(&mut chance);
             for me in 0..self.hosts.len() {
                 if self.has_stopped(me) {
                     self.perform(Decision::Crash(me, usize::MAX));
                     self.perform(Decision::Start(me));
                 }
             }
-            self.pass_by(part);
+            self.run_for(part);
         }
-        let words = || format!("no recovery within {PATIENCES} timeouts after the last fault");
+        let words =
+            || format!("no recovery within {RECOVERY_TIMEOUTS} timeouts after the last fault");
         self.court.must(ENDS.name, false, words);
     }
 
     /// Delivers all packets and completes all writes. The first packet is chosen at random, because
     /// a node that always comes last could starve.
-    fn bring_all(&mut self, chance: &mut Random) {
+    fn complete_all(&mut self, chance: &mut Random) {
         let mut packets = self.packets.in_order();
         let first = chance.index(packets.len());
         packets.rotate_left(first);
@@ -63,7 +64,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
     }
 
     /// Advances time and fires the timers that become due.
-    fn pass_by(&mut self, micros: u64) {
+    fn run_for(&mut self, micros: u64) {
         let until = Moment::from_micros(self.now.as_micros() + micros);
         for _ in 0..WAKES_MAX {
             let members = 0..self.hosts.len();

@@ -5,7 +5,7 @@ use crate::decision::Decision;
 use crate::law::{Judge, NO_PANIC};
 use crate::panics;
 use crate::process::Process;
-use crate::story::{Story, go_on};
+use crate::story::{Story, play_events};
 use crate::world::WAKES_MAX;
 
 /// Blocks of up to this many lines are tried at every offset, and larger ones only end to end.
@@ -32,7 +32,9 @@ impl<W: Clone> Story<W> {
         // First try waiting until each timer is due, then the exact times.
         let breaks = |story: &Self| {
             let mut ways = [true, false].into_iter();
-            ways.find_map(|is_patient| story.retell::<P, J>(group, law?, is_patient))
+            ways.find_map(|waits_for_timers| {
+                story.replay_and_trim::<P, J>(group, law?, waits_for_timers)
+            })
         };
         // A node that spins is woken many times at the end, and `calm` does the same in one line.
         let without_spin = self.without_spin().and_then(|story| breaks(&story));
@@ -43,7 +45,7 @@ impl<W: Clone> Story<W> {
         while best.lines.len() < before {
             before = best.lines.len();
             while size > 0 {
-                let has_shrunk = best.leave_out(size, &breaks, has_time);
+                let has_shrunk = best.remove_blocks(size, &breaks, has_time);
                 size = match size {
                     ..=NEAR if has_shrunk => NEAR,
                     ..=NEAR => size - 1,
@@ -69,7 +71,7 @@ impl<W: Clone> Story<W> {
     }
 
     /// Tries to remove blocks of `size` lines, and returns whether any was removed.
-    fn leave_out(
+    fn remove_blocks(
         &mut self,
         size: usize,
         breaks: &impl Fn(&Self) -> Option<Self>,
@@ -123,11 +125,11 @@ impl<W: Clone> Story<W> {
     /// Replays the trace and, if it violates the invariant, returns it up to that point. Packet
     /// descriptions are refreshed, because removing lines can change them. Optionally, a timer that
     /// would fire early is delayed until it is due.
-    fn retell<P: Process<Wish = W>, J: Judge<P>>(
+    fn replay_and_trim<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         group: &(usize, P::Plan),
         law: &str,
-        is_patient: bool,
+        waits_for_timers: bool,
     ) -> Option<Self> {
         let mut told = self.clone();
         told.lines.clear();
@@ -145,7 +147,7 @@ impl<W: Clone> Story<W> {
                     let name = place.and_then(|place| world.packets.name::<P>(place));
                     *which = name.unwrap_or(which.clone());
                 }
-                Decision::Wake(me) if is_patient && *me < world.hosts.len() => {
+                Decision::Wake(me) if waits_for_timers && *me < world.hosts.len() => {
                     let due = world.deadline(*me).unwrap_or(at);
                     late = late.saturating_add(due.since(at));
                     at = due;
@@ -160,7 +162,7 @@ impl<W: Clone> Story<W> {
                 return (broken == law).then_some(told);
             }
         }
-        let breach = go_on(world, &[])?;
+        let breach = play_events(world, &[])?;
         (breach.law == law).then_some(told)
     }
 }
@@ -181,7 +183,7 @@ mod tests {
             Some(shorter.clone())
         };
         let has_time = || replays.get() < 3;
-        story.leave_out(1, &breaks, &has_time);
+        story.remove_blocks(1, &breaks, &has_time);
         story.simplify(&breaks, &has_time);
         assert_eq!((replays.get(), story.lines.len()), (3, 97));
     }

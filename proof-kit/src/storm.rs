@@ -8,7 +8,7 @@ mod restarts;
 use crate::clock::Moment;
 use crate::decision::{Decision, Which};
 use crate::disk::Fate;
-use crate::fault_profile::Weather;
+use crate::fault_profile::FaultProfile;
 use crate::hazard::Hazard;
 use crate::law::{Breach, Court, Fault, Judge};
 use crate::panics;
@@ -27,7 +27,7 @@ const START: u32 = 3;
 const CRASH: u32 = 4;
 const SERVE: u32 = 5;
 const MEND: u32 = 6;
-const STRIKE: u32 = 7;
+const FAULT: u32 = 7;
 const WANT: u32 = 8;
 const HAZARD: u32 = 9;
 
@@ -60,7 +60,7 @@ pub struct Options {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Schedule {
     /// Those of [`run`]. Nothing else may draw a random number, so that seeds keep their history.
-    Usual,
+    Standard,
     /// Those of [`crate::restarts`].
     Restarts,
     /// The usual ones and a hazard.
@@ -89,7 +89,7 @@ pub struct Storm<P: Process, J> {
     pub(crate) world: World<P, J>,
     seed: u64,
     schedule: Schedule,
-    weather: Weather,
+    profile: FaultProfile,
     pub(crate) chance: Random,
     queue: Queue,
     /// When each member is woken next.
@@ -108,7 +108,7 @@ pub struct Storm<P: Process, J> {
     idle_steps: u32,
     pub(crate) events: u64,
     /// The event count when the recovery phase began.
-    calm_since: u64,
+    recovery_start: u64,
     /// The run has given up on liveness, even if that invariant is not enforced.
     is_stuck: bool,
 }
@@ -117,7 +117,7 @@ impl<P: Process, J: Clone> Clone for Storm<P, J> {
     fn clone(&self) -> Self {
         Storm {
             world: self.world.clone(),
-            weather: self.weather.clone(),
+            profile: self.profile.clone(),
             chance: self.chance.clone(),
             queue: self.queue.clone(),
             wakes: self.wakes.clone(),
@@ -132,7 +132,7 @@ impl<P: Process, J: Clone> Clone for Storm<P, J> {
 
 /// Simulates one seed. A panic is reported as a violation.
 pub fn run<P: Process, J: Judge<P>>(seed: u64, options: Options) -> History<P::Wish> {
-    run_with::<P, J>(Schedule::Usual, seed, options)
+    run_with::<P, J>(Schedule::Standard, seed, options)
 }
 
 /// The history of a seed under a schedule. A panic ends it, and is a violation.
@@ -166,7 +166,7 @@ impl Schedule {
     fn story<W>(self, seed: u64, fault: Fault) -> Story<W> {
         let world = match self {
             Schedule::Hazard(hazard) => Some(hazard.name().into()),
-            Schedule::Usual | Schedule::Restarts => None,
+            Schedule::Standard | Schedule::Restarts => None,
         };
         Story {
             world,
@@ -179,14 +179,14 @@ impl Schedule {
 impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// Sets up the run of a seed.
     pub fn new(seed: u64, options: Options) -> Self {
-        Self::with(Schedule::Usual, seed, options)
+        Self::with(Schedule::Standard, seed, options)
     }
 
     pub(crate) fn with(schedule: Schedule, seed: u64, options: Options) -> Self {
         let mut chance = Random::new(seed, Stream::Swarm);
         let group = match schedule {
             Schedule::Hazard(hazard) => P::plan_for(hazard, &mut chance),
-            Schedule::Usual | Schedule::Restarts => P::plan(&mut chance),
+            Schedule::Standard | Schedule::Restarts => P::plan(&mut chance),
         };
         Self::begin(group, chance, schedule, seed, options)
     }
@@ -194,7 +194,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// A run of a given cluster, with the usual faults.
     fn of(group: (usize, P::Plan), seed: u64, options: Options) -> Self {
         let chance = Random::new(seed, Stream::Swarm);
-        Self::begin(group, chance, Schedule::Usual, seed, options)
+        Self::begin(group, chance, Schedule::Standard, seed, options)
     }
 
     fn begin(
@@ -205,12 +205,12 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         options: Options,
     ) -> Self {
         let times = (P::patience(&plan), P::drift(&plan));
-        let mut weather = Weather::draw(&mut chance, times, options.fault);
+        let mut profile = FaultProfile::draw(&mut chance, times, options.fault);
         match schedule {
-            Schedule::Usual => {}
-            Schedule::Restarts => weather.add_restarts(&mut chance),
-            Schedule::Hazard(Hazard::Overload) => weather.overload(),
-            Schedule::Hazard(_) => weather.add_hazard(&mut chance),
+            Schedule::Standard => {}
+            Schedule::Restarts => profile.add_restarts(&mut chance),
+            Schedule::Hazard(Hazard::Overload) => profile.overload(),
+            Schedule::Hazard(_) => profile.add_hazard(&mut chance),
         }
         let mut world = World::new(members, plan, seed, options.fault);
         world.court.only = options.only.into_iter().collect();
@@ -229,11 +229,11 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             victim: None,
             idle_steps: 0,
             events: 0,
-            calm_since: 0,
+            recovery_start: 0,
             is_stuck: false,
-            weather,
+            profile,
         };
-        storm.after(storm.weather.calm_spell, STRIKE, 0);
+        storm.after(storm.profile.fault_interval, FAULT, 0);
         storm.after(1, WANT, 0);
         for me in 0..members {
             storm.drift(me);
@@ -241,7 +241,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         if let Schedule::Hazard(hazard) = schedule {
             storm.plan_hazard(hazard);
         }
-        storm.foresee();
+        storm.schedule_effects();
         storm
     }
 
@@ -261,12 +261,12 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     }
 
     fn into_history(mut self) -> History<P::Wish> {
-        let calm_since = if self.world.is_calm {
-            self.calm_since
+        let recovery_start = if self.world.is_calm {
+            self.recovery_start
         } else {
             self.events
         };
-        let (events, calm_events) = (self.events, self.events - calm_since);
+        let (events, calm_events) = (self.events, self.events - recovery_start);
         let court = core::mem::take(&mut self.world.court);
         let breach = court.breach.clone();
         let expect = breach.as_ref().map(|breach| breach.law.to_owned());
@@ -284,7 +284,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         let lines = self.world.story?;
         Some(Story {
             lines,
-            ..self.schedule.story(self.seed, self.world.habit.fault)
+            ..self.schedule.story(self.seed, self.world.host_config.fault)
         })
     }
 
@@ -300,13 +300,13 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         let Some((at, due)) = self.queue.pop().filter(|_| !too_long) else {
             return self.give_up();
         };
-        if !self.world.is_calm && at.as_micros() > self.weather.storm {
-            self.clear_up();
+        if !self.world.is_calm && at.as_micros() > self.profile.storm {
+            self.stop_faults();
         }
         self.world.pass(at);
         let which = due & ((1 << KIND) - 1);
         let me = which as usize;
-        if self.schedule == Schedule::Restarts && self.put_off(due) {
+        if self.schedule == Schedule::Restarts && self.postpone(due) {
             return;
         }
         let did = match due >> KIND {
@@ -317,21 +317,21 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             CRASH => self.crash(me),
             SERVE => self.perform(Decision::Serve(me)),
             MEND => self.mend(me),
-            STRIKE => self.strike(),
-            HAZARD => self.strike_hazard(),
+            FAULT => self.inject_fault(),
+            HAZARD => self.inject_hazard(),
             _ => self.want(),
         };
         self.events += u64::from(did);
         self.idle_steps = if did { 0 } else { self.idle_steps + 1 };
         if did {
-            self.maybe_bounce();
+            self.maybe_restart_now();
             self.maybe_swap();
         }
-        self.foresee();
+        self.schedule_effects();
     }
 
     /// Queues an event again if its node is paused or its timers are late, and says so.
-    fn put_off(&mut self, due: u32) -> bool {
+    fn postpone(&mut self, due: u32) -> bool {
         let which = due & ((1 << KIND) - 1);
         let me = which as usize;
         let until = match due >> KIND {
@@ -365,24 +365,24 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     }
 
     /// Schedules the consequences of the latest event: deliveries, write completions and timers.
-    fn foresee(&mut self) {
+    fn schedule_effects(&mut self) {
         while let Some(place) = self.world.packets.fresh.pop() {
-            let mut delay = 1 + self.chance.below(self.weather.delay_max);
-            if self.chance.chance(self.weather.late) {
+            let mut delay = 1 + self.chance.below(self.profile.delay_max);
+            if self.chance.chance(self.profile.late) {
                 self.meet("late packets");
-                delay += self.chance.below(self.weather.late_max);
+                delay += self.chance.below(self.profile.late_max);
             }
             self.after(delay, ARRIVE, place);
         }
-        let mut stirred = core::mem::take(&mut self.world.stirred);
-        while stirred.0 != 0 {
-            let me = stirred.0.trailing_zeros() as usize;
-            stirred.0 &= stirred.0 - 1;
-            self.foresee_member(me);
+        let mut dirty = core::mem::take(&mut self.world.dirty);
+        while dirty.0 != 0 {
+            let me = dirty.0.trailing_zeros() as usize;
+            dirty.0 &= dirty.0 - 1;
+            self.schedule_node(me);
         }
     }
 
-    fn foresee_member(&mut self, me: usize) {
+    fn schedule_node(&mut self, me: usize) {
         if self.world.has_stopped(me) {
             self.after(0, CRASH, me as u32);
         }
@@ -390,8 +390,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         let writes = if host.is_hung { 0 } else { host.writing.len() };
         while self.writes[me] < writes {
             self.writes[me] += 1;
-            let takes = 1 + self.chance.below(self.weather.write_max);
-            if self.chance.chance(self.weather.breaks) {
+            let takes = 1 + self.chance.below(self.profile.write_max);
+            if self.chance.chance(self.profile.breaks) {
                 let before = self.chance.below(takes);
                 self.after(before, CRASH, me as u32);
             }
@@ -403,19 +403,19 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             self.wakes[me] = at;
             self.queue.push(at, WAKE << KIND | me as u32);
         }
-        if !self.world.hosts[me].is_idle && self.chance.chance(self.weather.idleness) {
+        if !self.world.hosts[me].is_idle && self.chance.chance(self.profile.idleness) {
             self.perform(Decision::Idle(me));
-            let later = self.chance.below(self.weather.patience / 4);
+            let later = self.chance.below(self.profile.patience / 4);
             self.after(later, SERVE, me as u32);
         }
     }
 
     fn arrive(&mut self, place: u32) -> bool {
-        if self.chance.chance(self.weather.loss) {
+        if self.chance.chance(self.profile.loss) {
             self.meet("packets lost");
             return self.perform(Decision::Lose(Which::Place(place)));
         }
-        let stays = self.chance.chance(self.weather.repeats);
+        let stays = self.chance.chance(self.profile.repeats);
         if stays {
             self.meet("packets repeated");
         }
@@ -430,7 +430,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             return false;
         };
         let file = write.file;
-        let fate = match self.chance.chance(self.weather.failures) {
+        let fate = match self.chance.chance(self.profile.failures) {
             false => Fate::Stored,
             true => self.chance.pick(&[Fate::Failed, Fate::FailedYetStored]),
         };
@@ -447,14 +447,14 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         self.wakes[me] = Moment::MAX;
         let is_due = self.world.deadline(me) == Some(self.world.now);
         // The node may have postponed its deadline, so look at it again.
-        self.world.stirred.0 |= 1 << me;
+        self.world.dirty.0 |= 1 << me;
         is_due && self.perform(Decision::Wake(me))
     }
 
     fn want(&mut self) -> bool {
         let wish = self.wish();
         // Poll the workload less often while it has no requests.
-        let pause = self.weather.pause * if wish.is_some() { 1 } else { 4 };
+        let pause = self.profile.pause * if wish.is_some() { 1 } else { 4 };
         let next = 1 + self.chance.below(pause);
         self.after(next, WANT, 0);
         wish.is_some_and(|ask| self.perform(ask))
@@ -470,10 +470,10 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     }
 
     /// Begins the recovery phase: heals all links and restarts all nodes.
-    fn clear_up(&mut self) {
+    fn stop_faults(&mut self) {
         let members = self.world.hosts.len();
-        self.weather.clear_up();
-        self.calm_since = self.events;
+        self.profile.stop_faults();
+        self.recovery_start = self.events;
         self.perform(Decision::Calm);
         for me in 0..members {
             self.perform(Decision::Start(me));

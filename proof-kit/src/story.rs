@@ -24,7 +24,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::clock::Moment;
 use crate::decision::{Decision, first_word};
 use crate::hazard::Hazard;
-use crate::host::{Driver, Habit};
+use crate::host::{Driver, HostConfig};
 use crate::law::{Breach, FAIR, Fault, Judge, laws};
 use crate::panics;
 use crate::process::Process;
@@ -242,11 +242,11 @@ impl<W: Clone> Story<W> {
         &self,
         (members, plan): (usize, P::Plan),
     ) -> Result<World<P, J>, String> {
-        let habit = Habit {
+        let host_config = HostConfig {
             fault: fault::<P, J>(&self.fault)?,
             driver: self.driver,
         };
-        let mut world = World::with(members, plan, self.seed, habit, self.is_timeless);
+        let mut world = World::with(members, plan, self.seed, host_config, self.is_timeless);
         let is_lie = |line: &(Moment, Decision<W>)| {
             matches!(line.1, Decision::Lie(..)) && line.1.injection().is_none()
         };
@@ -263,7 +263,7 @@ impl<W: Clone> Story<W> {
         group: (usize, P::Plan),
     ) -> Result<Option<Breach>, String> {
         match panics::catch(|| self.begin::<P, J>(group)) {
-            Ok(world) => Ok(go_on(world?, &self.lines)),
+            Ok(world) => Ok(play_events(world?, &self.lines)),
             Err(panic) => Ok(Some(panic)),
         }
     }
@@ -271,7 +271,7 @@ impl<W: Clone> Story<W> {
 
 /// Performs events until the first violation. If they begin the recovery phase, the cluster must
 /// then recover.
-pub(crate) fn go_on<P: Process, J: Judge<P>>(
+pub(crate) fn play_events<P: Process, J: Judge<P>>(
     mut world: World<P, J>,
     lines: &[(Moment, Decision<P::Wish>)],
 ) -> Option<Breach> {

@@ -10,7 +10,7 @@ use self::inject::Timers;
 use crate::clock::{HostClock, Moment};
 use crate::decision::{Decision, Members, Which};
 use crate::group::{Event, Group, known};
-use crate::host::{Driver, Habit, Host, Watch};
+use crate::host::{Driver, Host, HostConfig, Watch};
 use crate::law::{Court, ENDS, Fault, Judge};
 use crate::packets::Packets;
 use crate::process::{Input, Out, Process};
@@ -46,7 +46,7 @@ pub struct World<P: Process, J> {
     /// True time.
     pub(crate) now: Moment,
     pub(crate) plan: P::Plan,
-    pub(crate) habit: Habit,
+    pub(crate) host_config: HostConfig,
     pub(crate) seed: u64,
     pub(crate) hosts: Vec<Host<P>>,
     pub(crate) packets: Packets,
@@ -58,7 +58,7 @@ pub struct World<P: Process, J> {
     pub court: Court,
     out: Out<P::Fact>,
     /// The nodes that have changed since the scheduler last cleared this set.
-    pub(crate) stirred: Members,
+    pub(crate) dirty: Members,
     /// The trace, if it is being recorded.
     pub(crate) story: Option<Vec<(Moment, Decision<P::Wish>)>>,
 }
@@ -82,11 +82,11 @@ impl<P: Process, J: Clone> Clone for World<P, J> {
 impl<P: Process, J: Judge<P>> World<P, J> {
     /// Creates a cluster and starts its nodes.
     pub fn new(members: usize, plan: P::Plan, seed: u64, fault: Fault) -> Self {
-        let habit = Habit {
+        let host_config = HostConfig {
             fault,
             driver: Driver::Slow,
         };
-        Self::with(members, plan, seed, habit, false)
+        Self::with(members, plan, seed, host_config, false)
     }
 
     /// With `is_timeless`, all clocks read `Instant::MAX`, so any timer may fire at any moment.
@@ -94,7 +94,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         members: usize,
         plan: P::Plan,
         seed: u64,
-        habit: Habit,
+        host_config: HostConfig,
         is_timeless: bool,
     ) -> Self {
         let watch = |me: usize| {
@@ -113,7 +113,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         let mut world = World {
             now: Moment::default(),
             plan,
-            habit,
+            host_config,
             seed,
             hosts: (0..members).map(|me| Host::new(watch(me))).collect(),
             packets: Packets::default(),
@@ -122,7 +122,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             judge: J::default(),
             court: Court::default(),
             out: Out::default(),
-            stirred: Members::default(),
+            dirty: Members::default(),
             story: None,
         };
         for me in 0..members {
@@ -137,7 +137,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             hosts: &self.hosts,
             places: &PLACES[..self.hosts.len()],
             now: self.now,
-            cut: known(&self.cut, self.is_calm, self.habit.fault),
+            cut: known(&self.cut, self.is_calm, self.host_config.fault),
             is_calm: self.is_calm,
             has_looked: Cell::new(false),
             has_asked_links: Cell::new(false),
@@ -176,15 +176,15 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             }
             Decision::Wake(me) => self.wake(me),
             Decision::Idle(me) => self.set_idle(me, true),
-            Decision::Serve(me) => self.set_idle(me, false) && self.tend(me, None),
+            Decision::Serve(me) => self.set_idle(me, false) && self.drive(me, None),
             Decision::ServeOnce(me, chore) => self.serve_once(me, chore),
             Decision::Written(me, file, fate) => {
-                let fault = self.habit.fault;
+                let fault = self.host_config.fault;
                 let host = self.hosts.get_mut(me);
                 match host.and_then(|host| host.end_write(file, fate, fault)) {
                     None => false,
-                    Some(None) => self.tend(me, None),
-                    Some(Some(is_stored)) => self.tend(me, Some(Input::Written(file, is_stored))),
+                    Some(None) => self.drive(me, None),
+                    Some(Some(is_stored)) => self.drive(me, Some(Input::Written(file, is_stored))),
                 }
             }
             Decision::Crash(me, kept) => {
@@ -200,11 +200,11 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 let is_up = self.group().member(me).is_some();
                 if is_up {
                     self.look(&Event::Asked(me, &wish));
-                    self.tend(me, Some(Input::Wish(&wish)));
+                    self.drive(me, Some(Input::Wish(&wish)));
                 }
                 is_up
             }
-            Decision::Lie(from, to, bytes) => self.tend(to, Some(Input::Packet(from, &bytes))),
+            Decision::Lie(from, to, bytes) => self.drive(to, Some(Input::Packet(from, &bytes))),
             Decision::Cut(from, to) => self.link(from, to, |cut, to| cut.0 |= to.0),
             Decision::Mend(from, to) => self.link(from, to, |cut, to| cut.0 &= !to.0),
             Decision::Rate(me, rate) => self.set_rate(me, rate),
@@ -214,7 +214,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
 
     /// A timer fires. One that is due again and again at one moment would stop the simulation.
     fn wake(&mut self, me: usize) -> bool {
-        if !self.tend(me, Some(Input::Time)) {
+        if !self.drive(me, Some(Input::Time)) {
             return false;
         }
         let now = self.now;
@@ -256,15 +256,15 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         let Some((from, to, number, mut bytes)) = self.packets.take(place) else {
             return false;
         };
-        let claimed = match self.habit.fault {
+        let claimed = match self.host_config.fault {
             Fault::MixesUp if number.is_multiple_of(10) => to,
             _ => from,
         };
-        let did = if let Fault::Bends(_, bend) = self.habit.fault {
+        let did = if let Fault::Bends(_, bend) = self.host_config.fault {
             let mut bent = bytes.clone();
-            !bend(&mut bent) || self.tend(to, Some(Input::Packet(claimed, &bent)))
+            !bend(&mut bent) || self.drive(to, Some(Input::Packet(claimed, &bent)))
         } else {
-            self.tend(to, Some(Input::Packet(claimed, &bytes)))
+            self.drive(to, Some(Input::Packet(claimed, &bytes)))
         };
         if stays {
             self.packets.put_back(place, bytes);
@@ -280,14 +280,14 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         let members = self.hosts.len();
         let seed = self.seed_of_start(me);
         let host = &mut self.hosts[me];
-        let fault = self.habit.fault;
+        let fault = self.host_config.fault;
         let did = host.start((me, members), &self.plan, seed, self.now, fault);
         if did {
-            let greeting = host.greeting();
+            let first_input = host.first_input();
             let is_late = timers == Timers::Late && self.deadline(me) == Some(self.now);
-            let greeting = greeting.filter(|_| !is_late);
+            let first_input = first_input.filter(|_| !is_late);
             self.look(&Event::Started(me));
-            self.tend(me, greeting);
+            self.drive(me, first_input);
         }
         did
     }
@@ -319,7 +319,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             Watch::Runs(clock) => clock.set_rate(now, rate),
             Watch::Stands(_, own) => *own = rate,
         }
-        self.stirred.0 |= 1 << me;
+        self.dirty.0 |= 1 << me;
         true
     }
 
@@ -327,7 +327,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         if !self.is_calm {
             self.check_fairness();
         }
-        if self.habit.fault != Fault::StaysCut && !self.is_calm {
+        if self.host_config.fault != Fault::StaysCut && !self.is_calm {
             self.cut.fill(Members::default());
         }
         !core::mem::replace(&mut self.is_calm, true)
@@ -347,24 +347,24 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         let host = self.hosts.get_mut(me);
         let did = host.is_some_and(|host| host.serve_once(chore, self.now, &mut self.out));
         if did {
-            self.take_out(me);
+            self.dispatch_output(me);
         }
         did
     }
 
     /// Steps a node, and passes its output to the checker and the network.
-    pub(crate) fn tend(&mut self, me: usize, input: Option<Input<'_, P::Wish>>) -> bool {
-        let (now, habit) = (self.now, self.habit);
+    pub(crate) fn drive(&mut self, me: usize, input: Option<Input<'_, P::Wish>>) -> bool {
+        let (now, host_config) = (self.now, self.host_config);
         let host = self.hosts.get_mut(me);
-        let is_up = host.is_some_and(|host| host.tend(now, input, habit, &mut self.out));
+        let is_up = host.is_some_and(|host| host.drive(now, input, host_config, &mut self.out));
         if is_up {
-            self.take_out(me);
+            self.dispatch_output(me);
         }
         is_up
     }
 
-    fn take_out(&mut self, me: usize) {
-        self.stirred.0 |= 1 << me;
+    fn dispatch_output(&mut self, me: usize) {
+        self.dirty.0 |= 1 << me;
         let World {
             hosts,
             plan,
@@ -379,7 +379,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             hosts,
             places: &PLACES[..hosts.len()],
             now: self.now,
-            cut: known(cut, self.is_calm, self.habit.fault),
+            cut: known(cut, self.is_calm, self.host_config.fault),
             is_calm: self.is_calm,
             has_looked: Cell::new(false),
             has_asked_links: Cell::new(false),
@@ -408,7 +408,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             hosts: &self.hosts,
             places: &PLACES[..self.hosts.len()],
             now: self.now,
-            cut: known(&self.cut, self.is_calm, self.habit.fault),
+            cut: known(&self.cut, self.is_calm, self.host_config.fault),
             is_calm: self.is_calm,
             has_looked: Cell::new(false),
             has_asked_links: Cell::new(false),

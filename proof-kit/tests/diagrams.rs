@@ -36,7 +36,7 @@ fn diagram(story: &str) -> Diagram {
 }
 
 #[test]
-fn a_story_is_drawn_with_what_matters() {
+fn a_diagram_omits_events_without_effect() {
     let expected = "
         ms  0                             1                             2
      2.000  ●◄───────── Want(1) ──────────○                             │
@@ -76,7 +76,7 @@ fn the_picture_of_the_lock_is_up_to_date() {
 }
 
 #[test]
-fn what_is_lost_and_cut_off_is_seen() {
+fn lost_packets_and_cut_links_are_drawn() {
     let text = "seed 0\nclock 1 +50000\ncut 0>1\n+5 deliver 1>0 Want(1)\nlose 2>0 Want(1)\nwritten 0 0 failed\nwritten 0\n+100 wake 1\ncrash 2\n";
     let text = diagram(text).text();
     for words in [
@@ -94,7 +94,7 @@ fn what_is_lost_and_cut_off_is_seen() {
 }
 
 #[test]
-fn a_diagram_takes_whatever_it_is_given() {
+fn a_diagram_accepts_invalid_lanes_and_odd_text() {
     let mut diagram = Diagram::new("<odd> & \"odd\"", ["a", "b"]);
     let note = diagram.send(0, PENS[0], "before anything");
     diagram.step(7, 1_000, Cause::Timeout);

@@ -104,7 +104,7 @@ pub(crate) fn search<const FLAW: u8>() -> Result<String, Story<()>> {
     let small = [("one-crash", (3, ()), bounds)];
     let report = run::<Flawed<FLAW>, Laws>(&Word::Search { world: None }, &small);
     report.map_err(|finding| {
-        let (_, story) = finding.split_once("\n\n").expect("a story");
-        story.parse().expect("a search writes a story")
+        let (_, story) = finding.split_once("\n\n").expect("a trace");
+        story.parse().expect("the model checker prints a trace")
     })
 }

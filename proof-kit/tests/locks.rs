@@ -9,7 +9,7 @@ use crate::flawed::{
 use crate::lock::{Laws, Lock};
 
 #[test]
-fn sound_members_are_not_accused() {
+fn the_correct_lock_passes() {
     assert_eq!(storm::<SOUND>(3_000), None);
     let report = search::<SOUND>().unwrap();
     assert!(report.contains("all 28156 states"), "{report}");
@@ -17,7 +17,7 @@ fn sound_members_are_not_accused() {
 
 /// Simulation and model checking both find the bug, and their traces replay the violation.
 fn assert_found<const FLAW: u8>(seeds: u64) {
-    let storm = storm::<FLAW>(seeds).expect("a storm finds it");
+    let storm = storm::<FLAW>(seeds).expect("simulation finds it");
     let found = search::<FLAW>().expect_err("the search finds it");
     assert!(found.lines.len() < 20, "{found}");
     for (story, group) in [(&storm, storm.group::<Lock>()), (&found, (3, ()))] {
@@ -28,27 +28,27 @@ fn assert_found<const FLAW: u8>(seeds: u64) {
 }
 
 #[test]
-fn answers_to_old_questions_are_found() {
+fn accepting_a_stale_response_is_found() {
     assert_found::<TAKES_ANY_ANSWER>(100);
 }
 
 #[test]
-fn a_lender_that_does_not_wait_after_a_restart_is_found() {
+fn a_server_that_does_not_wait_after_a_restart_is_found() {
     assert_found::<DOES_NOT_WAIT>(5_000);
 }
 
 #[test]
-fn a_lender_that_trusts_clocks_is_found() {
+fn a_server_that_trusts_clocks_is_found() {
     assert_found::<TRUSTS_CLOCKS>(5_000);
 }
 
 #[test]
-fn a_token_that_is_lent_before_it_is_stored_is_found() {
+fn a_token_that_is_granted_before_it_is_stored_is_found() {
     assert_found::<LENDS_EARLY>(200);
 }
 
 #[test]
-fn each_law_notices_its_fault_alone() {
+fn each_invariant_detects_its_fault_alone() {
     let laws = laws::<Lock, Laws>();
     assert!(laws.contains(&ENDS));
     for law in laws.iter().filter(|law| law.seeded != Fault::None) {

@@ -101,7 +101,7 @@ fn squeeze(code: &str) -> String {
 }
 
 #[test]
-fn the_readme_shows_this_code_and_what_it_says() {
+fn the_readme_shows_this_code_and_its_output() {
     let readme = include_str!("../README.md");
     let own = include_str!("readme.rs").split("/// Without what").next();
     let (_, own) = own.and_then(|own| own.split_once("\n\n")).unwrap();

@@ -117,14 +117,14 @@ fn played<P: Process<Plan = ()>, J: Judge<P>>(
     bounds: &Bounds<P::Wish>,
     caught: &Caught,
 ) -> Option<&'static str> {
-    let story = bounds.story(caught).expect("lines of a story").to_string();
-    let story: Story<P::Wish> = story.parse().expect("what a story prints");
+    let story = bounds.story(caught).expect("lines of a trace").to_string();
+    let story: Story<P::Wish> = story.parse().expect("a printed trace parses");
     let breach = story.play::<P, J>((members, ())).expect("a known fault");
     breach.map(|breach| breach.law)
 }
 
 #[test]
-fn members_that_are_alike_may_change_places() {
+fn symmetry_reduction_keeps_the_verdict() {
     fn assert_same<const FLAW: u8>(fault: Fault, law: Option<&str>) {
         let [apart, alike] = [0b000, 0b110].map(|alike| {
             let bounds = Bounds {
@@ -146,14 +146,14 @@ fn members_that_are_alike_may_change_places() {
 }
 
 #[test]
-fn a_lock_is_safe_as_long_as_clocks_are_as_right_as_was_declared() {
+fn the_lock_is_safe_only_within_the_declared_drift() {
     let with = |drift| search::<Lock, Laws>(3, &Bounds::in_time(4, drift)).1;
     assert_eq!(with(50_000), None);
     assert_eq!(with(300_000), Some("one-holder"));
 }
 
 #[test]
-fn a_crash_keeps_a_part_and_a_write_fails() {
+fn the_model_includes_partial_crashes_and_failed_writes() {
     let with = |driver, crashes, failures| {
         let bounds = Bounds {
             wishes: vec![vec![()]],
@@ -173,7 +173,7 @@ fn a_crash_keeps_a_part_and_a_write_fails() {
 }
 
 #[test]
-fn a_lazy_driver_does_things_in_any_order() {
+fn a_lazy_driver_runs_tasks_in_any_order() {
     let bounds = Bounds {
         wishes: vec![vec![()]],
         crashes: 1,

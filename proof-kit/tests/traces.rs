@@ -7,7 +7,7 @@ use crate::flawed::{DOES_NOT_WAIT, Flawed, LENDS_EARLY, TAKES_ANY_ANSWER, TRUSTS
 use crate::lock::{Laws, Lock};
 
 #[test]
-fn a_story_is_the_same_after_writing_and_reading() {
+fn a_trace_survives_printing_and_parsing() {
     for seed in 1..=50 {
         let options = Options {
             keeps_story: true,
@@ -19,7 +19,7 @@ fn a_story_is_the_same_after_writing_and_reading() {
 }
 
 #[test]
-fn text_is_read_as_people_type_it() {
+fn the_parser_tolerates_case_spacing_and_line_endings() {
     let plain = "seed 7\nfault forgets\nexpect tokens-grow\ndriver lazy\n\n+12.500 deliver 1>0 Want(3)\n\
                  cut 0,1>2\nwritten 0 0 stored\ncrash 1 0\nask 2 ()\n+3 clock 0 +50000\ncalm\n";
     let typed = "\u{feff}# A remark\r\n  SEED   7\r\n\tFault Forgets\r\nexpect Tokens-Grow\r\nDriver Lazy\r\n\r\n\r\n\
@@ -37,7 +37,7 @@ fn text_is_read_as_people_type_it() {
 }
 
 #[test]
-fn a_bad_line_is_named_with_what_would_be_right() {
+fn a_parse_error_names_the_line_and_the_valid_form() {
     for (text, line, right) in [
         ("seed\n", 1, "a whole number"),
         ("seed -1\n", 1, "a whole number"),
@@ -78,7 +78,7 @@ fn a_bad_line_is_named_with_what_would_be_right() {
 }
 
 #[test]
-fn what_fits_nothing_is_passed_over() {
+fn events_that_do_not_apply_are_skipped() {
     let text = "deliver 1>2 Lend(1, 2)\nlose 2>1 Want(1)\nwake 9\nstart 0\nwritten 0\ncrash 9\ncut 1>1\nmend 0>1\n";
     let story: Story<()> = text.parse().unwrap();
     let mut world = story.begin::<Lock, Laws>((3, ())).unwrap();
@@ -115,7 +115,7 @@ fn assert_shrinks<const FLAW: u8>() -> usize {
 }
 
 #[test]
-fn a_failing_seed_becomes_a_short_story_in_which_the_same_law_is_broken() {
+fn a_failing_seed_shrinks_to_a_short_trace_with_the_same_violation() {
     let lengths = [
         assert_shrinks::<TAKES_ANY_ANSWER>(),
         assert_shrinks::<DOES_NOT_WAIT>(),
@@ -126,7 +126,7 @@ fn a_failing_seed_becomes_a_short_story_in_which_the_same_law_is_broken() {
 }
 
 #[test]
-fn a_story_that_breaks_nothing_is_not_shrunk() {
+fn a_trace_without_a_violation_is_not_shrunk() {
     let story: Story<()> = "expect one-holder\nwake 1\n".parse().unwrap();
     let error = story.shrink::<Lock, Laws>(&(3, ())).unwrap_err();
     assert!(error.contains("violates no invariant"), "{error}");

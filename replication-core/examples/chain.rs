@@ -2,8 +2,9 @@
 //!
 //! Run it with `cargo run -p replication-core --example chain --features chain,serde`.
 //!
-//! Three hosts each run a member of the chain and a member of the Raft group. The head is cut off, and does not know that the
-//! others replace it. It commits nothing and answers no read. When it is back, it drops the command that it took meanwhile.
+//! Three hosts each run a member of the chain and a member of the Raft group. The head is cut off,
+//! and does not know that the others replace it. It commits nothing and answers no read. When it is
+//! back, it drops the command that it took meanwhile.
 //!
 //! Everything runs in one process: the network is a list, writes are durable at once, and a step
 //! takes a millisecond.

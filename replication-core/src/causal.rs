@@ -20,8 +20,9 @@
 //!
 //! # Limits
 //!
-//! A member takes `MEMBERS × WINDOW` messages of memory, each with `8 × MEMBERS` bytes of vector. A silent member stops each sender
-//! after `WINDOW` messages, until it answers or is [excluded](Broadcast::exclude). Members cannot be added.
+//! A member takes `MEMBERS × WINDOW` messages of memory, each with `8 × MEMBERS` bytes of vector. A
+//! silent member stops each sender after `WINDOW` messages, until it answers or is
+//! [excluded](Broadcast::exclude). Members cannot be added.
 //!
 //! # What the caller must ensure
 //!
@@ -123,7 +124,8 @@ pub struct Transmit<T, const MEMBERS: usize> {
     pub message: Message<T, MEMBERS>,
 }
 
-/// Too many messages of this member are not stored everywhere. Nothing changed, and the payload is given back.
+/// Too many messages of this member are not stored everywhere. Nothing changed, and the payload is
+/// given back.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

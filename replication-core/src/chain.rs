@@ -92,8 +92,9 @@
 //!
 //! # Limits
 //!
-//! One silent member stops writes and reads until it is removed. A write takes one hop and one store for each member, in
-//! sequence. Raft needs more copies for the same number of failures, but does not wait for its slowest member.
+//! One silent member stops writes and reads until it is removed. A write takes one hop and one
+//! store for each member, in sequence. Raft needs more copies for the same number of failures, but
+//! does not wait for its slowest member.
 
 mod health;
 mod lease;
@@ -118,8 +119,8 @@ pub use view::{Change, Step, View, ViewError};
 pub struct Config {
     /// This member.
     pub me: Member,
-    /// How long a lease lasts, and how long a member may be silent before its removal is proposed. Members ping each other four
-    /// times in this span. Choose at least four round trips.
+    /// How long a lease lasts, and how long a member may be silent before its removal is proposed.
+    /// Members ping each other four times in this span. Choose at least four round trips.
     pub lease: Duration,
     /// The maximum clock drift in either direction, in ppm.
     pub drift: u32,
@@ -266,7 +267,8 @@ impl core::error::Error for ReadError {}
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RecoverError {
-    /// Commands before it are missing: a record or the application's state was lost. Join as a new member.
+    /// Commands before it are missing: a record or the application's state was lost. Join as a new
+    /// member.
     Gap,
     /// It needs a larger window than this one. Start with the window that wrote it.
     Full,

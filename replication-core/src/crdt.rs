@@ -2,9 +2,10 @@
 //!
 //! # The problem
 //!
-//! Replicas that accept changes while they are cut off must merge them later. A merge that is commutative, associative and
-//! idempotent (a *join*) survives any loss, repetition and reordering of messages `[Shapiro11]`. With fixed memory there is a
-//! second problem: two sets that each fit may not fit together. A join that fails leaves two replicas that can never agree.
+//! Replicas that accept changes while they are cut off must merge them later. A merge that is
+//! commutative, associative and idempotent (a *join*) survives any loss, repetition and reordering
+//! of messages `[Shapiro11]`. With fixed memory there is a second problem: two sets that each fit
+//! may not fit together. A join that fails leaves two replicas that can never agree.
 //!
 //! # The idea
 //!
@@ -63,13 +64,13 @@
 //!   [`Escrow::retire`]. The other types wait for no replica. A slot is never used again.
 //! - Keep the states of other groups away: a state does not name its group.
 //!
-//! With `serde`, equal states have equal bytes and unused slots at the end take none. A type with a larger `N` or `Q` reads what a
-//! smaller one wrote.
+//! With `serde`, equal states have equal bytes and unused slots at the end take none. A type with a
+//! larger `N` or `Q` reads what a smaller one wrote.
 //!
 //! # What this does not do
 //!
-//! There are no lists and no text: their tombstones need a heap. A peer is believed: it cannot overflow a state or cause a panic,
-//! but it can remove or invent entries.
+//! There are no lists and no text: their tombstones need a heap. A peer is believed: it cannot
+//! overflow a state or cause a panic, but it can remove or invent entries.
 
 mod counter;
 mod dots;
@@ -95,17 +96,20 @@ use crate::Member;
 
 /// A state that replicas can merge in any order.
 ///
-/// Send whole states and [`join`](Crdt::join) them, or send deltas `[Almeida18]`: keep a copy of the state that a peer has
-/// acknowledged, and send what has happened [`since`](Crdt::since). If the peer reports a [`Gap`], send the whole state.
+/// Send whole states and [`join`](Crdt::join) them, or send deltas `[Almeida18]`: keep a copy of
+/// the state that a peer has acknowledged, and send what has happened [`since`](Crdt::since). If
+/// the peer reports a [`Gap`], send the whole state.
 #[doc(alias("CvRDT", "merge"))]
 pub trait Crdt {
-    /// The difference between two states. With `serde` its size follows the changes, plus a few bytes for each replica.
+    /// The difference between two states. With `serde` its size follows the changes, plus a few
+    /// bytes for each replica.
     type Delta;
 
     /// Merges `other` into this state, and returns whether anything was new. It cannot fail.
     fn join(&mut self, other: &Self) -> bool;
 
-    /// What this state has and `before` lacks. `before` can be any state, such as an earlier one or that of a peer.
+    /// What this state has and `before` lacks. `before` can be any state, such as an earlier one or
+    /// that of a peer.
     fn since(&self, before: &Self) -> Self::Delta;
 
     /// Merges a delta, and returns whether anything in it was new. If this state includes the
@@ -138,8 +142,8 @@ pub trait DetectLoss {
     fn has_lost_changes(&self, me: Member, peer: &Self) -> bool;
 }
 
-/// A delta builds on changes that this replica does not have: an earlier delta is lost or late. Ask for the whole state.
-/// Nothing changed.
+/// A delta builds on changes that this replica does not have: an earlier delta is lost or late. Ask
+/// for the whole state. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -162,7 +166,8 @@ pub enum ChangeError {
     /// larger `N`.
     #[doc(alias = "NoSlot")]
     NoPlace,
-    /// This replica already holds `Q` entries. Remove one of them, make the change on another replica, or use a larger `Q`.
+    /// This replica already holds `Q` entries. Remove one of them, make the change on another
+    /// replica, or use a larger `Q`.
     Quota,
     /// A number of this replica would not fit into 64 bits. Use a smaller amount, or another slot.
     /// A [retired](RemoveWins::retire) slot has no numbers left.

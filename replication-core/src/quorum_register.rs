@@ -8,8 +8,8 @@
 //!
 //! # The idea
 //!
-//! Every value has a [`Tag`], and a [`Replica`] keeps the value with the highest one. A [`Client`] works in two rounds
-//! `[Attiya95]`, `[Lynch97]`:
+//! Every value has a [`Tag`], and a [`Replica`] keeps the value with the highest one. A [`Client`]
+//! works in two rounds `[Attiya95]`, `[Lynch97]`:
 //!
 //! | | first round, to a read quorum | second round, to a write quorum |
 //! |---|---|---|
@@ -25,8 +25,8 @@
 //!
 //! # Limits
 //!
-//! A register cannot compare and swap, or count: that takes consensus. The members are fixed. For many keys, keep a replica for
-//! each key and send the key beside each message.
+//! A register cannot compare and swap, or count: that takes consensus. The members are fixed. For
+//! many keys, keep a replica for each key and send the key beside each message.
 //!
 //! # What the caller must ensure
 //!

@@ -9,9 +9,10 @@
 //!
 //! # The idea
 //!
-//! One side sends the [`Summary`] of a range of keys. If the other side has the same, the range is done. Otherwise it splits the
-//! range and sends the summaries of the parts, or lists the keys if they are few `[Meyer23]`. Summaries are computed from the
-//! caller's own [`Store`] when they are needed, so nothing is kept between two exchanges.
+//! One side sends the [`Summary`] of a range of keys. If the other side has the same, the range is
+//! done. Otherwise it splits the range and sends the summaries of the parts, or lists the keys if
+//! they are few `[Meyer23]`. Summaries are computed from the caller's own [`Store`] when they are
+//! needed, so nothing is kept between two exchanges.
 //!
 //! The initiator runs a [`Session`], which reports each differing key once, in order. The responder
 //! calls [`answer()`] and has no state. The caller transfers the values, by sending or fetching
@@ -42,12 +43,13 @@
 //!
 //! # Bounds
 //!
-//! A frame fits the buffer that the caller offers, from [`Session::FRAME_MIN`] bytes up. Use one size on both sides. One question is
-//! in flight at a time. A call reads each key of the store at most three times, and searches it for each range. To keep calls
-//! short on a large store, give each session a part of the keys, or keep a [`Tree`].
+//! A frame fits the buffer that the caller offers, from [`Session::FRAME_MIN`] bytes up. Use one
+//! size on both sides. One question is in flight at a time. A call reads each key of the store at
+//! most three times, and searches it for each range. To keep calls short on a large store, give
+//! each session a part of the keys, or keep a [`Tree`].
 //!
-//! Both stores may change meanwhile. The result is exact for every key that neither side changes during the session; the next
-//! session finds the others.
+//! Both stores may change meanwhile. The result is exact for every key that neither side changes
+//! during the session; the next session finds the others.
 //!
 //! # Deviations
 //!
@@ -59,9 +61,10 @@
 //! Only digests are compared. A version number is a sound digest only if the key has one writer
 //! whose storage is never rolled back: two replicas that each raise 4 to 5 look equal for good.
 //!
-//! A deleted key looks like one that never arrived, and would be copied back. Keep a tombstone with its own digest, such as an empty
-//! CRDT. Summaries resist accidents, with a chance near 2^-64 to miss a difference. They do not resist an attacker that chooses keys.
-//! Frames have no checksum and no sender: the transport provides both.
+//! A deleted key looks like one that never arrived, and would be copied back. Keep a tombstone with
+//! its own digest, such as an empty CRDT. Summaries resist accidents, with a chance near 2^-64 to
+//! miss a difference. They do not resist an attacker that chooses keys. Frames have no checksum and
+//! no sender: the transport provides both.
 
 mod answer;
 mod frame;
@@ -95,8 +98,8 @@ pub enum Side {
     Both,
 }
 
-/// The bytes are not a frame of the expected kind, or they hold a key longer than `KEY`. The peer or the transport is at fault. Drop
-/// the frame; nothing changed.
+/// The bytes are not a frame of the expected kind, or they hold a key longer than `KEY`. The peer
+/// or the transport is at fault. Drop the frame; nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -122,7 +125,8 @@ pub enum Error<E> {
     Store(E),
     /// The store has a key of more than `KEY` bytes. Use a larger `KEY` on both sides.
     KeyTooLong,
-    /// The store gave its keys out of order, or one of them twice. Sort them by their bytes. Only keys that are read in a row are checked.
+    /// The store gave its keys out of order, or one of them twice. Sort them by their bytes. Only
+    /// keys that are read in a row are checked.
     Unsorted,
     /// The caller's buffer is shorter than [`Session::FRAME_MIN`].
     BufferTooSmall,

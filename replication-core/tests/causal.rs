@@ -6,7 +6,7 @@ use proof_kit::Random;
 use proof_kit::random::Stream;
 use replication_core::causal::*;
 
-use crate::support::{PATIENCE, at, member};
+use crate::support::{TIMEOUT, at, member};
 
 type Chat = Broadcast<char, 3, 2>;
 
@@ -18,7 +18,7 @@ fn work(chat: &mut Chat) -> Vec<Transmit<char, 3>> {
 
 #[test]
 fn a_slow_member_pushes_the_sender_back_until_it_answers_or_is_excluded() {
-    let mut chat = Chat::new(member(0), PATIENCE).unwrap();
+    let mut chat = Chat::new(member(0), TIMEOUT).unwrap();
     assert_eq!(
         ['a', 'b', 'c'].map(|it| chat.broadcast(it)),
         [Ok(1), Ok(2), Err(Full('c'))]
@@ -39,8 +39,8 @@ fn a_slow_member_pushes_the_sender_back_until_it_answers_or_is_excluded() {
 }
 
 #[test]
-fn what_no_sound_member_sends_is_refused() {
-    let mut chat = Chat::new(member(0), PATIENCE).unwrap();
+fn messages_that_no_correct_member_sends_are_refused() {
+    let mut chat = Chat::new(member(0), TIMEOUT).unwrap();
     let data = |counters| {
         let (origin, stamp) = (member(1), Dense::from_counters(counters));
         Message::Data(Stamped {
@@ -61,8 +61,8 @@ fn what_no_sound_member_sends_is_refused() {
         chat.handle_message(member(1), &data([1, 1, 0])),
         Err(Refused::Forgotten)
     );
-    assert_eq!(Ok(chat), Chat::new(member(0), PATIENCE));
-    assert_eq!(Chat::new(member(3), PATIENCE), Err(Refused::Stranger));
+    assert_eq!(Ok(chat), Chat::new(member(0), TIMEOUT));
+    assert_eq!(Chat::new(member(3), TIMEOUT), Err(Refused::Stranger));
 }
 
 const FOUR: [Guarantees; 4] = [
@@ -132,7 +132,7 @@ fn a_session_keeps_exactly_the_guarantees_that_it_asks_for() {
 
 #[test]
 fn a_repeated_answer_does_not_repeat_the_messages_that_it_lacks() {
-    let mut chat = Chat::new(member(0), PATIENCE).unwrap();
+    let mut chat = Chat::new(member(0), TIMEOUT).unwrap();
     chat.broadcast('a').unwrap();
     work(&mut chat);
     chat.handle_timeout(at(100));

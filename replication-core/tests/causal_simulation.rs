@@ -4,7 +4,7 @@ use proof_kit::search::small::{Bounds, Timers};
 use proof_kit::*;
 use replication_core::causal::{Broadcast, Dense, Message, Refused, Stamped};
 
-use crate::support::{self, PATIENCE, member};
+use crate::support::{self, TIMEOUT, member};
 
 const MEMBERS: usize = 4;
 /// A planted bug: messages lose their vector clocks, which leaves only FIFO order.
@@ -75,7 +75,7 @@ impl Process for Peer {
     }
 
     fn start(seat: Seat<'_, bool>) -> Self {
-        let mut machine = Broadcast::new(member(seat.me), PATIENCE).unwrap();
+        let mut machine = Broadcast::new(member(seat.me), TIMEOUT).unwrap();
         (seat.members..MEMBERS).for_each(|absent| machine.exclude(member(absent)));
         let log: Log = seat.disk.last(0).unwrap_or_default();
         for message in &log {
@@ -159,13 +159,13 @@ impl Process for Peer {
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Laws {
+pub(crate) struct Checker {
     wishes: u32,
     /// Accepted broadcasts of each member.
     accepted: [u64; MEMBERS],
 }
 
-impl Judge<Peer> for Laws {
+impl Judge<Peer> for Checker {
     fn laws() -> Vec<Law> {
         vec![
             law(
@@ -252,13 +252,13 @@ impl Judge<Peer> for Laws {
 }
 
 #[test]
-fn laws_of_causal_broadcast_hold_in_storms() {
-    support::storms::<Peer, Laws>(300);
+fn causal_broadcast_keeps_its_invariants_in_simulation() {
+    support::simulate::<Peer, Checker>(300);
 }
 
 #[test]
-fn each_law_of_causal_broadcast_notices_its_fault_alone() {
-    support::faults::<Peer, Laws>(&[
+fn each_causal_broadcast_invariant_detects_its_fault_alone() {
+    support::faults::<Peer, Checker>(&[
         ("always-room", Fault::ReportsEarly),
         ("ends", Fault::Own(NO_RELAY)),
     ]);
@@ -266,11 +266,11 @@ fn each_law_of_causal_broadcast_notices_its_fault_alone() {
 
 #[test]
 fn causal_broadcast_meets_each_hazard_as_declared() {
-    support::hazards::<Peer, Laws>("causal broadcast", 50);
+    support::hazards::<Peer, Checker>("causal broadcast", 50);
 }
 
 #[test]
-fn causal_order_holds_in_every_state_of_small_worlds() {
+fn causal_order_passes_model_checking() {
     let small_world = |members, wishes: &[&[u32]], crashes, fault| {
         let bounds = Bounds {
             wishes: wishes.iter().map(|it| it.to_vec()).collect(),
@@ -279,7 +279,7 @@ fn causal_order_holds_in_every_state_of_small_worlds() {
             fault,
             ..Bounds::default()
         };
-        support::search::<Peer, Laws>((members, false), bounds)
+        support::search::<Peer, Checker>((members, false), bounds)
     };
     small_world(3, &[&[0], &[1]], 1, Fault::None).unwrap();
     // The third message reuses the slot of the first.

@@ -166,7 +166,7 @@ fn a_write_from_before_a_change_of_view_proves_nothing() {
 }
 
 #[test]
-fn a_lease_of_an_earlier_life_does_not_count() {
+fn a_lease_of_an_earlier_incarnation_does_not_count() {
     let view = View::new(&[0, 1].map(member)).unwrap();
     let mut node = Chain::found(config(0), view, at(0));
     work(&mut node, 0);

@@ -11,11 +11,11 @@ use replication_core::chain::{
 };
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::checker::Laws;
-use crate::support::{self, PATIENCE, member};
+pub(crate) use self::checker::Checker;
+use crate::support::{self, TIMEOUT, member};
 
 const MEMBERS: usize = 5;
-const LEASE: Duration = PATIENCE.saturating_mul(4);
+const LEASE: Duration = TIMEOUT.saturating_mul(4);
 /// A planted bug: a member serves reads without a lease.
 const NO_LEASE: &str = "reads-without-lease";
 /// A planted bug: a member serves a dirty read without waiting for the commit.
@@ -232,7 +232,7 @@ impl Peer {
             self.asks = now.saturating_add(LEASE);
             return;
         }
-        self.asks = now.saturating_add(PATIENCE.saturating_mul(2));
+        self.asks = now.saturating_add(TIMEOUT.saturating_mul(2));
         out.say(0, &Packet::Fetch(self.view.epoch()));
         let can_work = self.writing.is_none() && self.node.health() != Health::StorageStalled;
         if can_work && !self.view.members().contains(&member(self.me)) {
@@ -391,13 +391,13 @@ impl Process for Peer {
 }
 
 #[test]
-fn laws_of_the_chain_hold_in_storms() {
-    support::storms::<Peer, Laws>(500);
+fn the_chain_keeps_its_invariants_in_simulation() {
+    support::simulate::<Peer, Checker>(500);
 }
 
 #[test]
-fn each_law_of_the_chain_notices_its_fault_alone() {
-    support::faults::<Peer, Laws>(&[
+fn each_chain_invariant_detects_its_fault_alone() {
+    support::faults::<Peer, Checker>(&[
         ("fresh-reads", Fault::Own(DIRTY)),
         ("fresh-reads", Fault::ClocksRunAway),
         ("one-order", Fault::Forgets),
@@ -406,7 +406,7 @@ fn each_law_of_the_chain_notices_its_fault_alone() {
 
 #[test]
 fn chain_meets_each_hazard_as_declared() {
-    support::hazards::<Peer, Laws>("chain", 50);
+    support::hazards::<Peer, Checker>("chain", 50);
 }
 
 #[test]
@@ -416,7 +416,7 @@ fn member_behind_an_intact_head_may_start_from_a_wiped_or_older_disk() {
         ..Default::default()
     };
     for hazard in [Hazard::WipedDisk, Hazard::RolledBackDisk] {
-        support::withstands::<Peer, Laws>(hazard, 100, options);
+        support::withstands::<Peer, Checker>(hazard, 100, options);
     }
 }
 
@@ -427,5 +427,5 @@ fn head_that_queues_under_the_overload_hazard_serves_every_client() {
         fault,
         ..Default::default()
     };
-    support::withstands::<Peer, Laws>(Hazard::Overload, 2, options);
+    support::withstands::<Peer, Checker>(Hazard::Overload, 2, options);
 }

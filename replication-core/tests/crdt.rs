@@ -48,7 +48,7 @@ fn full_sets_that_have_removed_different_elements_join() {
 }
 
 #[test]
-fn member_without_a_place_is_refused_by_every_type() {
+fn member_without_a_slot_is_refused_by_every_type() {
     let refused = Err(ChangeError::NoPlace);
     assert_eq!(Counter::<2>::new().add(C, -1), refused);
     assert_eq!(Escrow::<2>::new().increment(C, 1), refused);

@@ -3,7 +3,7 @@
 use golden::replication::check;
 
 #[test]
-fn joins_and_frames_are_the_same_everywhere() {
+fn joins_and_frames_match_the_golden_vectors() {
     assert_eq!(check(false), Ok(()));
     assert!(check(true).is_err());
 }

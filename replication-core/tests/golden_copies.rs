@@ -3,7 +3,7 @@
 use golden::copies::check;
 
 #[test]
-fn registers_chains_and_broadcasts_go_in_the_same_way_everywhere() {
+fn registers_chains_and_broadcasts_match_the_golden_vectors() {
     assert_eq!(check(false), Ok(()));
     assert_eq!(check(true), Err(3));
 }

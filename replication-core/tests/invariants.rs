@@ -131,18 +131,21 @@ law!(no_panic_from_input, {
 
 #[test]
 fn persist_before_promise() {
-    holds::<quorum_register_simulation::Peer, quorum_register_simulation::Laws>(
+    holds::<quorum_register_simulation::Peer, quorum_register_simulation::Checker>(
         Word::CrashPoints,
         6,
     );
-    holds::<chain_simulation::Peer, chain_simulation::Laws>(Word::CrashPoints, 2);
-    holds::<causal_simulation::Peer, causal_simulation::Laws>(Word::CrashPoints, 2);
+    holds::<chain_simulation::Peer, chain_simulation::Checker>(Word::CrashPoints, 2);
+    holds::<causal_simulation::Peer, causal_simulation::Checker>(Word::CrashPoints, 2);
 }
 
 /// Each simulation ends with a recovery phase, in which reads, writes and deliveries must complete.
 #[test]
 fn progress() {
-    holds::<quorum_register_simulation::Peer, quorum_register_simulation::Laws>(Word::Storms, 20);
-    holds::<chain_simulation::Peer, chain_simulation::Laws>(Word::Storms, 20);
-    holds::<causal_simulation::Peer, causal_simulation::Laws>(Word::Storms, 20);
+    holds::<quorum_register_simulation::Peer, quorum_register_simulation::Checker>(
+        Word::Storms,
+        20,
+    );
+    holds::<chain_simulation::Peer, chain_simulation::Checker>(Word::Storms, 20);
+    holds::<causal_simulation::Peer, causal_simulation::Checker>(Word::Storms, 20);
 }

@@ -7,7 +7,7 @@ use replication_core::MemberSet;
 use replication_core::quorum_register::sloppy::{self, Quorums, StandIn};
 use replication_core::quorum_register::*;
 
-use crate::support::{PATIENCE, at, member};
+use crate::support::{TIMEOUT, at, member};
 
 const ME: Writer = Writer(7);
 const SIZES: Sizes = Sizes { read: 2, write: 2 };
@@ -36,13 +36,13 @@ fn sent(poll: impl FnMut() -> Option<Transmit<char>>) -> Vec<(usize, Message<cha
 }
 
 fn strict() -> Client<char, Threshold, Threshold> {
-    Client::new(ME, SIZES.among(MemberSet::first(3)).unwrap(), PATIENCE)
+    Client::new(ME, SIZES.among(MemberSet::first(3)).unwrap(), TIMEOUT)
 }
 
 /// Three owners and two stand-ins.
 fn sloppy() -> sloppy::Client<char> {
     let quorums = Quorums::new(MemberSet::first(3), MemberSet::first(5), SIZES);
-    sloppy::Client::new(ME, quorums.unwrap(), PATIENCE)
+    sloppy::Client::new(ME, quorums.unwrap(), TIMEOUT)
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn stand_ins_that_hold_for_the_same_owner_are_given_further_hints() {
 
 #[test]
 fn a_stand_in_hands_off_until_the_owner_has_the_latest_value() {
-    let (mut stand_in, new) = (StandIn::<char, 5>::restore(None, PATIENCE), version(2, 'b'));
+    let (mut stand_in, new) = (StandIn::<char, 5>::restore(None, TIMEOUT), version(2, 'b'));
     stand_in.handle_message(member(4), &Message::Hint(new, member(1)));
     assert_eq!(sent(|| stand_in.poll_transmit()), []);
     let hint = stand_in.poll_persist().unwrap();
@@ -162,7 +162,7 @@ fn a_hint_that_a_failed_write_left_on_disk_only_repeats_the_hand_off() {
             version: old,
             owners,
         }),
-        PATIENCE,
+        TIMEOUT,
     );
     let mut owner = Replica::<char, 5>::restore(Some(version(2, 'b')));
     stand_in.handle_timeout(at(0));

@@ -10,8 +10,8 @@ use replication_core::MemberSet;
 use replication_core::quorum_register::sloppy::{self, Hint, Quorums, StandIn};
 use replication_core::quorum_register::{Client, Message, Outcome, Replica, Writer};
 
-pub(crate) use self::checker::Laws;
-use crate::support::{self, PATIENCE, member};
+pub(crate) use self::checker::Checker;
+use crate::support::{self, TIMEOUT, member};
 
 /// A planted bug: the driver drops write-backs and pretends that they were stored.
 const NO_WRITE_BACK: &str = "no-write-back";
@@ -33,23 +33,23 @@ pub(crate) struct Plan {
 }
 
 #[derive(Clone, Hash)]
-enum Asker {
+enum AnyClient {
     Strict(Client<u64, Threshold, Threshold>),
     Sloppy(sloppy::Client<u64>),
 }
 
 #[derive(Clone, Hash)]
-enum Keeper {
+enum Storage {
     Owner(Replica<u64, 5>),
     StandIn(StandIn<u64, 5>),
 }
 
 /// Does the same with either kind of client.
 macro_rules! either {
-    ($asker:expr, $client:ident => $call:expr) => {
-        match $asker {
-            Asker::Strict($client) => $call,
-            Asker::Sloppy($client) => $call,
+    ($any:expr, $client:ident => $call:expr) => {
+        match $any {
+            AnyClient::Strict($client) => $call,
+            AnyClient::Sloppy($client) => $call,
         }
     };
 }
@@ -60,8 +60,8 @@ pub(crate) struct Peer<const IS_SLOPPY: bool = false> {
     me: usize,
     writer: Writer,
     fault: &'static str,
-    asker: Asker,
-    keeper: Keeper,
+    client: AnyClient,
+    storage: Storage,
     is_reading: bool,
     writing: Option<Hint<u64>>,
 }
@@ -74,22 +74,24 @@ pub(crate) enum Fact {
 
 impl<const IS_SLOPPY: bool> Peer<IS_SLOPPY> {
     fn on_message(&mut self, now: Instant, from: usize, message: &Message<u64>) {
-        match &mut self.keeper {
-            Keeper::Owner(replica) => replica.handle_message(member(from), message),
-            Keeper::StandIn(stand_in) => stand_in.handle_message(member(from), message),
+        match &mut self.storage {
+            Storage::Owner(replica) => replica.handle_message(member(from), message),
+            Storage::StandIn(stand_in) => stand_in.handle_message(member(from), message),
         }
-        match &mut self.asker {
-            Asker::Strict(client) => client.handle_message(now, member(from), message),
-            Asker::Sloppy(client) => client.handle_message(member(from), message),
+        match &mut self.client {
+            AnyClient::Strict(client) => client.handle_message(now, member(from), message),
+            AnyClient::Sloppy(client) => client.handle_message(member(from), message),
         }
     }
 
-    fn on_wish(&mut self, now: Instant, wish: Option<u64>, out: &mut Out<Fact>) {
-        let until = now.saturating_add(PATIENCE.saturating_mul(8));
-        let has_begun = match (&mut self.asker, wish) {
-            (Asker::Strict(client), Some(value)) => client.write(now, value, until).is_ok(),
-            (Asker::Sloppy(client), Some(value)) => client.write(now, value, value, until).is_ok(),
-            (asker, None) => either!(asker, it => it.read(now, until).is_ok()),
+    fn on_request(&mut self, now: Instant, wish: Option<u64>, out: &mut Out<Fact>) {
+        let until = now.saturating_add(TIMEOUT.saturating_mul(8));
+        let has_begun = match (&mut self.client, wish) {
+            (AnyClient::Strict(client), Some(value)) => client.write(now, value, until).is_ok(),
+            (AnyClient::Sloppy(client), Some(value)) => {
+                client.write(now, value, value, until).is_ok()
+            }
+            (client, None) => either!(client, it => it.read(now, until).is_ok()),
         };
         // A busy client refuses, and its user tries again.
         if has_begun {
@@ -100,11 +102,11 @@ impl<const IS_SLOPPY: bool> Peer<IS_SLOPPY> {
 
     fn work(&mut self, now: Instant, out: &mut Out<Fact>) {
         loop {
-            let asked = either!(&mut self.asker, it => it.poll_transmit());
+            let asked = either!(&mut self.client, it => it.poll_transmit());
             let is_for_read = asked.is_some() && self.is_reading;
-            let Some(it) = asked.or_else(|| match &mut self.keeper {
-                Keeper::Owner(replica) => replica.poll_transmit(),
-                Keeper::StandIn(stand_in) => stand_in.poll_transmit(),
+            let Some(it) = asked.or_else(|| match &mut self.storage {
+                Storage::Owner(replica) => replica.poll_transmit(),
+                Storage::StandIn(stand_in) => stand_in.poll_transmit(),
             }) else {
                 break;
             };
@@ -112,12 +114,13 @@ impl<const IS_SLOPPY: bool> Peer<IS_SLOPPY> {
                 (Message::Store(version), NO_WRITE_BACK | NO_REPAIR) if is_for_read => {
                     self.on_message(now, it.to.index(), &Message::Stored(version.tag));
                 }
-                (Message::Store(_), NO_HAND_OFF) if matches!(self.keeper, Keeper::StandIn(_)) => {}
+                (Message::Store(_), NO_HAND_OFF) if matches!(self.storage, Storage::StandIn(_)) => {
+                }
                 (message, _) if it.to.index() == self.me => self.on_message(now, self.me, &message),
                 (message, _) => out.say(it.to.index(), &message),
             }
         }
-        if let Some(outcome) = either!(&mut self.asker, it => it.poll_outcome()) {
+        if let Some(outcome) = either!(&mut self.client, it => it.poll_outcome()) {
             out.tell(Fact::Ended(
                 self.writer,
                 match outcome {
@@ -129,9 +132,9 @@ impl<const IS_SLOPPY: bool> Peer<IS_SLOPPY> {
             ));
         }
         if self.writing.is_none() {
-            self.writing = match &self.keeper {
-                Keeper::StandIn(stand_in) => stand_in.poll_persist(),
-                Keeper::Owner(replica) => replica.poll_persist().map(|version| Hint {
+            self.writing = match &self.storage {
+                Storage::StandIn(stand_in) => stand_in.poll_persist(),
+                Storage::Owner(replica) => replica.poll_persist().map(|version| Hint {
                     version: *version,
                     owners: MemberSet::EMPTY,
                 }),
@@ -202,13 +205,13 @@ impl<const IS_SLOPPY: bool> Process for Peer<IS_SLOPPY> {
             me: seat.me,
             writer,
             fault: seat.fault,
-            asker: match all == owners && seat.fault != SLOPPY {
-                true => Asker::Strict(Client::new(writer, sizes.among(all).unwrap(), PATIENCE)),
-                false => Asker::Sloppy(sloppy::Client::new(writer, quorums, PATIENCE)),
+            client: match all == owners && seat.fault != SLOPPY {
+                true => AnyClient::Strict(Client::new(writer, sizes.among(all).unwrap(), TIMEOUT)),
+                false => AnyClient::Sloppy(sloppy::Client::new(writer, quorums, TIMEOUT)),
             },
-            keeper: match owners.contains(member(seat.me)) {
-                true => Keeper::Owner(Replica::restore(stored.map(|it| it.version))),
-                false => Keeper::StandIn(StandIn::restore(stored, PATIENCE)),
+            storage: match owners.contains(member(seat.me)) {
+                true => Storage::Owner(Replica::restore(stored.map(|it| it.version))),
+                false => Storage::StandIn(StandIn::restore(stored, TIMEOUT)),
             },
             is_reading: false,
             writing: None,
@@ -222,18 +225,18 @@ impl<const IS_SLOPPY: bool> Process for Peer<IS_SLOPPY> {
                     self.on_message(now, from, &message);
                 }
             }
-            Input::Wish(wish) => self.on_wish(now, *wish, out),
+            Input::Wish(wish) => self.on_request(now, *wish, out),
             Input::Time => {
-                either!(&mut self.asker, it => it.handle_timeout(now));
-                if let Keeper::StandIn(stand_in) = &mut self.keeper {
+                either!(&mut self.client, it => it.handle_timeout(now));
+                if let Storage::StandIn(stand_in) = &mut self.storage {
                     stand_in.handle_timeout(now);
                 }
             }
-            Input::Written(_, is_stored) => match (self.writing.take(), &mut self.keeper) {
-                (Some(hint), Keeper::Owner(it)) if is_stored => {
+            Input::Written(_, is_stored) => match (self.writing.take(), &mut self.storage) {
+                (Some(hint), Storage::Owner(it)) if is_stored => {
                     it.handle_persisted(hint.version.tag)
                 }
-                (Some(hint), Keeper::StandIn(it)) if is_stored => {
+                (Some(hint), Storage::StandIn(it)) if is_stored => {
                     it.handle_persisted(hint.version.tag, hint.owners)
                 }
                 _ => {}
@@ -243,12 +246,12 @@ impl<const IS_SLOPPY: bool> Process for Peer<IS_SLOPPY> {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        let kept = match &self.keeper {
-            Keeper::Owner(_) => None,
-            Keeper::StandIn(stand_in) => stand_in.poll_timeout(),
+        let kept = match &self.storage {
+            Storage::Owner(_) => None,
+            Storage::StandIn(stand_in) => stand_in.poll_timeout(),
         };
         kept.into_iter()
-            .chain(either!(&self.asker, it => it.poll_timeout()))
+            .chain(either!(&self.client, it => it.poll_timeout()))
             .min()
     }
 
@@ -262,13 +265,13 @@ impl<const IS_SLOPPY: bool> Process for Peer<IS_SLOPPY> {
 }
 
 #[test]
-fn laws_of_both_registers_hold_in_storms() {
-    support::storms::<Peer, Laws>(1_000);
+fn both_registers_keep_their_invariants_in_simulation() {
+    support::simulate::<Peer, Checker>(1_000);
 }
 
 #[test]
-fn each_law_of_the_registers_notices_its_fault_alone() {
-    support::faults::<Peer, Laws>(&[
+fn each_register_invariant_detects_its_fault_alone() {
+    support::faults::<Peer, Checker>(&[
         ("linearizable", Fault::Own(SLOPPY)),
         ("linearizable", Fault::ReportsEarly),
         ("ends", Fault::Own(NO_HAND_OFF)),
@@ -278,12 +281,12 @@ fn each_law_of_the_registers_notices_its_fault_alone() {
 
 #[test]
 fn linearizable_register_meets_each_hazard_as_declared() {
-    support::hazards::<Peer, Laws>("ABD register", 100);
+    support::hazards::<Peer, Checker>("ABD register", 100);
 }
 
 #[test]
 fn sloppy_register_meets_each_hazard_as_declared() {
-    support::hazards::<Peer<true>, Laws>("sloppy register", 100);
+    support::hazards::<Peer<true>, Checker>("sloppy register", 100);
 }
 
 fn small_world(wishes: [&[Option<u64>]; 3], crashes: u8, fault: Fault) -> Result<(), String> {
@@ -296,20 +299,20 @@ fn small_world(wishes: [&[Option<u64>]; 3], crashes: u8, fault: Fault) -> Result
         ..Bounds::default()
     };
     let sizes = Sizes { read: 2, write: 2 };
-    support::search::<Peer, Laws>((3, Plan { sizes, owners: 3 }), bounds)
+    support::search::<Peer, Checker>((3, Plan { sizes, owners: 3 }), bounds)
 }
 
 const A_WRITE_AND_TWO_READERS: [&[Option<u64>]; 3] = [&[Some(1)], &[None], &[None]];
 
 #[test]
-fn the_register_is_linearizable_in_every_state_of_small_worlds() {
+fn the_register_is_linearizable_in_every_state_of_small_models() {
     small_world(A_WRITE_AND_TWO_READERS, 0, Fault::None).unwrap();
     small_world([&[Some(1)], &[None], &[]], 1, Fault::None).unwrap();
 }
 
 #[test]
 #[ignore = "eleven million states"]
-fn the_register_is_linearizable_in_every_state_of_a_larger_world() {
+fn the_register_is_linearizable_in_every_state_of_a_larger_model() {
     small_world(A_WRITE_AND_TWO_READERS, 1, Fault::None).unwrap();
 }
 

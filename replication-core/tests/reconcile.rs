@@ -1,4 +1,5 @@
-//! Reconciliation against the difference of two maps. `crdt::simulation` has it under loss, delay and crashes.
+//! Reconciliation against the difference of two maps. `crdt::simulation` has it under loss, delay
+//! and crashes.
 
 mod invariants;
 mod tree;
@@ -14,7 +15,7 @@ use replication_core::{Duration, Instant};
 
 const KEY: usize = 16;
 const FRAME_MIN: usize = Session::<KEY, 2>::FRAME_MIN;
-const PATIENCE: Duration = Duration::from_millis(100);
+const TIMEOUT: Duration = Duration::from_millis(100);
 
 type Items = Vec<(Vec<u8>, u64)>;
 type Found = Vec<(Vec<u8>, Side)>;
@@ -28,7 +29,7 @@ struct Outcome {
 }
 
 fn session<const RANGES: usize>() -> Session<KEY, RANGES> {
-    Session::new(Range::ALL, 1, PATIENCE)
+    Session::new(Range::ALL, 1, TIMEOUT)
 }
 
 /// Runs a session to its end, or for at most `questions_max` questions.
@@ -144,7 +145,7 @@ proptest! {
     fn new_session_resumes_where_the_last_broke_off([here, there] in any_stores(), questions in 8..12_usize) {
         let (mut found, mut rest) = (Vec::new(), Some(Range::ALL));
         while let Some(range) = rest {
-            let mut session = Session::<KEY, 256>::new(range, found.len() as u64, PATIENCE);
+            let mut session = Session::<KEY, 256>::new(range, found.len() as u64, TIMEOUT);
             found.extend(drive(&mut session, [&here, &there], FRAME_MIN, questions).found);
             rest = session.rest();
             prop_assert_ne!(rest, Some(range));
@@ -155,7 +156,7 @@ proptest! {
     #[test]
     fn session_keeps_to_its_range([here, there] in any_stores(), bounds in [vec(0..2_u8, 0..3), vec(0..2_u8, 0..3)]) {
         let [from, until] = bounds.each_ref().map(|it| Key::new(it).unwrap());
-        let mut session = Session::<KEY, 2>::new(Range { from, until: Some(until) }, 1, PATIENCE);
+        let mut session = Session::<KEY, 2>::new(Range { from, until: Some(until) }, 1, TIMEOUT);
         let mut expected = difference(&here, &there);
         expected.retain(|(key, _)| bounds[0] <= *key && *key < bounds[1]);
         prop_assert_eq!(drive(&mut session, [&here, &there], 200, 100_000).found, expected);
@@ -188,9 +189,10 @@ proptest! {
     }
 }
 
-/// Four keys are absent or have one of two digests on each side: alone, and among enough equal keys that ranges are split.
+/// Four keys are absent or have one of two digests on each side: alone, and among enough equal keys
+/// that ranges are split.
 #[test]
-fn finds_exactly_the_difference_in_every_state_of_small_worlds() {
+fn finds_exactly_the_difference_of_all_small_stores() {
     let varied: [&[u8]; 4] = [b"", b"\x10", b"\x10\x00", b"\xff"];
     for common in [0, 20] {
         let store = |number: u64| {

@@ -6,7 +6,7 @@ use proof_kit::storm::Options;
 use proof_kit::{Fault, Hazard, Judge, Process, Seeds, Word, hazard, laws, noticed, run};
 use replication_core::{Duration, Instant, Member};
 
-pub(crate) const PATIENCE: Duration = Duration::from_millis(100);
+pub(crate) const TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The instant `millis` after the start.
 pub(crate) const fn at(millis: u64) -> Instant {
@@ -57,7 +57,7 @@ pub(crate) fn holds<P: Process, J: Judge<P>>(word: fn(Seeds) -> Word, count: u64
 }
 
 /// Simulates `count` seeds. Every invariant must hold, and every coverage case must be reached.
-pub(crate) fn storms<P: Process, J: Judge<P>>(count: u64) {
+pub(crate) fn simulate<P: Process, J: Judge<P>>(count: u64) {
     let report = holds::<P, J>(Word::Storms, count);
     let met = report.lines().filter(|it| !it.trim().starts_with("0 "));
     let met: Vec<_> = met.collect();

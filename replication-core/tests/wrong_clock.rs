@@ -7,7 +7,7 @@ use replication_core::quorum_register::{Client, Message, Outcome, Tag, Version, 
 use replication_core::reconcile::{Range, Session, Step};
 use replication_core::{Instant, causal, chain};
 
-use crate::support::{PATIENCE, at, member};
+use crate::support::{TIMEOUT, at, member};
 
 const WRONG: Instant = at(86_400_000);
 
@@ -57,7 +57,7 @@ fn timers_resume_with_the_second_correct_reading() {
 #[test]
 fn deadline_from_the_wrong_future_moves_back_and_a_correct_one_stays() {
     for (begun, deadline, ends) in [
-        (WRONG, WRONG.saturating_add(PATIENCE), 102),
+        (WRONG, WRONG.saturating_add(TIMEOUT), 102),
         (at(0), at(50), 50),
     ] {
         let mut client = <Client<u8, Threshold, Threshold> as Machine>::new();
@@ -81,7 +81,7 @@ fn deadline_from_the_wrong_future_moves_back_and_a_correct_one_stays() {
 
 #[test]
 fn session_repeats_its_question_after_the_clock_was_corrected() {
-    let mut session = Session::<1, 2>::new(Range::ALL, 1, PATIENCE);
+    let mut session = Session::<1, 2>::new(Range::ALL, 1, TIMEOUT);
     let asks = [WRONG, at(5), at(6), at(105), at(106)].map(|now| {
         session.handle_timeout(now);
         let buffer = &mut [0; 64];

@@ -10,7 +10,7 @@ use clocks::{Duration, Instant, Latest, Reading};
 use heapless::Vec;
 use quorum::{Member, MemberSet};
 
-use super::matter::{Matter, Phase, Rules};
+use super::state::{Phase, Rules, TransactionState};
 use super::{Decision, Full, Message, Presumption, Transaction, Transmit, Vote};
 
 pub use operator::{ForgetError, Pending};
@@ -74,7 +74,8 @@ impl core::error::Error for TooLate {}
 ///   [`handle_persisted`](Self::handle_persisted).
 /// - *Commands*: [`begin`](Self::begin), [`abort`](Self::abort).
 /// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
-/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist),
+///   [`poll_timeout`](Self::poll_timeout).
 /// - *Queries*: [`decision`](Self::decision).
 /// - *For operators*: [`transactions`](Self::transactions), [`forget`](Self::forget),
 ///   [`set_retired`](Self::set_retired).
@@ -125,7 +126,7 @@ pub struct Coordinator<const TRANSACTIONS: usize> {
     latest: Latest,
     /// The participants that get no presumed answers.
     retired: MemberSet,
-    matters: Vec<Matter, TRANSACTIONS>,
+    table: Vec<TransactionState, TRANSACTIONS>,
     /// The pending reply to an inquiry. If it is lost, the participant asks again.
     answer: Option<Transmit>,
 }
@@ -142,7 +143,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             },
             latest: Latest::new(Instant::ZERO),
             retired: MemberSet::EMPTY,
-            matters: Vec::new(),
+            table: Vec::new(),
             answer: None,
         }
     }
@@ -162,15 +163,15 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                 (transaction, participants, decision)
             }
             Record::Over(transaction) => {
-                self.matters.retain(|it| it.transaction != transaction);
+                self.table.retain(|it| it.transaction != transaction);
                 return Ok(());
             }
         };
-        let mut matter = Matter::new(transaction, participants, now);
+        let mut entry = TransactionState::new(transaction, participants, now);
         // A record without participants may stem from an inquiry alone.
-        matter.is_own = !participants.is_empty();
-        matter.become_telling(now, &self.rules, decision);
-        self.insert(matter)?;
+        entry.is_own = !participants.is_empty();
+        entry.become_telling(now, &self.rules, decision);
+        self.insert(entry)?;
         self.observe(now);
         Ok(())
     }
@@ -198,15 +199,15 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         if self.find(transaction).is_some() {
             return Err(BeginError::Known);
         }
-        if self.matters.is_full() && self.oldest_over().is_none() {
+        if self.table.is_full() && self.oldest_over().is_none() {
             return Err(BeginError::Full);
         }
         let now = self.observe(now);
-        let mut matter = Matter::new(transaction, participants, until);
+        let mut entry = TransactionState::new(transaction, participants, until);
         if self.rules.presumption != Presumption::Commit {
-            matter.become_asking(now, self.rules.patience);
+            entry.become_asking(now, self.rules.patience);
         }
-        self.insert(matter).map_err(|Full| BeginError::Full)
+        self.insert(entry).map_err(|Full| BeginError::Full)
     }
 
     /// Aborts an undecided transaction.
@@ -216,11 +217,11 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// [`TooLate`].
     pub fn abort(&mut self, now: Instant, transaction: Transaction) -> Result<(), TooLate> {
         let rules = self.rules;
-        let matter = self.find(transaction).ok_or(TooLate)?;
-        if !matches!(matter.phase, Phase::Beginning | Phase::Asking) {
+        let entry = self.find(transaction).ok_or(TooLate)?;
+        if !matches!(entry.phase, Phase::Beginning | Phase::Asking) {
             return Err(TooLate);
         }
-        matter.become_deciding(now, &rules, Decision::Abort);
+        entry.become_deciding(now, &rules, Decision::Abort);
         self.observe(now);
         Ok(())
     }
@@ -238,12 +239,12 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             Message::Voted(vote) => self.on_voted(now, from, transaction, vote),
             Message::Acknowledged => {
                 let rules = self.rules;
-                if let Some(matter) = self.find(transaction)
-                    && let Phase::Telling(_) = matter.phase
+                if let Some(entry) = self.find(transaction)
+                    && let Phase::Telling(_) = entry.phase
                 {
-                    matter.missing.remove(from);
-                    matter.unsent.remove(from);
-                    matter.maybe_over(&rules);
+                    entry.missing.remove(from);
+                    entry.unsent.remove(from);
+                    entry.maybe_over(&rules);
                 }
             }
             Message::Inquire => self.on_inquire(now, from, transaction),
@@ -254,15 +255,15 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         let (now, rules) = (self.observe(now), self.rules);
-        for matter in &mut self.matters {
-            if matter.timeout(&rules).is_none_or(|timeout| now < timeout) {
+        for entry in &mut self.table {
+            if entry.timeout(&rules).is_none_or(|timeout| now < timeout) {
                 continue;
             }
-            match matter.phase {
-                Phase::Beginning | Phase::Asking if now >= matter.until => {
-                    matter.become_deciding(now, &rules, Decision::Abort);
+            match entry.phase {
+                Phase::Beginning | Phase::Asking if now >= entry.until => {
+                    entry.become_deciding(now, &rules, Decision::Abort);
                 }
-                _ => matter.mark_missing(now, rules.patience),
+                _ => entry.mark_missing(now, rules.patience),
             }
         }
     }
@@ -282,20 +283,20 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         let (Record::Began(transaction, _)
         | Record::Decided(transaction, ..)
         | Record::Over(transaction)) = stored;
-        let Some(matter) = self.find(transaction) else {
+        let Some(entry) = self.find(transaction) else {
             return;
         };
-        match (matter.phase, stored) {
-            (Phase::Beginning, Record::Began(..)) => matter.become_asking(now, rules.patience),
+        match (entry.phase, stored) {
+            (Phase::Beginning, Record::Began(..)) => entry.become_asking(now, rules.patience),
             (Phase::Deciding(_), Record::Decided(.., decision)) => {
-                matter.become_telling(now, &rules, decision);
+                entry.become_telling(now, &rules, decision);
             }
             (Phase::Deciding(decision), Record::Over(_))
                 if !rules.presumption.remembers(decision) =>
             {
-                matter.become_telling(now, &rules, decision);
+                entry.become_telling(now, &rules, decision);
             }
-            (_, Record::Over(_)) => matter.mark_forgotten(),
+            (_, Record::Over(_)) => entry.mark_forgotten(),
             _ => {}
         }
     }
@@ -304,7 +305,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// confirms it or a later record supersedes it.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Record> {
-        self.matters.iter().find_map(|it| it.record(&self.rules))
+        self.table.iter().find_map(|it| it.record(&self.rules))
     }
 
     /// The next message.
@@ -313,22 +314,22 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             return Some(answer);
         }
         let rules = self.rules;
-        self.matters.iter_mut().find_map(|matter| {
-            let message = match matter.phase {
+        self.table.iter_mut().find_map(|entry| {
+            let message = match entry.phase {
                 Phase::Asking => Message::Prepare,
                 Phase::Telling(decision) => Message::Decided {
                     decision,
                     // The answer to an inquiry about an unknown transaction is only presumed.
-                    wants_answer: matter.is_own && rules.presumption.remembers(decision),
+                    wants_answer: entry.is_own && rules.presumption.remembers(decision),
                 },
                 _ => return None,
             };
-            let to = matter.unsent.iter().next()?;
-            matter.unsent.remove(to);
-            matter.maybe_over(&rules);
+            let to = entry.unsent.iter().next()?;
+            entry.unsent.remove(to);
+            entry.maybe_over(&rules);
             Some(Transmit {
                 to,
-                transaction: matter.transaction,
+                transaction: entry.transaction,
                 message,
             })
         })
@@ -338,8 +339,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let mut next = self.latest.poll_timeout();
-        for matter in &self.matters {
-            if let Some(timeout) = matter.timeout(&self.rules)
+        for entry in &self.table {
+            if let Some(timeout) = entry.timeout(&self.rules)
                 && next.is_none_or(|next| timeout < next)
             {
                 next = Some(timeout);
@@ -352,8 +353,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// reused.
     #[must_use]
     pub fn decision(&self, transaction: Transaction) -> Option<Decision> {
-        let mut matters = self.matters.iter().filter(|it| it.is_own);
-        matters.find(|it| it.transaction == transaction)?.decision()
+        let mut table = self.table.iter().filter(|it| it.is_own);
+        table.find(|it| it.transaction == transaction)?.decision()
     }
 
     /// Takes a clock reading and returns the current time. A clock correction moves all timers
@@ -361,49 +362,49 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     #[inline(never)]
     pub(super) fn observe(&mut self, now: Instant) -> Instant {
         if let Reading::Corrected { by } = self.latest.observe(now) {
-            for matter in &mut self.matters {
-                matter.timer = matter.timer.saturating_sub(by);
-                matter.until = matter.until.saturating_sub(by);
+            for entry in &mut self.table {
+                entry.timer = entry.timer.saturating_sub(by);
+                entry.until = entry.until.saturating_sub(by);
             }
         }
         self.latest.now()
     }
 
     #[inline(never)]
-    fn find(&mut self, transaction: Transaction) -> Option<&mut Matter> {
-        let mut matters = self.matters.iter_mut();
-        matters.find(|it| it.transaction == transaction)
+    fn find(&mut self, transaction: Transaction) -> Option<&mut TransactionState> {
+        let mut table = self.table.iter_mut();
+        table.find(|it| it.transaction == transaction)
     }
 
     /// Inserts a transaction, replacing its earlier entry or, in a full table, the oldest finished
     /// one.
-    fn insert(&mut self, matter: Matter) -> Result<(), Full> {
-        let leaves = match self.find(matter.transaction) {
-            Some(_) => Some(matter.transaction),
-            None => self.oldest_over().filter(|_| self.matters.is_full()),
+    fn insert(&mut self, entry: TransactionState) -> Result<(), Full> {
+        let leaves = match self.find(entry.transaction) {
+            Some(_) => Some(entry.transaction),
+            None => self.oldest_over().filter(|_| self.table.is_full()),
         };
         if let Some(leaves) = leaves {
-            self.matters.retain(|it| it.transaction != leaves);
+            self.table.retain(|it| it.transaction != leaves);
         }
-        self.matters.push(matter).map_err(|_| Full)
+        self.table.push(entry).map_err(|_| Full)
     }
 
     #[inline(never)]
     fn oldest_over(&self) -> Option<Transaction> {
-        let oldest = self.matters.iter().find(|it| it.is_over());
+        let oldest = self.table.iter().find(|it| it.is_over());
         oldest.map(|it| it.transaction)
     }
 
     fn on_voted(&mut self, now: Instant, from: Member, transaction: Transaction, vote: Vote) {
         let rules = self.rules;
-        let Some(matter) = self.find(transaction) else {
+        let Some(entry) = self.find(transaction) else {
             return;
         };
-        if matter.phase != Phase::Asking || !matter.participants.contains(from) {
+        if entry.phase != Phase::Asking || !entry.participants.contains(from) {
             return;
         }
-        matter.missing.remove(from);
-        matter.unsent.remove(from);
+        entry.missing.remove(from);
+        entry.unsent.remove(from);
         // Where a commit is presumed, a no-voter acknowledges the abort too. Its vote may be older
         // than a promise that it has stored.
         let is_done = match vote {
@@ -412,17 +413,17 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             Vote::ReadOnly => true,
         };
         if is_done {
-            matter.participants.remove(from);
+            entry.participants.remove(from);
         }
         if vote == Vote::No {
-            matter.become_deciding(now, &rules, Decision::Abort);
-        } else if matter.missing.is_empty() {
+            entry.become_deciding(now, &rules, Decision::Abort);
+        } else if entry.missing.is_empty() {
             // A read-only transaction needs no record, except that a stored `Began` means an abort
             // until it is deleted.
-            if matter.participants.is_empty() && rules.presumption != Presumption::Commit {
-                matter.phase = Phase::Over(Decision::Commit);
+            if entry.participants.is_empty() && rules.presumption != Presumption::Commit {
+                entry.phase = Phase::Over(Decision::Commit);
             } else {
-                matter.become_deciding(now, &rules, Decision::Commit);
+                entry.become_deciding(now, &rules, Decision::Commit);
             }
         }
     }
@@ -432,13 +433,13 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         let rules = self.rules;
         let is_retired = self.retired.contains(from);
         let decision = match self.find(transaction) {
-            Some(matter) if matter.is_own || !is_retired => {
-                if matter.phase == Phase::Asking && matter.participants.contains(from) {
+            Some(entry) if entry.is_own || !is_retired => {
+                if entry.phase == Phase::Asking && entry.participants.contains(from) {
                     // Another `Prepare` shows that this coordinator still collects votes.
-                    matter.unsent.insert(from);
+                    entry.unsent.insert(from);
                 }
                 // If there is no decision yet, the participant gets it later.
-                let Some(decision) = matter.decision() else {
+                let Some(decision) = entry.decision() else {
                     return;
                 };
                 decision
@@ -450,11 +451,11 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                 Presumption::Nothing => {
                     // Reply once and expect no acknowledgement, because the inquiry may be a late
                     // duplicate.
-                    let mut matter = Matter::new(transaction, MemberSet::EMPTY, now);
-                    matter.become_deciding(now, &rules, Decision::Abort);
-                    (matter.unsent, matter.is_own) = (MemberSet::single(from), false);
+                    let mut entry = TransactionState::new(transaction, MemberSet::EMPTY, now);
+                    entry.become_deciding(now, &rules, Decision::Abort);
+                    (entry.unsent, entry.is_own) = (MemberSet::single(from), false);
                     // If the table is full, the participant asks again.
-                    return self.insert(matter).unwrap_or(());
+                    return self.insert(entry).unwrap_or(());
                 }
                 Presumption::Abort => Decision::Abort,
                 Presumption::Commit => Decision::Commit,

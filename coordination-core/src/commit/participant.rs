@@ -32,7 +32,8 @@ struct Part {
     transaction: Transaction,
     parties: Parties,
     phase: Phase,
-    /// It may have stored `Prepared`, which the storage still says while a decision is being stored.
+    /// It may have stored `Prepared`, which the storage still says while a decision is being
+    /// stored.
     may_be_prepared: bool,
     /// The coordinator that waits for the vote or the acknowledgement.
     asked: Option<Member>,
@@ -96,7 +97,8 @@ impl Part {
 ///   [`handle_persisted`](Self::handle_persisted).
 /// - *Commands*: [`join`](Self::join), [`vote`](Self::vote).
 /// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
-/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist),
+///   [`poll_timeout`](Self::poll_timeout).
 /// - *Queries*: [`standing`](Self::standing), [`transactions`](Self::transactions).
 ///
 /// It relies on the caller never to [`join`](Self::join) a transaction twice or too late.
@@ -124,8 +126,8 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
     /// each.
     ///
     /// In doubt, it asks the coordinator after each `patience`. If that does not answer within
-    /// another `patience`, or after a restart, it asks all [`Parties`]. A peer that has not voted yet
-    /// then aborts.
+    /// another `patience`, or after a restart, it asks all [`Parties`]. A peer that has not voted
+    /// yet then aborts.
     #[must_use]
     pub const fn new(patience: Duration) -> Self {
         Self {
@@ -426,8 +428,9 @@ impl<const TRANSACTIONS: usize> Participant<TRANSACTIONS> {
                 (part.asked, part.collector) = (Some(from), Some(from));
             }
             Phase::Over(None) => return Some(Message::Voted(Vote::ReadOnly)),
-            // After a "no" the coordinator may forget the transaction. A crash would then leave this
-            // participant in doubt, and a presumed commit would be wrong. The coordinator asks again.
+            // After a "no" the coordinator may forget the transaction. A crash would then leave
+            // this participant in doubt, and a presumed commit would be wrong. The coordinator asks
+            // again.
             Phase::Deciding(Decision::Abort) if part.may_be_prepared => {}
             Phase::Deciding(Decision::Abort) | Phase::Over(Some(Decision::Abort)) => {
                 return Some(Message::Voted(Vote::No));

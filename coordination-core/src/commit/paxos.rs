@@ -8,8 +8,9 @@
 //! transaction. The coordinator that began it proposes the result of the votes. Any other proposes
 //! to abort when a participant in doubt asks it. Each tells the participants what was chosen.
 //!
-//! A transaction ends while more than half of the coordinators can talk to each other. With one coordinator this is two-phase commit.
-//! Participants are the usual [`Participant`](super::Participant), with all coordinators in their [`Parties`](super::Parties).
+//! A transaction ends while more than half of the coordinators can talk to each other. With one
+//! coordinator this is two-phase commit. Participants are the usual
+//! [`Participant`](super::Participant), with all coordinators in their [`Parties`](super::Parties).
 //!
 //! # What is stored, and for how long
 //!
@@ -17,9 +18,10 @@
 //! caches a few in RAM and fetches others on demand. So a restart reads nothing, and other
 //! coordinators cannot fill this one's table.
 //!
-//! When every participant has confirmed the outcome, the coordinator that began the transaction tells the others, and all delete their
-//! records. A record stays if that message is lost, or if that coordinator has crashed. This is safe. The application may delete such a
-//! record once no participant is in doubt of the transaction.
+//! When every participant has confirmed the outcome, the coordinator that began the transaction
+//! tells the others, and all delete their records. A record stays if that message is lost, or if
+//! that coordinator has crashed. This is safe. The application may delete such a record once no
+//! participant is in doubt of the transaction.
 //!
 //! # Deviations
 //!
@@ -73,18 +75,20 @@ pub enum Record {
     Over(Transaction),
 }
 
-/// One of several coordinators. It decides up to `TRANSACTIONS` transactions at a time, and helps the others with any number.
+/// One of several coordinators. It decides up to `TRANSACTIONS` transactions at a time, and helps
+/// the others with any number.
 ///
 /// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted), [`handle_fetched`](Self::handle_fetched).
 /// - *Commands*: [`begin`](Self::begin), [`abort`](Self::abort).
 /// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
-/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist), [`poll_fetch`](Self::poll_fetch),
-///   [`poll_timeout`](Self::poll_timeout).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist),
+///   [`poll_fetch`](Self::poll_fetch), [`poll_timeout`](Self::poll_timeout).
 /// - *Queries*: [`decision`](Self::decision).
 /// - *For operators*: [`transactions`](Self::transactions), [`forget`](Self::forget).
 ///
-/// Do one read or write at a time. A call takes `TRANSACTIONS`³ steps at most. `examples/paxos_commit.rs` has a whole group.
+/// Do one read or write at a time. A call takes `TRANSACTIONS`³ steps at most.
+/// `examples/paxos_commit.rs` has a whole group.
 ///
 /// ```
 /// use std::collections::BTreeMap;
@@ -325,8 +329,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
 
     /// Stops waiting for the acknowledgements of a decided transaction, and frees its slot.
     ///
-    /// This is always safe. The coordinators keep their records, so a participant that returns still
-    /// learns the outcome.
+    /// This is always safe. The coordinators keep their records, so a participant that returns
+    /// still learns the outcome.
     ///
     /// # Errors
     ///

@@ -13,9 +13,9 @@
 //!
 //! # Assumptions
 //!
-//! No message is lost or duplicated, and no member pauses. All clocks run at one rate and never jump.
-//! Every message arrives within `patience` divided by the number of members, and all members start
-//! within that time too.
+//! No message is lost or duplicated, and no member pauses. All clocks run at one rate and never
+//! jump. Every message arrives within `patience` divided by the number of members, and all members
+//! start within that time too.
 //!
 //! There is one machine for each transaction and member. It stores nothing, so a member that has
 //! crashed must not start another one. It asks the others for the outcome.
@@ -53,7 +53,7 @@ pub enum Message {
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-enum Office {
+enum Role {
     Follows,
     Asks,
     PreCommits,
@@ -71,7 +71,7 @@ pub struct Site {
     /// The members that are not suspected to have crashed.
     alive: MemberSet,
     state: State,
-    office: Office,
+    role: Role,
     /// The members that have answered the latest request.
     heard: MemberSet,
     /// Whether some member is known to be pre-committed.
@@ -105,16 +105,16 @@ impl Site {
             Vote::No => State::Decided(Decision::Abort),
         };
         // This repeats `ask`. Calling that would copy the value, and link `memcpy` for it.
-        let (office, unsent) = match others.intersection(earlier).is_empty() {
-            true => (Office::Asks, others),
-            false => (Office::Follows, MemberSet::EMPTY),
+        let (role, unsent) = match others.intersection(earlier).is_empty() {
+            true => (Role::Asks, others),
+            false => (Role::Follows, MemberSet::EMPTY),
         };
         Self {
             others,
             earlier,
             alive: others,
             state,
-            office,
+            role,
             heard: MemberSet::EMPTY,
             is_unanimous: false,
             unsent,
@@ -164,16 +164,16 @@ impl Site {
             return;
         }
         self.since = now;
-        match self.office {
-            Office::Follows => {
+        match self.role {
+            Role::Follows => {
                 // The leader is the lowest bit.
                 let alive = self.alive.bits();
                 self.alive = MemberSet::from_bits(alive & alive.wrapping_sub(1));
                 if self.alive.intersection(self.earlier).is_empty() {
-                    self.ask(Office::Asks);
+                    self.ask(Role::Asks);
                 }
             }
-            Office::Asks | Office::PreCommits => self.alive = self.heard,
+            Role::Asks | Role::PreCommits => self.alive = self.heard,
         }
         self.maybe_go_on();
     }
@@ -185,8 +185,8 @@ impl Site {
         }
         let to = self.unsent.iter().next()?;
         self.unsent.remove(to);
-        let message = match self.office {
-            Office::Asks if self.decision().is_none() => Message::Ask,
+        let message = match self.role {
+            Role::Asks if self.decision().is_none() => Message::Ask,
             _ => Message::Move(self.state),
         };
         Some((to, message))
@@ -211,28 +211,28 @@ impl Site {
     #[inline(never)]
     fn deadline(&self) -> Instant {
         let deadline = self.since.saturating_add(self.patience);
-        match self.office {
-            Office::Follows => deadline.saturating_add(self.patience),
-            Office::Asks | Office::PreCommits => deadline,
+        match self.role {
+            Role::Follows => deadline.saturating_add(self.patience),
+            Role::Asks | Role::PreCommits => deadline,
         }
     }
 
     #[inline(never)]
-    fn ask(&mut self, office: Office) {
-        (self.office, self.heard) = (office, MemberSet::EMPTY);
+    fn ask(&mut self, role: Role) {
+        (self.role, self.heard) = (role, MemberSet::EMPTY);
         self.unsent = self.alive;
         self.since = self.latest.now();
     }
 
     fn on_told(&mut self, sender: MemberSet, state: State) {
-        if self.office == Office::Follows || self.decision().is_some() {
+        if self.role == Role::Follows || self.decision().is_some() {
             return;
         }
         match state {
             State::Decided(decision) => return self.decide(decision),
             State::PreCommitted => self.is_unanimous = true,
             // A late reply to the previous phase.
-            State::Ready if self.office == Office::PreCommits => return,
+            State::Ready if self.role == Role::PreCommits => return,
             State::Ready => {}
         }
         self.heard = self.heard.union(sender);
@@ -243,15 +243,15 @@ impl Site {
     fn maybe_go_on(&mut self) {
         while self.decision().is_none() && self.alive.is_subset(self.heard) {
             let is_unanimous = self.is_unanimous || self.heard == self.others;
-            match self.office {
-                Office::Follows => return,
-                Office::Asks if is_unanimous || self.state == State::PreCommitted => {
+            match self.role {
+                Role::Follows => return,
+                Role::Asks if is_unanimous || self.state == State::PreCommitted => {
                     self.state = State::PreCommitted;
-                    self.ask(Office::PreCommits);
+                    self.ask(Role::PreCommits);
                 }
                 // No survivor is pre-committed, so no member has committed.
-                Office::Asks => self.decide(Decision::Abort),
-                Office::PreCommits => self.decide(Decision::Commit),
+                Role::Asks => self.decide(Decision::Abort),
+                Role::PreCommits => self.decide(Decision::Commit),
             }
         }
     }

@@ -6,8 +6,8 @@
 //!
 //! The first service learns the overall result: `Completed` or `Undone`.
 //!
-//! To cancel a saga, call [`Station::cancel`] at any service that has not done its step yet. The last
-//! service accepts until the saga is complete.
+//! To cancel a saga, call [`Station::cancel`] at any service that has not done its step yet. The
+//! last service accepts until the saga is complete.
 //!
 //! Each service has one [`Station`] for each saga, and keeps it for as long as a late message could
 //! restart the saga.

@@ -1,6 +1,6 @@
 //! Positions the elements of an SVG diagram so that labels do not overlap.
 
-use super::svg::{LEGEND_WIDTH, LOG_MAX, colours, standing};
+use super::svg::{LEGEND_WIDTH, LOG_MAX, colours, role_text};
 use super::text::said;
 use super::{Cause, Diagram, Log, Pen, Rank, Row, State, wrap};
 
@@ -65,11 +65,11 @@ const ROW: i32 = 25;
 /// The height of a line of text, in pixels.
 const LINE: i32 = 15;
 /// The approximate width of a character, in pixels.
-const LETTER: i32 = 7;
+const CHAR_WIDTH: i32 = 7;
 /// The same for the title.
-const TITLE_LETTER: i32 = 10;
+const TITLE_CHAR_WIDTH: i32 = 10;
 /// Characters in a line of a label or a note.
-const LETTERS: usize = 36;
+const LINE_CHARS: usize = 36;
 /// Pixels left of the first lane.
 const LEFT: i32 = 100;
 
@@ -81,7 +81,7 @@ impl Layout {
             4 | 5 => 205,
             _ => 190,
         };
-        let title = 48 + TITLE_LETTER * diagram.title.chars().count() as i32;
+        let title = 48 + TITLE_CHAR_WIDTH * diagram.title.chars().count() as i32;
         let width = (LEFT + lanes * gap).max(2 * LEGEND_WIDTH + 40).max(title);
         let mut layout = Layout {
             width,
@@ -130,7 +130,7 @@ impl Layout {
             let (mut words, mut stands, mut has_log) = (
                 said(row)
                     .iter()
-                    .flat_map(|words| wrap(words, LETTERS))
+                    .flat_map(|words| wrap(words, LINE_CHARS))
                     .collect::<Vec<_>>(),
                 false,
                 false,
@@ -157,7 +157,7 @@ impl Layout {
         for (lane, state) in diagram.begins.iter().enumerate() {
             if !state.is_blank() {
                 let x = self.lanes[lane] + 12;
-                self.put(x, y, standing(state), colours(state.round.1).0, false);
+                self.put(x, y, role_text(state), colours(state.round.1).0, false);
                 self.put_log(x, y + 6, state);
             }
         }
@@ -229,7 +229,7 @@ impl Layout {
         let Some(after) = &row.state else { return };
         if stands {
             let colour = colours(after.round.1).0;
-            self.put(x, line, standing(after), colour, after.rank == Rank::Leads);
+            self.put(x, line, role_text(after), colour, after.rank == Rank::Leads);
             line += LINE;
         }
         if has_log {
@@ -238,8 +238,8 @@ impl Layout {
     }
 
     fn put(&mut self, x: i32, y: i32, words: String, colour: &'static str, is_bold: bool) {
-        let letter = if is_bold { LETTER + 1 } else { LETTER };
-        let width = words.chars().count() as i32 * letter;
+        let ch = if is_bold { CHAR_WIDTH + 1 } else { CHAR_WIDTH };
+        let width = words.chars().count() as i32 * ch;
         self.taken.push([x, y - 10, width, 13]);
         self.lines.push(Line {
             x,
@@ -299,7 +299,7 @@ impl Layout {
 
     /// Puts a label at the candidate position with the least overlap.
     fn put_label(&mut self, words: String, places: &[(i32, i32)]) {
-        let (width, lines) = (label_width(&words), wrap(&words, LETTERS));
+        let (width, lines) = (label_width(&words), wrap(&words, LINE_CHARS));
         let height = 13 * lines.len() as i32;
         let areas = places
             .iter()
@@ -363,7 +363,7 @@ impl Layout {
     fn place_end(&mut self, diagram: &Diagram) {
         let mut height = self.bottom + 14;
         if let Some(ending) = &diagram.ending {
-            let room = ((self.width - 80) / LETTER) as usize;
+            let room = ((self.width - 80) / CHAR_WIDTH) as usize;
             self.ending = wrap(&ending.what, room);
             let has_log = |lane: &usize| diagram.begins[*lane].log.is_some();
             let facts = match () {
@@ -382,5 +382,5 @@ impl Layout {
 
 /// The approximate width of an arrow's label, in pixels.
 fn label_width(words: &str) -> i32 {
-    words.chars().count().min(LETTERS) as i32 * 65 / 10
+    words.chars().count().min(LINE_CHARS) as i32 * 65 / 10
 }

@@ -316,7 +316,7 @@ fn wrap(words: &str, room: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut rest: &[char] = &words.replace('\n', " ").chars().collect::<Vec<_>>();
     while rest.len() > room.max(1) {
-        let blank = rest[..=room].iter().rposition(|letter| *letter == ' ');
+        let blank = rest[..=room].iter().rposition(|ch| *ch == ' ');
         let (line, after) = rest.split_at(blank.filter(|at| *at > 0).unwrap_or(room.max(1)));
         lines.push(line.iter().collect());
         rest = after.strip_prefix(&[' ']).unwrap_or(after);

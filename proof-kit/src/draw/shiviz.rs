@@ -3,7 +3,7 @@
 
 use clocks::trace::shiviz_entry;
 
-use super::text::{log, said, standing};
+use super::text::{log, role_text, said};
 use super::{Cause, Diagram};
 
 impl Diagram {
@@ -31,7 +31,7 @@ impl Diagram {
                 words.insert(0, what.clone());
             }
             if let Some(state) = &row.state {
-                words.extend([standing(state), log(state)]);
+                words.extend([role_text(state), log(state)]);
             }
             clocks[row.lane][row.lane] += 1;
             words.retain(|words| !words.is_empty());

@@ -17,7 +17,7 @@ use crate::story::Story;
 use crate::world::World;
 
 /// The maximum length of a label or a note, in characters. Long ones are wrapped.
-const LETTERS_MAX: usize = 70;
+const LABEL_CHARS_MAX: usize = 70;
 
 impl<W: Clone> Story<W> {
     /// Replays the trace and draws it. Events without effect are omitted, as are packets that are
@@ -28,23 +28,23 @@ impl<W: Clone> Story<W> {
         group: (usize, P::Plan),
     ) -> Result<Diagram, String> {
         let breach = self.play::<P, J>(group.clone())?;
-        let mut reel = Reel::new(title, self.begin::<P, (J, Scribe)>(group)?);
+        let mut replay = Replay::new(title, self.begin::<P, (J, Recorder)>(group)?);
         for (at, decision) in &self.lines {
-            reel.world.pass(*at);
-            if reel.world.court.breach.is_some() || !reel.take(decision) {
+            replay.world.pass(*at);
+            if replay.world.court.breach.is_some() || !replay.take(decision) {
                 break;
             }
         }
-        let is_later = reel.world.is_calm && reel.world.court.breach.is_none();
+        let is_later = replay.world.is_calm && replay.world.court.breach.is_none();
         if is_later && breach.is_some() {
             let words = "the run continues without faults, and then:";
-            reel.step(0, Cause::World(words.into()), true);
+            replay.step(0, Cause::World(words.into()), true);
         }
-        let mut diagram = reel.diagram;
-        let lanes = diagram.keep(reel.matters, &reel.lost);
+        let mut diagram = replay.diagram;
+        let lanes = diagram.keep(replay.matters, &replay.lost);
         diagram.explain_all();
         if let Some(breach) = breach {
-            let leads = reel.states.iter().map(|state| state.rank == Rank::Leads);
+            let leads = replay.states.iter().map(|state| state.rank == Rank::Leads);
             let lanes = lanes.into_iter().zip(leads);
             let leaders: Vec<usize> = lanes
                 .filter_map(|(lane, leads)| leads.then_some(lane))
@@ -57,13 +57,13 @@ impl<W: Clone> Story<W> {
 
 /// A checker that only records facts and sent packets.
 #[derive(Clone, Default)]
-struct Scribe {
+struct Recorder {
     facts: Vec<String>,
     /// Sender, receiver and description.
     sent: Vec<(usize, usize, String)>,
 }
 
-impl<P: Process> Judge<P> for Scribe {
+impl<P: Process> Judge<P> for Recorder {
     fn laws() -> Vec<Law> {
         Vec::new()
     }
@@ -80,8 +80,8 @@ impl<P: Process> Judge<P> for Scribe {
 }
 
 /// A simulated cluster, and the diagram of its events so far.
-struct Reel<P: Process, J> {
-    world: World<P, (J, Scribe)>,
+struct Replay<P: Process, J> {
+    world: World<P, (J, Recorder)>,
     diagram: Diagram,
     /// For each row, whether it has a visible effect of its own.
     matters: Vec<bool>,
@@ -97,12 +97,12 @@ struct Reel<P: Process, J> {
     writes: usize,
 }
 
-impl<P: Process, J: Judge<P>> Reel<P, J> {
-    fn new(title: &str, mut world: World<P, (J, Scribe)>) -> Self {
+impl<P: Process, J: Judge<P>> Replay<P, J> {
+    fn new(title: &str, mut world: World<P, (J, Recorder)>) -> Self {
         let members = world.hosts.len();
         let names: Vec<String> = (0..members).map(|me| me.to_string()).collect();
         let sent = take(&mut world.judge.1).sent;
-        let mut reel = Reel {
+        let mut replay = Replay {
             world,
             diagram: Diagram::new(title, names.iter().map(String::as_str)),
             matters: Vec::new(),
@@ -114,13 +114,13 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
             writes: 0,
         };
         for me in 0..members {
-            reel.step(me, Cause::Other(String::new()), false);
+            replay.step(me, Cause::Other(String::new()), false);
             let own = sent.iter().filter(|(from, ..)| *from == me);
-            reel.send(own.cloned().collect());
-            reel.states[me] = reel.state(me).unwrap_or_default();
-            reel.diagram.begin(me, reel.states[me].clone());
+            replay.send(own.cloned().collect());
+            replay.states[me] = replay.state(me).unwrap_or_default();
+            replay.diagram.begin(me, replay.states[me].clone());
         }
-        reel
+        replay
     }
 
     fn step(&mut self, me: usize, cause: Cause, matters: bool) {
@@ -205,7 +205,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
             cause => *cause == Cause::Other(String::new()),
         };
         let came_back = cause == Cause::Restart;
-        let Scribe { facts, sent } = take(&mut self.world.judge.1);
+        let Recorder { facts, sent } = take(&mut self.world.judge.1);
         let matters = !follows || !facts.is_empty() || before != self.print(me);
         if cause == Cause::Disk && did {
             self.end_write(me, matters);
@@ -412,7 +412,7 @@ fn short(words: &str) -> String {
     let mut out = String::new();
     for part in words
         .join(" ")
-        .split_inclusive(|letter: char| !letter.is_ascii_digit())
+        .split_inclusive(|ch: char| !ch.is_ascii_digit())
     {
         let digits = part.bytes().take_while(u8::is_ascii_digit).count();
         match digits {
@@ -420,8 +420,8 @@ fn short(words: &str) -> String {
             _ => out.extend(["…", &part[digits - 3..]]),
         }
     }
-    if out.chars().count() > LETTERS_MAX {
-        out = out.chars().take(LETTERS_MAX - 1).chain(['…']).collect();
+    if out.chars().count() > LABEL_CHARS_MAX {
+        out = out.chars().take(LABEL_CHARS_MAX - 1).chain(['…']).collect();
     }
     out
 }

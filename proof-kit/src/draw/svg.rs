@@ -32,7 +32,7 @@ pub(super) fn colours(round: u64) -> (&'static str, &'static str) {
 }
 
 /// Role and round.
-pub(super) fn standing(state: &State) -> String {
+pub(super) fn role_text(state: &State) -> String {
     match state.round {
         ("", _) => state.role.into(),
         (name, number) => format!("{}, {name} {number}", state.role),
@@ -49,7 +49,7 @@ fn stroke(pen: Pen) -> String {
 }
 
 /// The SVG attributes of text.
-fn letters(size: i32, weight: &str, fill: &str) -> String {
+fn font(size: i32, weight: &str, fill: &str) -> String {
     format!("font-size='{size}' font-weight='{weight}' fill='{fill}'")
 }
 
@@ -132,7 +132,7 @@ impl Sheet {
             ));
         }
         self.put("</defs>");
-        self.text((24, 34), &letters(17, "bold", "#111"), &diagram.title);
+        self.text((24, 34), &font(17, "bold", "#111"), &diagram.title);
     }
 
     fn text(&mut self, (x, y): (i32, i32), rest: &str, words: &str) {
@@ -167,7 +167,8 @@ impl Sheet {
         ));
     }
 
-    /// The lanes: a tint for the round, wide and dark while a member leads, dashed while it is down.
+    /// The lanes: a tint for the round, wide and dark while a member leads, dashed while it is
+    /// down.
     fn bands(&mut self, diagram: &Diagram, layout: &Layout) {
         for (lane, mut state) in diagram.begins.iter().enumerate() {
             let x = layout.lanes[lane];
@@ -251,10 +252,10 @@ impl Sheet {
         let y = layout.top - 46;
         for (x, name) in layout.lanes.iter().zip(&diagram.lanes) {
             self.rect([x - 24, y, 48, 22], "rx='5' fill='#222222'");
-            let rest = letters(13, "bold", "#fff") + " text-anchor='middle'";
+            let rest = font(13, "bold", "#fff") + " text-anchor='middle'";
             self.text((*x, y + 16), &rest, name);
         }
-        self.text((16, y + 16), &letters(11, "normal", "#666"), "ms");
+        self.text((16, y + 16), &font(11, "normal", "#666"), "ms");
     }
 
     /// Draws a log as boxes. Durable entries are filled, and committed ones underlined.
@@ -345,15 +346,15 @@ impl Sheet {
         self.rect([14, top, layout.width - 28, height], paper);
         self.cross((30, top + 18), 6, 3);
         let title = format!("{} is violated", ending.law);
-        self.text((44, top + 23), &letters(13, "bold", "#900000"), &title);
+        self.text((44, top + 23), &font(13, "bold", "#900000"), &title);
         for (place, words) in (0..).zip(&layout.ending) {
             let at = (44, top + 42 + place * 16);
-            self.text(at, &letters(12, "normal", "#222"), words);
+            self.text(at, &font(12, "normal", "#222"), words);
         }
         for lane in &ending.lanes {
             let (x, y) = (layout.lanes[*lane] - 20, top + 40 + lines * 16);
-            let words = format!("{}: {}", diagram.lanes[*lane], standing(&ends[*lane]));
-            self.text((x, y + 6), &letters(11, "bold", "#900000"), &words);
+            let words = format!("{}: {}", diagram.lanes[*lane], role_text(&ends[*lane]));
+            self.text((x, y + 6), &font(11, "bold", "#900000"), &words);
             if let Some(log) = &ends[*lane].log {
                 self.log(x, y + 12, log);
             }
@@ -380,7 +381,7 @@ impl Sheet {
                 }
                 Sign::State(state) => self.band(x + 15, (y - 9, y + 9), state, false),
             }
-            self.text((x + 38, y + 4), &letters(11, "normal", "#333"), words);
+            self.text((x + 38, y + 4), &font(11, "normal", "#333"), words);
         }
     }
 }

@@ -45,7 +45,7 @@ impl<'d> Sheet<'d> {
         sheet.line("ms", &head);
         let begins = diagram.begins.iter().enumerate();
         if !diagram.begins.iter().all(State::is_blank) {
-            for words in [standing, log] {
+            for words in [role_text, log] {
                 let mut line = sheet.lanes();
                 for (lane, state) in begins.clone() {
                     sheet.beside(&mut line, lane, &words(state));
@@ -201,7 +201,7 @@ impl<'d> Sheet<'d> {
         for lane in &ending.lanes {
             if let (Some(name), Some(state)) = (diagram.lanes.get(*lane), self.states.get(*lane)) {
                 let down = if self.is_down[*lane] { "down" } else { "" };
-                let mut words = vec![down.into(), standing(state), log(state)];
+                let mut words = vec![down.into(), role_text(state), log(state)];
                 words.retain(|words| !words.is_empty());
                 self.out
                     .push_str(&format!("    {name}: {}\n", words.join(", ")));
@@ -245,7 +245,7 @@ pub(super) fn said(row: &Row) -> Vec<String> {
 }
 
 /// Role and round. A leader's role is in capitals.
-pub(super) fn standing(state: &State) -> String {
+pub(super) fn role_text(state: &State) -> String {
     let (name, number) = state.round;
     match state.rank {
         _ if name.is_empty() || state.role.is_empty() => state.role.into(),
@@ -268,7 +268,7 @@ fn changes(before: &State, after: &State) -> Vec<String> {
     if after.role.is_empty() {
         // A node without a role shows no round either.
     } else if before.role != after.role {
-        words.push(standing(after));
+        words.push(role_text(after));
     } else if before.round != after.round {
         words.push(format!("{} {}", after.round.0, after.round.1));
     }

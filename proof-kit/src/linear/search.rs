@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_at_the_same_time_are_no_choice() {
+    fn concurrent_reads_do_not_multiply_the_search() {
         let reads = " | w:1 2-90".repeat(40);
         let text = format!("nobody wrote 3 | w=1 0-1{reads} | w=2 3-4 | w:3 91-92");
         let history = &parse(&text).expect("a history")[0].history;

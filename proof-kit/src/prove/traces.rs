@@ -79,13 +79,13 @@ pub(crate) fn failure<P: Process, J: Judge<P>>(
     let (story, note) = match whole.shrink_while::<P, J>(&group, &has_time) {
         Ok(story) if has_time() => (story, ""),
         Ok(story) => (story, PARTLY_SHRUNK),
-        Err(_) => (until_calm(whole), NOT_REPLAYED),
+        Err(_) => (until_recovery(whole), NOT_REPLAYED),
     };
     // The shrunk trace may violate the invariant with other numbers.
     let replayed = story.play::<P, J>(group).ok().flatten();
     let breach = replayed.filter(|it| it.law == breach.law).unwrap_or(breach);
     let under = match schedule {
-        Schedule::Usual => String::new(),
+        Schedule::Standard => String::new(),
         Schedule::Restarts => " with restarts".into(),
         Schedule::Hazard(hazard) => format!(" with {}", hazard.name()),
     };
@@ -93,7 +93,7 @@ pub(crate) fn failure<P: Process, J: Judge<P>>(
 }
 
 /// The trace without what happened after the faults had stopped.
-fn until_calm<W>(mut story: Story<W>) -> Story<W> {
+fn until_recovery<W>(mut story: Story<W>) -> Story<W> {
     let mut lines = story.lines.iter();
     if let Some(calm) = lines.position(|(_, line)| matches!(line, Decision::Calm)) {
         story.lines.truncate(calm + 1);
@@ -123,7 +123,7 @@ pub(super) fn tell<P: Process, J: Judge<P>>(
         fault: story::fault::<P, J>(fault)?,
         ..Options::default()
     };
-    let story = whole::<P, J>(Schedule::Usual, seed, options);
+    let story = whole::<P, J>(Schedule::Standard, seed, options);
     if is_whole || story.expect.is_none() {
         return Ok(story.to_string());
     }

@@ -36,6 +36,7 @@ impl Default for Limits {
 
 /// An invariant violation that the model checker found.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(alias = "Counterexample")]
 pub struct Caught {
     /// Its name.
     pub invariant: &'static str,

@@ -107,7 +107,7 @@ impl Graph {
     fn traps(&self, numbers: &Table) -> u64 {
         let mut walk = Walk {
             order: vec![0; self.nodes.len()],
-            lowest: vec![0; self.nodes.len()],
+            low_link: vec![0; self.nodes.len()],
             component: vec![0; self.nodes.len()],
             stack: Vec::new(),
             calls: Vec::new(),
@@ -170,7 +170,7 @@ struct Walk {
     /// Each node's discovery index, or zero if it is unvisited.
     order: Vec<u32>,
     /// Each node's low-link value.
-    lowest: Vec<u32>,
+    low_link: Vec<u32>,
     /// The component, once it is known.
     component: Vec<u32>,
     stack: Vec<u32>,
@@ -183,7 +183,7 @@ impl Walk {
     fn enter(&mut self, node: u32) {
         self.clock += 1;
         self.order[node as usize] = self.clock;
-        self.lowest[node as usize] = self.clock;
+        self.low_link[node as usize] = self.clock;
         self.stack.push(node);
         self.calls.push((node, 0));
     }
@@ -191,22 +191,22 @@ impl Walk {
     /// Handles an edge to a visited node.
     fn look(&mut self, from: u32, to: u32) {
         if self.component[to as usize] == 0 {
-            let lowest = &mut self.lowest[from as usize];
-            *lowest = (*lowest).min(self.order[to as usize]);
+            let low_link = &mut self.low_link[from as usize];
+            *low_link = (*low_link).min(self.order[to as usize]);
         }
     }
 
     /// Finishes a node, and returns its component if it is the root of one.
     fn leave(&mut self, node: u32) -> Option<Vec<u32>> {
         let me = node as usize;
-        let lowest = self.lowest[me];
-        if lowest == self.order[me] {
+        let low_link = self.low_link[me];
+        if low_link == self.order[me] {
             let from = self.stack.iter().rposition(|other| *other == node)?;
             return Some(self.stack.split_off(from));
         }
         if let Some((parent, _)) = self.calls.last() {
-            let parent = &mut self.lowest[*parent as usize];
-            *parent = (*parent).min(lowest);
+            let parent = &mut self.low_link[*parent as usize];
+            *parent = (*parent).min(low_link);
         }
         None
     }
@@ -268,22 +268,22 @@ mod tests {
     }
 
     #[test]
-    fn a_ring_without_a_way_out_is_a_trap() {
+    fn a_cycle_without_an_exit_violates_liveness() {
         assert_eq!(traps(&[(1, 2, 0), (2, 3, 0), (3, 2, 0)]), 1);
     }
 
     #[test]
-    fn a_ring_is_none_where_another_kind_of_step_is_always_possible() {
+    fn a_cycle_is_unfair_if_an_exit_is_always_enabled() {
         assert_eq!(traps(&[(1, 2, 0), (2, 1, 0), (1, 9, 1), (2, 9, 1)]), 0);
     }
 
     #[test]
-    fn a_ring_is_one_where_that_step_is_possible_only_sometimes() {
+    fn a_cycle_is_fair_if_an_exit_is_only_sometimes_enabled() {
         assert_eq!(traps(&[(1, 2, 0), (2, 1, 0), (1, 9, 1)]), 1);
     }
 
     #[test]
-    fn a_dead_end_is_a_trap() {
+    fn a_dead_end_violates_liveness() {
         assert_eq!(traps(&[(1, 2, 0), (1, 9, 1)]), 1);
         assert_eq!(traps(&[(1, 2, 0), (2, 9, 1)]), 0);
     }

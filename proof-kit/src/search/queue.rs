@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_came_first_leaves_first_and_gives_its_memory_back() {
+    fn the_queue_is_fifo_and_frees_its_blocks() {
         let mut queue = Queue::new();
         (0..3 * BLOCK).for_each(|n| queue.push(n));
         assert_eq!(queue.bytes(), (3 * BLOCK * size_of::<usize>()) as u64);

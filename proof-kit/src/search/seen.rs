@@ -15,18 +15,18 @@ use crate::search::space::mix;
 const SEGMENTS: usize = 1 << SEGMENT_BITS;
 const SEGMENT_BITS: u32 = 8;
 /// The initial number of slots in a table.
-const PLACES_MIN: usize = 16;
+const SLOTS_MIN: usize = 16;
 
 /// A set of fingerprints.
 pub(super) struct Seen {
     segments: Vec<Segment>,
     len: usize,
-    places: usize,
+    slots: usize,
 }
 
 struct Segment {
     /// Zero marks an empty slot.
-    places: Vec<u64>,
+    slots: Vec<u64>,
     /// The fingerprint of each state's predecessor. Empty if parents are not kept.
     parents: Vec<u64>,
     len: usize,
@@ -35,14 +35,14 @@ struct Segment {
 impl Seen {
     pub(super) fn new(keeps_parents: bool) -> Self {
         let segment = || Segment {
-            places: vec![0; PLACES_MIN],
-            parents: vec![0; if keeps_parents { PLACES_MIN } else { 0 }],
+            slots: vec![0; SLOTS_MIN],
+            parents: vec![0; if keeps_parents { SLOTS_MIN } else { 0 }],
             len: 0,
         };
         Seen {
             segments: (0..SEGMENTS).map(|_| segment()).collect(),
             len: 0,
-            places: SEGMENTS * PLACES_MIN,
+            slots: SEGMENTS * SLOTS_MIN,
         }
     }
 
@@ -53,7 +53,7 @@ impl Seen {
     /// How much memory the tables take.
     pub(super) fn bytes(&self) -> u64 {
         let has_parents = !self.segments[0].parents.is_empty();
-        self.places as u64 * if has_parents { 16 } else { 8 }
+        self.slots as u64 * if has_parents { 16 } else { 8 }
     }
 
     /// Whether a fingerprint is in its home slot. This can give a false negative, but it is a
@@ -61,8 +61,8 @@ impl Seen {
     #[inline]
     pub(super) fn has_at_home(&self, fingerprint: u64) -> bool {
         let mixed = mix(fingerprint);
-        let places = &self.segments[segment(mixed)].places;
-        places[home(mixed, places.len())] == fingerprint
+        let slots = &self.segments[segment(mixed)].slots;
+        slots[home(mixed, slots.len())] == fingerprint
     }
 
     /// Adds a fingerprint and says whether it is new.
@@ -71,17 +71,17 @@ impl Seen {
         let fingerprint = fingerprint.max(1);
         let mixed = mix(fingerprint);
         let segment = &mut self.segments[segment(mixed)];
-        let mut place = find(&segment.places, fingerprint, mixed);
-        if segment.places[place] == fingerprint {
+        let mut slot = find(&segment.slots, fingerprint, mixed);
+        if segment.slots[slot] == fingerprint {
             return false;
         }
         // Probe sequences get long above a load factor of 4/5.
-        if segment.len * 5 >= segment.places.len() * 4 {
-            self.places += segment.grow();
-            place = find(&segment.places, fingerprint, mixed);
+        if segment.len * 5 >= segment.slots.len() * 4 {
+            self.slots += segment.grow();
+            slot = find(&segment.slots, fingerprint, mixed);
         }
-        segment.places[place] = fingerprint;
-        if let Some(known) = segment.parents.get_mut(place) {
+        segment.slots[slot] = fingerprint;
+        if let Some(known) = segment.parents.get_mut(slot) {
             *known = parent;
         }
         segment.len += 1;
@@ -94,9 +94,9 @@ impl Seen {
         let fingerprint = fingerprint.max(1);
         let mixed = mix(fingerprint);
         let segment = &self.segments[segment(mixed)];
-        let place = find(&segment.places, fingerprint, mixed);
-        let is_known = segment.places[place] != 0;
-        segment.parents.get(place).copied().filter(|_| is_known)
+        let slot = find(&segment.slots, fingerprint, mixed);
+        let is_known = segment.slots[slot] != 0;
+        segment.parents.get(slot).copied().filter(|_| is_known)
     }
 }
 
@@ -104,9 +104,9 @@ impl Segment {
     /// Doubles a small table, or grows a large one by a quarter. Returns the slots added.
     #[cold]
     fn grow(&mut self) -> usize {
-        let len = self.places.len();
+        let len = self.slots.len();
         let more = if len < 1 << 12 { len } else { len / 4 };
-        let old = std::mem::replace(&mut self.places, vec![0; len + more]);
+        let old = std::mem::replace(&mut self.slots, vec![0; len + more]);
         let old_parents = std::mem::take(&mut self.parents);
         if !old_parents.is_empty() {
             self.parents = vec![0; len + more];
@@ -115,8 +115,8 @@ impl Segment {
             if fingerprint == 0 {
                 continue;
             }
-            let to = find(&self.places, fingerprint, mix(fingerprint));
-            self.places[to] = fingerprint;
+            let to = find(&self.slots, fingerprint, mix(fingerprint));
+            self.slots[to] = fingerprint;
             if let Some(parent) = self.parents.get_mut(to) {
                 *parent = old_parents[from];
             }
@@ -133,21 +133,21 @@ fn segment(mixed: u64) -> usize {
 
 /// A fingerprint's home slot: the low 32 bits of its hash, scaled to the table's size.
 #[inline]
-fn home(mixed: u64, places: usize) -> usize {
-    (((mixed & 0xffff_ffff) * places as u64) >> 32) as usize
+fn home(mixed: u64, slots: usize) -> usize {
+    (((mixed & 0xffff_ffff) * slots as u64) >> 32) as usize
 }
 
 /// The slot that holds a fingerprint, or the empty one where it would go.
 #[inline]
-fn find(places: &[u64], fingerprint: u64, mixed: u64) -> usize {
-    let mut place = home(mixed, places.len());
-    while places[place] != 0 && places[place] != fingerprint {
-        place += 1;
-        if place == places.len() {
-            place = 0;
+fn find(slots: &[u64], fingerprint: u64, mixed: u64) -> usize {
+    let mut slot = home(mixed, slots.len());
+    while slots[slot] != 0 && slots[slot] != fingerprint {
+        slot += 1;
+        if slot == slots.len() {
+            slot = 0;
         }
     }
-    place
+    slot
 }
 
 #[cfg(test)]
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_inserted_is_found_with_its_parent_after_growing() {
+    fn fingerprints_and_parents_survive_growth() {
         let mut seen = Seen::new(true);
         for n in 1..200_000_u64 {
             assert!(seen.insert(mix(n), mix(n - 1)));
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_costs_little() {
+    fn a_state_costs_less_than_13_bytes() {
         let mut seen = Seen::new(false);
         for n in 1..3_000_000_u64 {
             seen.insert(mix(n), 0);

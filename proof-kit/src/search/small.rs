@@ -17,13 +17,13 @@ pub use bounds::{Bounds, Timers};
 
 use clocks::Instant;
 
-use self::cache::{Known, NOTHING};
+use self::cache::{Cache, NOTHING};
 use super::space::{Space, Step, fold, mix};
 use super::table::Table;
 use crate::disk::Fate;
 use crate::fingerprint::Print;
 use crate::group::{Event, Group};
-use crate::host::{Driver, Habit, Host, Watch};
+use crate::host::{Driver, Host, HostConfig, Watch};
 use crate::law::{Court, Judge};
 use crate::process::Process;
 use crate::world::CLOCKS_BEGIN;
@@ -33,7 +33,7 @@ pub const MEMBERS_MAX: usize = 5;
 /// The 64-bit words in a state's packet bitmap, which limits the number of distinct packets.
 const WORDS: usize = 16;
 /// The number of entries in the cache of checker transitions.
-const OPINIONS: usize = 1 << 15;
+const CHECKER_CACHE_LEN: usize = 1 << 15;
 
 /// A global state: the ids of the interned node and checker states, and the packets in flight.
 #[derive(Clone, Copy, Debug)]
@@ -57,8 +57,9 @@ impl State {
 }
 
 /// The state space of a small cluster.
+#[doc(alias = "StateSpace")]
 pub struct Small<P: Process, J> {
-    known: Known<P>,
+    cache: Cache<P>,
     bounds: Bounds<P::Wish>,
     judges: Vec<J>,
     judge_ids: Table,
@@ -66,7 +67,7 @@ pub struct Small<P: Process, J> {
     judge_prints: Vec<u64>,
     /// Maps a checker state and a node's transition to the next checker state. A result is cached
     /// only if the checker inspected no node.
-    opinions: Vec<(u64, u32)>,
+    checker_cache: Vec<(u64, u32)>,
     court: Court,
     left_out: u64,
 }
@@ -81,16 +82,16 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
             "a model has 1 to {MEMBERS_MAX} members, not {}",
             group.0
         );
-        let habit = Habit {
+        let host_config = HostConfig {
             fault: bounds.fault,
             driver: bounds.driver,
         };
         Small {
-            known: Known::new(group, habit, bounds.wishes.clone(), bounds.alike),
+            cache: Cache::new(group, host_config, bounds.wishes.clone(), bounds.alike),
             judges: Vec::new(),
             judge_ids: Table::default(),
             judge_prints: Vec::new(),
-            opinions: vec![(u64::MAX, 0); OPINIONS],
+            checker_cache: vec![(u64::MAX, 0); CHECKER_CACHE_LEN],
             court: Court {
                 only: bounds.only.into_iter().collect(),
                 ..Court::default()
@@ -102,12 +103,12 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
 
     /// The cluster and the checker in a state.
     pub fn look<'a>(&'a self, state: &'a State) -> (Group<'a, P>, &'a J) {
-        (self.known.group(state), &self.judges[state.judge as usize])
+        (self.cache.group(state), &self.judges[state.judge as usize])
     }
 
     fn judge_id(&mut self, judge: J) -> u32 {
         let before = self.judge_prints.len();
-        for names in &self.known.names {
+        for names in &self.cache.names {
             let mut print = Print::new(Instant::ZERO, names);
             judge.print(&mut print);
             self.judge_prints.push(print.end());
@@ -128,7 +129,7 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         let place = match action {
             // Time passes first.
             Action::Rates(_) | Action::Wake(_, 1..) => None,
-            action => Some(self.known.on_action(before.hosts[action.who()], action)),
+            action => Some(self.cache.on_action(before.hosts[action.who()], action)),
         };
         if place == Some(NOTHING) {
             return;
@@ -137,29 +138,27 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
         let is_within = match action {
             Action::Rates(fast) => {
                 let (_, drift) = self.bounds.timers.in_time();
-                self.known.set_rates(&mut state.hosts, fast, drift);
+                self.cache.set_rates(&mut state.hosts, fast, drift);
                 state.has_rates = true;
                 true
             }
             Action::Crash(who, _) => {
                 state.crashes += 1;
                 let start = [Action::Start(who, state.crashes), Action::Greet(who)];
-                self.happen(&mut state, action, place)
-                    && start
-                        .iter()
-                        .all(|part| self.happen(&mut state, *part, None))
+                self.apply(&mut state, action, place)
+                    && start.iter().all(|part| self.apply(&mut state, *part, None))
             }
             action => {
                 match action {
                     Action::Wake(_, micros @ 1..) => {
-                        self.known.pass(&mut state.hosts, micros);
+                        self.cache.pass(&mut state.hosts, micros);
                         state.moments += 1;
                     }
                     Action::Written(_, _, fate) => state.failures += u8::from(fate != Fate::Stored),
                     Action::Ask(who, _) => state.asked[usize::from(who)] += 1,
                     _ => {}
                 }
-                self.happen(&mut state, action, place)
+                self.apply(&mut state, action, place)
             }
         };
         let broken = self.court.breach.take().map(|breach| breach.law);
@@ -188,16 +187,16 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
 
     /// Applies an action to a node, using the memoised transition if given. Returns false if the
     /// result is outside the bounds.
-    fn happen(&mut self, state: &mut State, action: Action, place: Option<u32>) -> bool {
+    fn apply(&mut self, state: &mut State, action: Action, place: Option<u32>) -> bool {
         let who = action.who();
-        let place = place.unwrap_or_else(|| self.known.on_action(state.hosts[who], action));
+        let place = place.unwrap_or_else(|| self.cache.on_action(state.hosts[who], action));
         if place == NOTHING {
             return true;
         }
-        let answer = &self.known.answers[place as usize];
-        let is_within = !answer.is_beyond;
-        let before = std::mem::replace(&mut state.hosts[who], answer.host);
-        for id in &answer.sent {
+        let transition = &self.cache.transitions[place as usize];
+        let is_within = !transition.is_beyond;
+        let before = std::mem::replace(&mut state.hosts[who], transition.host);
+        for id in &transition.sent {
             state.sent[usize::from(*id) / 64] |= 1 << (id % 64);
         }
         state.judge = self.judge(state, before, action, place);
@@ -207,13 +206,13 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
     /// The checker's state after a transition of the host state `before`.
     fn judge(&mut self, state: &State, before: u32, action: Action, place: u32) -> u32 {
         let key = u64::from(state.judge) << 32 | u64::from(place);
-        let remembered = mix(key) as usize % OPINIONS;
-        if self.opinions[remembered].0 == key {
-            return self.opinions[remembered].1;
+        let remembered = mix(key) as usize % CHECKER_CACHE_LEN;
+        if self.checker_cache[remembered].0 == key {
+            return self.checker_cache[remembered].1;
         }
         let (judge, has_looked) = self.look_at(state, before, action, place);
         if !has_looked && self.court.breach.is_none() {
-            self.opinions[remembered] = (key, judge);
+            self.checker_cache[remembered] = (key, judge);
         }
         judge
     }
@@ -221,17 +220,17 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
     /// Gives the checker the same events as a [`World`](crate::World) would. Returns its new state,
     /// and whether it inspected a node.
     fn look_at(&mut self, state: &State, before: u32, action: Action, place: u32) -> (u32, bool) {
-        let (who, known) = (action.who(), &self.known);
+        let (who, cache) = (action.who(), &self.cache);
         let mut judge = self.judges[state.judge as usize].clone();
         let mut has_looked = false;
         let mut look = |state: &State, event: Event<'_, P>| {
-            let group = known.group(state);
+            let group = cache.group(state);
             judge.look(&group, &event, &mut self.court);
             has_looked |= group.has_looked.get();
         };
         match action {
             Action::Ask(_, nth) => {
-                let (mut then, wish) = (*state, &known.wishes[who][usize::from(nth)]);
+                let (mut then, wish) = (*state, &cache.wishes[who][usize::from(nth)]);
                 then.hosts[who] = before;
                 look(&then, Event::Asked(who, wish));
             }
@@ -239,12 +238,12 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
             Action::Start(..) => look(state, Event::Started(who)),
             _ => {}
         }
-        let answer = &known.answers[place as usize];
-        for fact in &answer.facts {
+        let transition = &cache.transitions[place as usize];
+        for fact in &transition.facts {
             look(state, Event::Told(who, fact));
         }
-        for id in &answer.sent {
-            let (from, to, bytes) = &known.packets[usize::from(*id)];
+        for id in &transition.sent {
+            let (from, to, bytes) = &cache.packets[usize::from(*id)];
             look(state, Event::Sent(*from, *to, bytes));
         }
         if !matches!(action, Action::Crash(..) | Action::Start(..)) {
@@ -256,13 +255,13 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
     /// Drops packets whose delivery would change neither their receiver nor the packets in flight,
     /// apart from replies that have no effect either.
     fn forget_idle(&mut self, state: &mut State) {
-        for who in 0..self.known.members {
+        for who in 0..self.cache.members {
             let host = state.hosts[who];
-            if !self.known.hosts[host as usize].writing.is_empty() {
+            if !self.cache.hosts[host as usize].writing.is_empty() {
                 continue;
             }
-            for word in 0..self.known.words() {
-                for bit in ones(state.sent[word] & self.known.inboxes[who][word]) {
+            for word in 0..self.cache.words() {
+                for bit in ones(state.sent[word] & self.cache.inboxes[who][word]) {
                     if self.is_idle(state, who, word * 64 + bit) {
                         state.sent[word] &= !(1 << bit);
                     }
@@ -273,27 +272,27 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
 
     fn is_idle(&mut self, state: &State, who: usize, packet: usize) -> bool {
         let host = state.hosts[who];
-        let place = self.known.on_packet(host, who, packet);
-        let Some(answer) = self.known.answers.get(place as usize) else {
+        let place = self.cache.on_packet(host, who, packet);
+        let Some(transition) = self.cache.transitions.get(place as usize) else {
             return true;
         };
-        if answer.host != host {
+        if transition.host != host {
             return false;
         }
-        if !answer.facts.is_empty() {
+        if !transition.facts.is_empty() {
             let action = Action::Deliver(who as u8, packet as u16);
             let judge = self.judge(state, host, action, place);
             if self.court.breach.take().is_some() || judge != state.judge {
                 return false;
             }
         }
-        let answer = &self.known.answers[place as usize];
-        (0..answer.sent.len()).all(|nth| {
-            let id = usize::from(self.known.answers[place as usize].sent[nth]);
+        let transition = &self.cache.transitions[place as usize];
+        (0..transition.sent.len()).all(|nth| {
+            let id = usize::from(self.cache.transitions[place as usize].sent[nth]);
             let is_sent = state.sent[id / 64] & 1 << (id % 64) != 0;
             is_sent || {
-                let to = self.known.packets[id].1;
-                self.known.on_packet(state.hosts[to], to, id) == NOTHING
+                let to = self.cache.packets[id].1;
+                self.cache.on_packet(state.hosts[to], to, id) == NOTHING
             }
         })
     }
@@ -301,9 +300,9 @@ impl<P: Process, J: Judge<P>> Small<P, J> {
     /// Adds the steps in which a node's write completes or fails, or the node crashes.
     fn expand_disk(&mut self, state: &State, who: usize, steps: &mut Steps) {
         let (me, host) = (who as u8, state.hosts[who] as usize);
-        let count = self.known.hosts[host].writing.len();
+        let count = self.cache.hosts[host].writing.len();
         for place in 0..count {
-            let writing = &self.known.hosts[host].writing;
+            let writing = &self.cache.hosts[host].writing;
             let file = writing[place].file;
             if writing[..place].iter().any(|write| write.file == file) {
                 continue;
@@ -349,24 +348,24 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
             moments: 0,
             has_rates: self.bounds.timers.in_time().1 == 0,
         };
-        for who in 0..self.known.members {
-            state.hosts[who] = self.known.host_id(who, Host::new(Watch::Stands(now, 0)));
+        for who in 0..self.cache.members {
+            state.hosts[who] = self.cache.host_id(who, Host::new(Watch::Stands(now, 0)));
         }
-        for who in 0..self.known.members as u8 {
+        for who in 0..self.cache.members as u8 {
             // A violation at startup is reported with the first step.
-            self.happen(&mut state, Action::Start(who, 0), None);
-            self.happen(&mut state, Action::Greet(who), None);
+            self.apply(&mut state, Action::Start(who, 0), None);
+            self.apply(&mut state, Action::Greet(who), None);
         }
         state
     }
 
     fn expand(&mut self, state: &State, steps: &mut Steps) {
-        let members = self.known.members;
+        let members = self.cache.members;
         if !state.has_rates {
             return (0..1 << members)
                 .for_each(|fast| self.follow(state, Action::Rates(fast), steps));
         }
-        let due_in = (0..members).filter_map(|who| self.known.due_in(state, who));
+        let due_in = (0..members).filter_map(|who| self.cache.due_in(state, who));
         // No time passes while a timer is due.
         let next = due_in.min().filter(|micros| match self.bounds.timers {
             Timers::Never => false,
@@ -375,12 +374,12 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
         for who in 0..members {
             let me = who as u8;
             if let Some(micros) = next
-                && next == self.known.due_in(state, who)
+                && next == self.cache.due_in(state, who)
             {
                 self.follow(state, Action::Wake(me, micros), steps);
             }
             self.expand_disk(state, who, steps);
-            let (asked, wishes) = (state.asked[who], self.known.wishes.get(who));
+            let (asked, wishes) = (state.asked[who], self.cache.wishes.get(who));
             if usize::from(asked) < wishes.map_or(0, Vec::len) {
                 self.follow(state, Action::Ask(me, asked), steps);
             }
@@ -388,8 +387,8 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
                 (0..P::CHORES)
                     .for_each(|chore| self.follow(state, Action::Serve(me, chore), steps));
             }
-            for word in 0..self.known.words() {
-                for bit in ones(state.sent[word] & self.known.inboxes[who][word]) {
+            for word in 0..self.cache.words() {
+                for bit in ones(state.sent[word] & self.cache.inboxes[who][word]) {
                     let packet = (word * 64 + bit) as u16;
                     self.follow(state, Action::Deliver(me, packet), steps);
                 }
@@ -401,18 +400,18 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
         let counts = [state.crashes, state.failures, state.moments];
         let join = |all: u64, count: &u8| all << 8 | u64::from(*count);
         let counts = counts.iter().fold(0, join);
-        let renamings = self.known.names.len();
-        if renamings == 1 {
+        let permutations = self.cache.names.len();
+        if permutations == 1 {
             // Without symmetry, ids are as good as fingerprints, and cheaper.
             let judge = u64::from(state.judge) << 32 | u64::from(state.hosts[0]);
             let mut print = fold(mix(state.asked.iter().fold(counts, join)), judge);
-            for hosts in state.hosts[1..self.known.members].chunks(2) {
+            for hosts in state.hosts[1..self.cache.members].chunks(2) {
                 let hosts = hosts
                     .iter()
                     .fold(0, |all, host| all << 32 | u64::from(*host));
                 print = fold(print, hosts);
             }
-            for (place, word) in state.sent[..self.known.words()].iter().enumerate() {
+            for (place, word) in state.sent[..self.cache.words()].iter().enumerate() {
                 // Skip empty words, so that fingerprints stay stable as the bitmap grows.
                 if *word != 0 {
                     print = fold(print, mix(*word) ^ place as u64);
@@ -421,30 +420,30 @@ impl<P: Process, J: Judge<P>> Space for Small<P, J> {
             return print;
         }
         let of = |names: usize| {
-            let mut sum = self.judge_prints[state.judge as usize * renamings + names];
-            for who in 0..self.known.members {
-                let host = self.known.host_prints[state.hosts[who] as usize * renamings + names];
+            let mut sum = self.judge_prints[state.judge as usize * permutations + names];
+            for who in 0..self.cache.members {
+                let host = self.cache.host_prints[state.hosts[who] as usize * permutations + names];
                 sum = sum.wrapping_add(fold(host, u64::from(state.asked[who])));
             }
-            for word in 0..self.known.words() {
+            for word in 0..self.cache.words() {
                 for bit in ones(state.sent[word]) {
-                    let packet = (word * 64 + bit) * renamings + names;
-                    sum = sum.wrapping_add(self.known.packet_prints[packet]);
+                    let packet = (word * 64 + bit) * permutations + names;
+                    sum = sum.wrapping_add(self.cache.packet_prints[packet]);
                 }
             }
             fold(sum, counts)
         };
-        (0..renamings).map(of).min().unwrap_or(0)
+        (0..permutations).map(of).min().unwrap_or(0)
     }
 
     fn describe(&self, _: &State, action: Action) -> String {
-        let group = (self.known.members, &self.bounds);
-        action.lines::<P>(group, &self.known.packets)
+        let group = (self.cache.members, &self.bounds);
+        action.lines::<P>(group, &self.cache.packets)
     }
 
     fn bytes(&self) -> u64 {
-        let judge = size_of::<J>() + 8 * self.known.names.len() + 32;
-        (self.known.bytes() + self.judges.len() * judge) as u64
+        let judge = size_of::<J>() + 8 * self.cache.names.len() + 32;
+        (self.cache.bytes() + self.judges.len() * judge) as u64
     }
 
     fn left_out(&self) -> u64 {

@@ -1,6 +1,6 @@
 //! The faults of every simulation run: crashes, cut links and clock drift.
 
-use super::{KIND, MEND, START, STRIKE, Storm};
+use super::{FAULT, KIND, MEND, START, Storm};
 use crate::clock::Moment;
 use crate::decision::{Decision, Members};
 use crate::law::{Fault, Judge};
@@ -23,32 +23,32 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             let lost = under_way - kept;
             self.world.court.meet("writes lost in a crash", lost as u64);
         }
-        let longest = self.chance.pick(&[1, 8]) * self.weather.patience;
+        let longest = self.chance.pick(&[1, 8]) * self.profile.patience;
         let down = self.chance.below(longest);
         self.after(down, START, me as u32);
         true
     }
 
     /// Injects a random fault, and schedules the next.
-    pub(super) fn strike(&mut self) -> bool {
+    pub(super) fn inject_fault(&mut self) -> bool {
         if self.world.is_calm {
             return false;
         }
-        let next = 1 + self.chance.below(2 * self.weather.calm_spell);
-        self.after(next, STRIKE, 0);
+        let next = 1 + self.chance.below(2 * self.profile.fault_interval);
+        self.after(next, FAULT, 0);
         let members = self.world.hosts.len();
         // Target the leader half of the time, because its faults matter most.
         let leader = self.leader().filter(|_| self.chance.chance(500));
         let me = leader.unwrap_or_else(|| self.chance.index(members));
-        let did = if self.chance.chance(self.weather.wide) {
-            self.strike_widely(me)
-        } else if self.chance.chance(self.weather.crashes) {
+        let did = if self.chance.chance(self.profile.wide) {
+            self.inject_wide_fault(me)
+        } else if self.chance.chance(self.profile.crashes) {
             self.crash(me)
         } else {
             self.cut(me)
         };
         self.drift(me);
-        if self.world.habit.fault == Fault::ClocksRunAway {
+        if self.world.host_config.fault == Fault::ClocksRunAway {
             (0..members).for_each(|other| _ = self.perform(Decision::Rate(other, 1_000_000)));
             self.perform(Decision::Rate(me, -500_000));
         }
@@ -57,7 +57,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
 
     /// Sets a clock's drift to either extreme or to zero, which exposes margins that are too small.
     pub(super) fn drift(&mut self, me: usize) {
-        let drift = self.weather.drift;
+        let drift = self.profile.drift;
         let rate = self.chance.pick(&[-drift, 0, drift]);
         self.perform(Decision::Rate(me, rate));
     }
@@ -65,7 +65,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// Cuts one link in one direction, or isolates a node in one or both directions.
     fn cut(&mut self, one: usize) -> bool {
         let members = self.world.hosts.len();
-        let longest = self.chance.pick(&[2, 20]) * self.weather.patience;
+        let longest = self.chance.pick(&[2, 20]) * self.profile.patience;
         let takes = self.chance.below(longest);
         let until = Moment::from_micros(self.world.now.as_micros() + takes);
         let others = Members(Members::first(members).0 & !(1 << one));

@@ -27,14 +27,14 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
 
     fn plan_next_step(&mut self) {
         let wait = match self.schedule {
-            Schedule::Hazard(Hazard::Overload) => self.weather.patience / 8,
-            _ => 1 + self.chance.below(self.weather.storm * 2 / 3),
+            Schedule::Hazard(Hazard::Overload) => self.profile.patience / 8,
+            _ => 1 + self.chance.below(self.profile.storm * 2 / 3),
         };
         self.after(wait, HAZARD, 0);
     }
 
     /// The next step of the run's hazard. It strikes one node, and may do so several times.
-    pub(super) fn strike_hazard(&mut self) -> bool {
+    pub(super) fn inject_hazard(&mut self) -> bool {
         let Schedule::Hazard(hazard) = self.schedule else {
             return false;
         };
@@ -73,7 +73,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         if let Some(me) = self.victim
             && self.world.hosts[me].twin.is_some()
             && !self.world.is_calm
-            && self.chance.chance(self.weather.swaps)
+            && self.chance.chance(self.profile.swaps)
         {
             self.perform(Injection::Swap.at(me));
             self.perform(Decision::Start(me));
@@ -98,7 +98,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     fn back_up(&mut self, me: usize) -> bool {
         // Half of the backups are restored soon, while packets from before are still in flight.
         if self.chance.chance(500) {
-            let wait = self.chance.below(4 * self.weather.patience);
+            let wait = self.chance.below(4 * self.profile.patience);
             self.after(wait, HAZARD, 0);
         }
         self.perform(Injection::BackUp.at(me))

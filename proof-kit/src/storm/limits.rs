@@ -5,10 +5,10 @@ use crate::law::{ENDS, Judge};
 use crate::process::Process;
 
 /// Events within which the cluster must recover after the last fault.
-const CALM_EVENTS_MAX: u64 = 50_000;
+const RECOVERY_EVENTS_MAX: u64 = 50_000;
 /// The same for each link, if that is more. In a large cluster, broadcasts alone would use up the
 /// events within a few timeouts.
-const CALM_EVENTS_PER_LINK: u64 = 1_000;
+const RECOVERY_EVENTS_PER_LINK: u64 = 1_000;
 /// Events within which the faults must end.
 pub(super) const EVENTS_MAX: u64 = 1_000_000;
 /// Steps in a row in which nothing happens, after which nothing will.
@@ -18,7 +18,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     pub(super) fn is_too_long(&self) -> bool {
         let links = (self.world.hosts.len() as u64).pow(2);
         let events_max = match self.world.is_calm {
-            true => self.calm_since + CALM_EVENTS_MAX.max(links * CALM_EVENTS_PER_LINK),
+            true => self.recovery_start + RECOVERY_EVENTS_MAX.max(links * RECOVERY_EVENTS_PER_LINK),
             false => EVENTS_MAX,
         };
         self.events > events_max || self.idle_steps > IDLE_STEPS_MAX
@@ -27,7 +27,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// Ends the run with a violation of liveness.
     pub(super) fn give_up(&mut self) {
         self.is_stuck = true;
-        let events = self.events - self.calm_since;
+        let events = self.events - self.recovery_start;
         let words = || match events > EVENTS_MAX && !self.world.is_calm {
             true => format!("{events} events before the faults ended; do packets multiply?"),
             false => format!("no recovery after {events} events without a fault"),

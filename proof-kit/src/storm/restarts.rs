@@ -17,15 +17,15 @@ const RESTART_EVENTS_MAX: u64 = EVENTS_MAX / 10;
 
 impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// Sometimes restarts a node at once, most often the one that has just done something.
-    pub(super) fn maybe_bounce(&mut self) {
-        if self.world.is_calm || !self.chance.chance(self.weather.bounces) {
+    pub(super) fn maybe_restart_now(&mut self) {
+        if self.world.is_calm || !self.chance.chance(self.profile.quick_restarts) {
             return;
         }
         if self.queue.len() > PENDING_MAX || self.events > RESTART_EVENTS_MAX {
             return;
         }
         let members = self.world.hosts.len();
-        let me = match self.world.stirred.iter().next() {
+        let me = match self.world.dirty.iter().next() {
             Some(me) if self.chance.chance(700) => me,
             _ => self.chance.index(members),
         };
@@ -34,7 +34,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             return;
         }
         self.meet("immediate restarts");
-        if self.chance.chance(self.weather.late_starts) {
+        if self.chance.chance(self.profile.late_starts) {
             self.timers_from[me] = self.within(2);
             self.perform(Injection::StartLate.at(me));
         } else {
@@ -43,7 +43,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     }
 
     /// Injects a pause, a crash of all or a partition.
-    pub(super) fn strike_widely(&mut self, me: usize) -> bool {
+    pub(super) fn inject_wide_fault(&mut self, me: usize) -> bool {
         let members = self.world.hosts.len();
         let longest = self.chance.pick(&[2, 20]);
         let until = self.within(longest);
@@ -75,7 +75,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
 
     /// A random moment within so many timeouts from now, and not long after the faults end.
     fn within(&mut self, timeouts: u64) -> Moment {
-        let at = self.world.now.as_micros() + self.chance.below(timeouts * self.weather.patience);
-        Moment::from_micros(at.min(self.weather.storm))
+        let at = self.world.now.as_micros() + self.chance.below(timeouts * self.profile.patience);
+        Moment::from_micros(at.min(self.profile.storm))
     }
 }

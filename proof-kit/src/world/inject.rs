@@ -23,11 +23,11 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 return true;
             }
             Injection::ResumeDisk => {
-                self.stirred.0 |= 1 << me;
+                self.dirty.0 |= 1 << me;
                 return replace(&mut host.is_hung, false);
             }
             Injection::Swap => {
-                self.stirred.0 |= 1 << me;
+                self.dirty.0 |= 1 << me;
                 return host.swap();
             }
             Injection::Wipe if is_down && !host.disk.is_blank() => {
@@ -67,7 +67,9 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             self.court.meet(STRUCK, 1);
         }
         match injection {
-            Injection::Foreign(from, bytes) => _ = self.tend(me, Some(Input::Packet(from, &bytes))),
+            Injection::Foreign(from, bytes) => {
+                _ = self.drive(me, Some(Input::Packet(from, &bytes)))
+            }
             Injection::ClockJump(seconds) => {
                 // A driver reads its clock again to know how long it may sleep.
                 let micros = i64::from(seconds) * 1_000_000;
@@ -75,7 +77,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                     if let Watch::Runs(clock) = &mut self.hosts[me].watch {
                         clock.step(step);
                     }
-                    self.tend(me, Some(Input::Time));
+                    self.drive(me, Some(Input::Time));
                 }
             }
             _ => {}

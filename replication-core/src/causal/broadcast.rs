@@ -22,18 +22,22 @@ struct Peer<const MEMBERS: usize> {
     has_answered: bool,
 }
 
-/// One member of a group of `MEMBERS`, at most 64. Each member may be `WINDOW` messages ahead of the slowest one.
+/// One member of a group of `MEMBERS`, at most 64. Each member may be `WINDOW` messages ahead of
+/// the slowest one.
 ///
 /// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted).
 /// - *Commands*: [`broadcast`](Self::broadcast), [`exclude`](Self::exclude).
-/// - *Outputs, returned once*: [`poll_deliver`](Self::poll_deliver), [`poll_transmit`](Self::poll_transmit).
+/// - *Outputs, returned once*: [`poll_deliver`](Self::poll_deliver),
+///   [`poll_transmit`](Self::poll_transmit).
 /// - *Outputs, repeated until handled*: [`poll_timeout`](Self::poll_timeout).
-/// - *Queries*: [`delivered`](Self::delivered), [`stable`](Self::stable), [`lagging`](Self::lagging).
+/// - *Queries*: [`delivered`](Self::delivered), [`stable`](Self::stable),
+///   [`lagging`](Self::lagging).
 ///
-/// Store each delivered message, in order and together with its effect, and then call `handle_persisted`. Until then the message
-/// is neither sent nor acknowledged. After a restart hand the stored messages to [`recover`](Self::recover). A member that never
-/// restarts stores nothing and calls `handle_persisted` at once.
+/// Store each delivered message, in order and together with its effect, and then call
+/// `handle_persisted`. Until then the message is neither sent nor acknowledged. After a restart
+/// hand the stored messages to [`recover`](Self::recover). A member that never restarts stores
+/// nothing and calls `handle_persisted` at once.
 ///
 /// At most `MEMBERS × WINDOW` messages and three vectors are pending for each peer. Once all
 /// members have every message, it sends nothing.
@@ -186,7 +190,8 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         }
     }
 
-    /// All messages up to `delivered` are durable. Take the vector from [`delivered`](Self::delivered) when the write begins.
+    /// All messages up to `delivered` are durable. Take the vector from
+    /// [`delivered`](Self::delivered) when the write begins.
     pub fn handle_persisted(&mut self, now: Instant, delivered: &Dense<MEMBERS>) {
         if !delivered.le(&self.delivered) {
             return;
@@ -231,13 +236,15 @@ impl<T: Clone, const MEMBERS: usize, const WINDOW: usize> Broadcast<T, MEMBERS, 
         (!self.lagging().is_empty()).then(|| self.timer.timeout(self.timer.due))
     }
 
-    /// How many messages of each member were delivered here. A [`Session`](super::Session) asks for this.
+    /// How many messages of each member were delivered here. A [`Session`](super::Session) asks for
+    /// this.
     #[must_use]
     pub fn delivered(&self) -> &Dense<MEMBERS> {
         &self.delivered
     }
 
-    /// How many messages of each member are known to be stored by all. It starts again from zero after a restart.
+    /// How many messages of each member are known to be stored by all. It starts again from zero
+    /// after a restart.
     #[must_use]
     pub fn stable(&self) -> Dense<MEMBERS> {
         let mut stable = *self.stored.counters();

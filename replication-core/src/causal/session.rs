@@ -42,7 +42,8 @@ impl BitOr for Guarantees {
     }
 }
 
-/// What one client has read and written, as two vectors. The client keeps it and sends it along, for example in a cookie.
+/// What one client has read and written, as two vectors. The client keeps it and sends it along,
+/// for example in a cookie.
 ///
 /// A member serves a request only if it [is recent enough](Self::can_read). Otherwise the client
 /// waits or tries another member. The two write guarantees also need members to propagate writes in

@@ -47,7 +47,8 @@ pub(super) struct Leases<const MEMBERS: usize> {
 
 impl<const MEMBERS: usize> Leases<MEMBERS> {
     pub(super) fn new(config: &Config) -> Self {
-        // Rounded up. The shift divides by 1,048,576, so the factor is 3 where 2 would do for a million.
+        // Rounded up. The shift divides by 1,048,576, so the factor is 3 where 2 would do for a
+        // million.
         let slack = config
             .lease
             .as_micros()

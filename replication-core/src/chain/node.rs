@@ -15,16 +15,20 @@ use super::{
 };
 use crate::timer::Timer;
 
-/// One member of a chain of up to `MEMBERS`. It holds up to `WINDOW` commands of type `C` that are not yet compacted.
+/// One member of a chain of up to `MEMBERS`. It holds up to `WINDOW` commands of type `C` that are
+/// not yet compacted.
 ///
 /// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_view`](Self::handle_view),
 ///   [`handle_timeout`](Self::handle_timeout), [`handle_persisted`](Self::handle_persisted),
 ///   [`handle_installed`](Self::handle_installed).
 /// - *Commands*: [`propose`](Self::propose), [`read`](Self::read), [`compact`](Self::compact).
-/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit), [`poll_committed`](Self::poll_committed),
-///   [`poll_change`](Self::poll_change), [`poll_snapshot`](Self::poll_snapshot).
-/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
-/// - *Queries*: [`view`](Self::view), [`health`](Self::health), [`snapshot`](Self::snapshot), [`can_install`](Self::can_install).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit),
+///   [`poll_committed`](Self::poll_committed), [`poll_change`](Self::poll_change),
+///   [`poll_snapshot`](Self::poll_snapshot).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist),
+///   [`poll_timeout`](Self::poll_timeout).
+/// - *Queries*: [`view`](Self::view), [`health`](Self::health), [`snapshot`](Self::snapshot),
+///   [`can_install`](Self::can_install).
 ///
 /// After any call, at most `WINDOW` commands, one acknowledgement, and a ping and a pong to each
 /// member are pending.
@@ -87,8 +91,9 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
-    /// A member after a restart. The application's state holds the commands up to `applied`, which is at least what was
-    /// [compacted](Self::compact). Hand the stored records to [`recover`](Self::recover) next.
+    /// A member after a restart. The application's state holds the commands up to `applied`, which
+    /// is at least what was [compacted](Self::compact). Hand the stored records to
+    /// [`recover`](Self::recover) next.
     ///
     /// It forwards no command for one lease, because it has forgotten which leases it granted.
     #[must_use]
@@ -157,10 +162,12 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         Ok(index)
     }
 
-    /// Begins a linearizable read, and returns the index that the application must have applied before it answers.
+    /// Begins a linearizable read, and returns the index that the application must have applied
+    /// before it answers.
     ///
-    /// `concerns` says whether a command can change the answer, for example because it writes the same key. If none does, or if this
-    /// is the tail, the index is committed already. Read `now` from the clock after the request has arrived.
+    /// `concerns` says whether a command can change the answer, for example because it writes the
+    /// same key. If none does, or if this is the tail, the index is committed already. Read `now`
+    /// from the clock after the request has arrived.
     ///
     /// # Errors
     ///
@@ -169,7 +176,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         if !self.view.is_confirmed(self.me) || self.storage.is_lost {
             return Err(ReadError::Outside);
         }
-        // A tail may have lost commands that only it knew to be committed. Its predecessor has them.
+        // A tail may have lost commands that only it knew to be committed. Its predecessor has
+        // them.
         let is_complete = self.is_complete();
         // A clock that has gone back cannot show that a lease is still valid.
         let has_lease = now >= self.heartbeat.now() && self.leases.holds_all(now, self.others());
@@ -184,8 +192,9 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         Ok(last.map_or(committed, |(before, _)| before + 1))
     }
 
-    /// The application's state is durable up to `index`, so the window drops those commands. The oldest records can be deleted,
-    /// up to the first one that holds a later command. Always keep the last record.
+    /// The application's state is durable up to `index`, so the window drops those commands. The
+    /// oldest records can be deleted, up to the first one that holds a later command. Always keep
+    /// the last record.
     pub fn compact(&mut self, index: u64) {
         let index = index.min(self.log.delivered);
         if index > self.log.base {
@@ -271,7 +280,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
     /// The record with this ticket is durable.
     pub fn handle_persisted(&mut self, ticket: Ticket) {
         self.storage.on_persisted();
-        // A change of view may have replaced commands, so a record of an earlier epoch proves nothing.
+        // A change of view may have replaced commands, so a record of an earlier epoch proves
+        // nothing.
         if ticket.epoch == self.view.epoch() {
             self.is_view_stored = true;
             self.log.stored = self.log.stored.max(ticket.last.min(self.log.last()));
@@ -280,8 +290,8 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
-    /// The application has durably replaced its state by this snapshot, after [`can_install`](Self::can_install) allowed it. Call
-    /// nothing else between the two.
+    /// The application has durably replaced its state by this snapshot, after
+    /// [`can_install`](Self::can_install) allowed it. Call nothing else between the two.
     pub fn handle_installed(&mut self, snapshot: Snapshot) {
         if self.can_install(snapshot) {
             self.log.advance(snapshot.index);
@@ -350,8 +360,9 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         Some(self.view.change(Step::Remove(member)))
     }
 
-    /// A member that lacks compacted commands. Send it the application's state and [`snapshot`](Self::snapshot), by any means. It
-    /// comes again with every heartbeat until the member has it, so ignore it while a transfer runs.
+    /// A member that lacks compacted commands. Send it the application's state and
+    /// [`snapshot`](Self::snapshot), by any means. It comes again with every heartbeat until the
+    /// member has it, so ignore it while a transfer runs.
     pub fn poll_snapshot(&mut self) -> Option<Member> {
         let lags = mem::take(&mut self.is_snapshot_due) && self.successor?.stored < self.log.base;
         self.view.successor(self.me).filter(|_| lags)
@@ -396,11 +407,12 @@ impl<C: Clone, const MEMBERS: usize, const WINDOW: usize> Node<C, MEMBERS, WINDO
         }
     }
 
-    /// Whether the application may replace its state by this snapshot. It must be ahead of that state, and not of a later epoch
-    /// than the stored view.
+    /// Whether the application may replace its state by this snapshot. It must be ahead of that
+    /// state, and not of a later epoch than the stored view.
     #[must_use]
     pub fn can_install(&self, snapshot: Snapshot) -> bool {
-        // With a later snapshot it could vouch for commands of an old view that the chain has replaced.
+        // With a later snapshot it could vouch for commands of an old view that the chain has
+        // replaced.
         self.is_view_stored
             && snapshot.epoch <= self.view.epoch()
             && snapshot.index > self.log.delivered

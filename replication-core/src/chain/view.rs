@@ -14,7 +14,8 @@ pub enum Step {
     Remove(Member),
     /// Appends a member after the tail. It is joining until it is confirmed.
     Append(Member),
-    /// The joining member has caught up. Only [`Node::poll_change`](super::Node::poll_change) can tell.
+    /// The joining member has caught up. Only [`Node::poll_change`](super::Node::poll_change) can
+    /// tell.
     Confirm,
 }
 
@@ -47,7 +48,8 @@ pub enum ViewError {
     Joining,
     /// No confirmed member would be left, and so no complete copy.
     Last,
-    /// The view counts on this member's copy, but the member has lost its storage. Remove it and append it again.
+    /// The view counts on this member's copy, but the member has lost its storage. Remove it and
+    /// append it again.
     Forgotten,
 }
 
@@ -66,9 +68,11 @@ impl fmt::Display for ViewError {
 
 impl core::error::Error for ViewError {}
 
-/// The members of a chain in their order, each with an index below `MEMBERS`. Every change begins a new epoch.
+/// The members of a chain in their order, each with an index below `MEMBERS`. Every change begins a
+/// new epoch.
 ///
-/// [`apply`](Self::apply) is deterministic, so all members of a Raft group that apply the same log hold the same view.
+/// [`apply`](Self::apply) is deterministic, so all members of a Raft group that apply the same log
+/// hold the same view.
 ///
 /// ```
 /// use replication_core::Member;

@@ -36,7 +36,8 @@ impl<const N: usize> GrowCounter<N> {
     ///
     /// # Errors
     ///
-    /// [`ChangeError::NoPlace`], or [`ChangeError::Overflow`] if the total of `me` would exceed `u64::MAX`. Nothing changed.
+    /// [`ChangeError::NoPlace`], or [`ChangeError::Overflow`] if the total of `me` would exceed
+    /// `u64::MAX`. Nothing changed.
     pub fn increment(&mut self, me: Member, amount: u64) -> Result<(), ChangeError> {
         let total = self.totals.get_mut(me.index());
         let total = total.ok_or(ChangeError::NoPlace)?;
@@ -104,7 +105,8 @@ fn keep_grown(delta: &mut [u64], totals: &[u64], before: &[u64]) {
     }
 }
 
-/// A number that goes up and down (PN-counter): the difference of two [`GrowCounter`]s. `16 * N` bytes.
+/// A number that goes up and down (PN-counter): the difference of two [`GrowCounter`]s. `16 * N`
+/// bytes.
 ///
 /// It can fall below zero even if no replica sees that coming. [`Escrow`](super::Escrow) cannot.
 #[doc(alias = "PNCounter")]
@@ -130,8 +132,8 @@ impl<const N: usize> Counter<N> {
     ///
     /// # Errors
     ///
-    /// [`ChangeError::NoPlace`], or [`ChangeError::Overflow`] if the increments of `me`, or its decrements, would exceed `u64::MAX`
-    /// together. Nothing changed.
+    /// [`ChangeError::NoPlace`], or [`ChangeError::Overflow`] if the increments of `me`, or its
+    /// decrements, would exceed `u64::MAX` together. Nothing changed.
     pub fn add(&mut self, me: Member, amount: i64) -> Result<(), ChangeError> {
         let side = if amount < 0 {
             &mut self.down

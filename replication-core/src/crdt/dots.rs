@@ -220,7 +220,8 @@ impl<T, const Q: usize> Lane<T, Q> {
 
     /// Keeps the matching entries, and returns whether any was dropped.
     ///
-    /// `Vec::retain` would bring `memmove` into the program, which is larger than a whole set on a Cortex-M0.
+    /// `Vec::retain` would bring `memmove` into the program, which is larger than a whole set on a
+    /// Cortex-M0.
     fn retain(&mut self, mut stays: impl FnMut(&(u64, T)) -> bool) -> bool {
         let (mut kept, mut index) = (0, 0);
         while let Some((before, [entry, ..])) = self.entries.split_at_mut_checked(index) {
@@ -358,10 +359,10 @@ mod formats {
     use heapless::Vec;
     use serde::de::{Deserialize, Deserializer, Error};
 
-    use super::super::slots::Place;
+    use super::super::slots::Slot;
     use super::{Lane, Step};
 
-    impl<T, const Q: usize> Place for Lane<T, Q> {
+    impl<T, const Q: usize> Slot for Lane<T, Q> {
         const UNUSED: Self = Self::BLANK;
 
         fn is_unused(&self) -> bool {
@@ -369,7 +370,7 @@ mod formats {
         }
     }
 
-    impl<T, const Q: usize> Place for Step<T, Q> {
+    impl<T, const Q: usize> Slot for Step<T, Q> {
         const UNUSED: Self = Self::BLANK;
 
         fn is_unused(&self) -> bool {

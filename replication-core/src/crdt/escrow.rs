@@ -5,7 +5,8 @@ use core::fmt;
 use super::{ChangeError, Crdt, DetectLoss, Gap, GrowCounter};
 use crate::Member;
 
-/// A stock that replicas spend without asking each other (bounded counter). `8 * N * (N + 2)` bytes.
+/// A stock that replicas spend without asking each other (bounded counter). `8 * N * (N + 2)`
+/// bytes.
 ///
 /// A replica has the *rights* to what it has added or been given. It spends or transfers only
 /// those, so the total never falls below zero, whatever the others do concurrently. In return, a
@@ -65,7 +66,7 @@ impl<const N: usize> Account<N> {
 }
 
 #[cfg(feature = "serde")]
-impl<const N: usize> super::slots::Place for Account<N> {
+impl<const N: usize> super::slots::Slot for Account<N> {
     const UNUSED: Self = Self::BLANK;
 
     fn is_unused(&self) -> bool {
@@ -91,8 +92,8 @@ impl<const N: usize> Escrow<N> {
     ///
     /// # Errors
     ///
-    /// [`ChangeError::NoPlace`], or [`ChangeError::Overflow`] if all that `me` has added would exceed
-    /// [`ADDED_MAX`](Self::ADDED_MAX). Nothing changed.
+    /// [`ChangeError::NoPlace`], or [`ChangeError::Overflow`] if all that `me` has added would
+    /// exceed [`ADDED_MAX`](Self::ADDED_MAX). Nothing changed.
     pub fn increment(&mut self, me: Member, amount: u64) -> Result<(), ChangeError> {
         let account = self.accounts.get_mut(me.index());
         let added = &mut account.ok_or(ChangeError::NoPlace)?.added;
@@ -149,7 +150,8 @@ impl<const N: usize> Escrow<N> {
         at_least_zero(self.accounts.iter().fold(0, sum))
     }
 
-    /// What a replica may spend, as far as is known here. Of other replicas this is a hint about which one to ask for a transfer.
+    /// What a replica may spend, as far as is known here. Of other replicas this is a hint about
+    /// which one to ask for a transfer.
     #[must_use]
     pub fn rights(&self, member: Member) -> u64 {
         at_least_zero(self.balance(member.index()))
@@ -216,7 +218,8 @@ impl<const N: usize> Default for Escrow<N> {
     }
 }
 
-/// The accounts of an [`Escrow`] that have changed. It is refused if it spends rights whose origin the receiver does not know.
+/// The accounts of an [`Escrow`] that have changed. It is refused if it spends rights whose origin
+/// the receiver does not know.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -258,7 +261,8 @@ impl<const N: usize> Crdt for Escrow<N> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum SpendError {
-    /// This replica has fewer rights than the amount. Ask another replica for a transfer, or spend less.
+    /// This replica has fewer rights than the amount. Ask another replica for a transfer, or spend
+    /// less.
     Lacks {
         /// What it could spend.
         rights: u64,

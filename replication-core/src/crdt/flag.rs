@@ -1,4 +1,5 @@
-//! Flags: sets that can hold one element. A change replaces the last one of its replica, so the quota never refuses.
+//! Flags: sets that can hold one element. A change replaces the last one of its replica, so the
+//! quota never refuses.
 
 use super::dots::{Delta, forward};
 use super::{AddWins, ChangeError, RemoveWins};

@@ -12,8 +12,9 @@ use crate::Member;
 
 /// Counters, registers, flags and sets by key, under one quota.
 ///
-/// The method decides the type, and values of different types under one key do not disturb each other. So two replicas cannot
-/// disagree about what a key is. For nested maps use a tuple as the key, and [`retain`](Self::retain) to remove a branch.
+/// The method decides the type, and values of different types under one key do not disturb each
+/// other. So two replicas cannot disagree about what a key is. For nested maps use a tuple as the
+/// key, and [`retain`](Self::retain) to remove a branch.
 ///
 /// | value | change | read | entries that it takes of a replica's `Q` |
 /// |---|---|---|---|
@@ -23,9 +24,10 @@ use crate::Member;
 /// | flag, enable wins | [`enable`](Self::enable), [`disable`](Self::disable) | [`is_enabled`](Self::is_enabled) | one while it is on |
 /// | set, add wins | [`insert`](Self::insert), [`discard`](Self::discard) | [`contains`](Self::contains), [`elements`](Self::elements) | one for each element |
 ///
-/// [`remove`](Self::remove) resets what the replica has seen under a key, and concurrent changes survive it. A concurrent
-/// [`add`](Self::add) keeps all that its replica has counted under that key, not only the last amount. A key exists while it has an
-/// entry, so an empty set is no key. Every operation is one or two passes over all entries.
+/// [`remove`](Self::remove) resets what the replica has seen under a key, and concurrent changes
+/// survive it. A concurrent [`add`](Self::add) keeps all that its replica has counted under that
+/// key, not only the last amount. A key exists while it has an entry, so an empty set is no key.
+/// Every operation is one or two passes over all entries.
 ///
 /// ```
 /// use replication_core::{Member, crdt::{Crdt, Map}};
@@ -47,7 +49,8 @@ use crate::Member;
 ///
 /// # Errors
 ///
-/// Every change can return a [`ChangeError`], and then nothing changed. The quota never refuses a removal.
+/// Every change can return a [`ChangeError`], and then nothing changed. The quota never refuses a
+/// removal.
 #[doc(alias = "ORMap")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -94,7 +97,8 @@ impl<K, T, const N: usize, const Q: usize> Map<K, T, N, Q> {
 }
 
 impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, Q> {
-    /// Adds `amount`, which may be negative, to the counter. The share of each replica must fit into an `i64`.
+    /// Adds `amount`, which may be negative, to the counter. The share of each replica must fit
+    /// into an `i64`.
     pub fn add(&mut self, me: Member, key: &K, amount: i64) -> Result<(), ChangeError> {
         let is_own = |dot: Dot| dot.place == me.index();
         let own = self.shares(key).find(|(dot, _)| is_own(*dot));
@@ -150,7 +154,8 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         self.0.remove(me, |(key, _)| !stays(key))
     }
 
-    /// Each key once, in an order that is the same for equal states. Each step is a pass over the entries before it.
+    /// Each key once, in an order that is the same for equal states. Each step is a pass over the
+    /// entries before it.
     pub fn keys(&self) -> impl Iterator<Item = &K> {
         distinct(self.0.values().map(|(key, _)| key))
     }

@@ -1,4 +1,5 @@
-//! Registers: one picks a winner among concurrent writes, the other keeps them all `[Shapiro11 §3.2]`.
+//! Registers: one picks a winner among concurrent writes, the other keeps them all
+//! `[Shapiro11 §3.2]`.
 
 use core::fmt;
 
@@ -8,13 +9,15 @@ use super::dots::{Delta, Dots, distinct, forward};
 use super::{ChangeError, Crdt, Gap};
 use crate::Member;
 
-/// A register in which the write with the latest hybrid stamp wins (LWW). Concurrent writes are lost without notice.
+/// A register in which the write with the latest hybrid stamp wins (LWW). Concurrent writes are
+/// lost without notice.
 ///
-/// Writers need no slot, only different identifiers `I`, so there may be any number of them. Let the
-/// [clock](clocks::hybrid::Clock) observe the other [`stamp`](Self::stamp) before a join, and skip
-/// the join if the clock rejects it. Then a write beats all that its writer has seen, even if its
-/// wall clock is behind. Only [`overwrite`](Self::overwrite) gets past a stamp far in the future.
-/// If two writes have the same stamp, the greater value wins. To delete, make `T` an `Option`.
+/// Writers need no slot, only different identifiers `I`, so there may be any number of them. Let
+/// the [clock](clocks::hybrid::Clock) observe the other [`stamp`](Self::stamp) before a join, and
+/// skip the join if the clock rejects it. Then a write beats all that its writer has seen, even if
+/// its wall clock is behind. Only [`overwrite`](Self::overwrite) gets past a stamp far in the
+/// future. If two writes have the same stamp, the greater value wins. To delete, make `T` an
+/// `Option`.
 ///
 /// ```
 /// use clocks::hybrid::{Stamp, Time};
@@ -110,8 +113,9 @@ impl<T: Clone + Ord, I: Clone + Ord> Crdt for LastWriter<T, I> {
     }
 }
 
-/// The write is not later than the current value, so it would be lost at once. Let the clock observe the stamp of the register,
-/// then write again. If the clock rejects that stamp, use [`LastWriter::overwrite`]. Nothing changed.
+/// The write is not later than the current value, so it would be lost at once. Let the clock
+/// observe the stamp of the register, then write again. If the clock rejects that stamp, use
+/// [`LastWriter::overwrite`]. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -128,8 +132,8 @@ impl core::error::Error for Stale {}
 /// A multi-value register. It keeps all concurrent writes, at most one per replica, until a later
 /// write replaces them.
 ///
-/// The replica itself is the writer here. If clients read on one replica and write through another, take
-/// `clocks::version::Siblings`, which replaces exactly what the client had read.
+/// The replica itself is the writer here. If clients read on one replica and write through another,
+/// take `clocks::version::Siblings`, which replaces exactly what the client had read.
 ///
 /// ```
 /// use replication_core::{Member, crdt::{Crdt, ManyValues}};

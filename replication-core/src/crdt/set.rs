@@ -6,7 +6,8 @@ use super::ChangeError;
 use super::dots::{Delta, Dot, Dots, RETIRED, distinct, forward};
 use crate::Member;
 
-/// A set in which a removal affects only the additions that it has seen (observed-remove set, ORSWOT).
+/// A set in which a removal affects only the additions that it has seen (observed-remove set,
+/// ORSWOT).
 ///
 /// Each of `N` replicas may have added up to `Q` of the current elements. A removal on any replica
 /// frees the entry, and leaves no tombstone. The set takes `N * Q` elements plus 8 bytes for each.
@@ -40,8 +41,8 @@ impl<T, const N: usize, const Q: usize> AddWins<T, N, Q> {
 }
 
 impl<T: Clone + Eq, const N: usize, const Q: usize> AddWins<T, N, Q> {
-    /// Adds an element on replica `me`. If it is there already, it now survives concurrent removals and counts against the quota of
-    /// `me`.
+    /// Adds an element on replica `me`. If it is there already, it now survives concurrent removals
+    /// and counts against the quota of `me`.
     ///
     /// # Errors
     ///
@@ -75,7 +76,8 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> AddWins<T, N, Q> {
         self.0.values().any(|own| own == element)
     }
 
-    /// Each element once, in an order that is the same for equal states. Each step is a pass over the elements before it.
+    /// Each element once, in an order that is the same for equal states. Each step is a pass over
+    /// the elements before it.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         distinct(self.0.values())
     }
@@ -83,7 +85,8 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> AddWins<T, N, Q> {
 
 forward!([T, const N: usize, const Q: usize] AddWins<T, N, Q>, Delta<T, N, Q>, where T);
 
-/// A set in which a removal also beats the additions that it has not seen, as a revoked permission should.
+/// A set in which a removal also beats the additions that it has not seen, as a revoked permission
+/// should.
 ///
 /// A removal leaves a tombstone (a *mark*), which takes one of its replica's `Q` entries. The next
 /// addition of the element replaces the mark. [`forget`](Self::forget) frees marks that every
@@ -162,7 +165,8 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
         self.put(me, element, (element.clone(), ADDED))
     }
 
-    /// Removes an element on replica `me`. It leaves a mark even if the element is not there, since an addition may be in flight.
+    /// Removes an element on replica `me`. It leaves a mark even if the element is not there, since
+    /// an addition may be in flight.
     ///
     /// # Errors
     ///
@@ -188,8 +192,8 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
         }
     }
 
-    /// Retires the slot of a replica that is gone for good, as a change of `me`, and returns whether
-    /// it was still open. [`forget`](Self::forget) no longer waits for it.
+    /// Retires the slot of a replica that is gone for good, as a change of `me`, and returns
+    /// whether it was still open. [`forget`](Self::forget) no longer waits for it.
     ///
     /// Its changes that are known here stay. A change that arrives later loses its own entry, so
     /// it cannot bring a forgotten element back. But it still removes the entries that it replaced:
@@ -203,12 +207,13 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
         self.0.retire(me, place)
     }
 
-    /// Frees the entries of removed elements whose changes every replica has seen, and returns the number of these elements. The
-    /// elements of the set stay the same.
+    /// Frees the entries of removed elements whose changes every replica has seen, and returns the
+    /// number of these elements. The elements of the set stay the same.
     ///
-    /// `contexts` has the [`context`](Self::context) of a state that was joined from each replica of the group, by slot, with that
-    /// of `me`. Old contexts are safe and free less. Nothing is freed if the list lacks a replica that has made a change, or if a
-    /// replica had made changes that are missing here. A timeout cannot replace this: it would bring removed elements back.
+    /// `contexts` has the [`context`](Self::context) of a state that was joined from each replica
+    /// of the group, by slot, with that of `me`. Old contexts are safe and free less. Nothing is
+    /// freed if the list lacks a replica that has made a change, or if a replica had made changes
+    /// that are missing here. A timeout cannot replace this: it would bring removed elements back.
     /// The context of a [retired](Self::retire) slot is ignored, and may be missing at the end.
     ///
     /// # Errors
@@ -229,7 +234,8 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
             let mut contexts = contexts.iter().enumerate();
             contexts.all(|(place, context)| has_seen(context) || known.get(place) == Some(RETIRED))
         };
-        // The additions that a mark has beaten must be stable too: another replica could still replace the mark without them.
+        // The additions that a mark has beaten must be stable too: another replica could still
+        // replace the mark without them.
         let mut freed = 0;
         loop {
             let is_due = |(element, kind): &&(T, bool)| {
@@ -256,7 +262,8 @@ impl<T: Clone + Eq, const N: usize, const Q: usize> RemoveWins<T, N, Q> {
         entries.next().is_some_and(is_added) && entries.all(is_added)
     }
 
-    /// Each element once, in an order that is the same for equal states. Each step is two passes over the entries.
+    /// Each element once, in an order that is the same for equal states. Each step is two passes
+    /// over the entries.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         let named = self.0.values().map(|(element, _)| element);
         distinct(named).filter(|element| self.contains(element))

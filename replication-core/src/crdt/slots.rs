@@ -6,12 +6,12 @@ use core::marker::PhantomData;
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 
-pub(super) fn serialize<T, S, const N: usize>(places: &[T; N], to: S) -> Result<S::Ok, S::Error>
+pub(super) fn serialize<T, S, const N: usize>(slots: &[T; N], to: S) -> Result<S::Ok, S::Error>
 where
-    T: Serialize + Place,
+    T: Serialize + Slot,
     S: Serializer,
 {
-    let mut used = places.as_slice();
+    let mut used = slots.as_slice();
     while let [rest @ .., last] = used
         && last.is_unused()
     {
@@ -22,20 +22,20 @@ where
 
 pub(super) fn deserialize<'de, T, D, const N: usize>(from: D) -> Result<[T; N], D::Error>
 where
-    T: Deserialize<'de> + Place,
+    T: Deserialize<'de> + Slot,
     D: Deserializer<'de>,
 {
-    from.deserialize_seq(Places(PhantomData))
+    from.deserialize_seq(Slots(PhantomData))
 }
 
 /// What one replica has written.
-pub(super) trait Place {
+pub(super) trait Slot {
     const UNUSED: Self;
 
     fn is_unused(&self) -> bool;
 }
 
-impl Place for u64 {
+impl Slot for u64 {
     const UNUSED: Self = 0;
 
     fn is_unused(&self) -> bool {
@@ -43,9 +43,9 @@ impl Place for u64 {
     }
 }
 
-struct Places<T, const N: usize>(PhantomData<T>);
+struct Slots<T, const N: usize>(PhantomData<T>);
 
-impl<'de, T: Deserialize<'de> + Place, const N: usize> Visitor<'de> for Places<T, N> {
+impl<'de, T: Deserialize<'de> + Slot, const N: usize> Visitor<'de> for Slots<T, N> {
     type Value = [T; N];
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -53,13 +53,13 @@ impl<'de, T: Deserialize<'de> + Place, const N: usize> Visitor<'de> for Places<T
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<[T; N], A::Error> {
-        let mut places = [T::UNUSED; N];
+        let mut slots = [T::UNUSED; N];
         let mut len = 0;
         while let Some(next) = list.next_element()? {
             let too_many = || A::Error::invalid_length(len + 1, &self);
-            *places.get_mut(len).ok_or_else(too_many)? = next;
+            *slots.get_mut(len).ok_or_else(too_many)? = next;
             len += 1;
         }
-        Ok(places)
+        Ok(slots)
     }
 }

@@ -29,7 +29,8 @@ enum Phase<V> {
 ///
 /// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout).
 /// - *Commands*: [`read`](Self::read), [`write`](Self::write).
-/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit), [`poll_outcome`](Self::poll_outcome).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit),
+///   [`poll_outcome`](Self::poll_outcome).
 /// - *Outputs, repeated until handled*: [`poll_timeout`](Self::poll_timeout).
 ///
 /// After any call, at most one message is pending for each member. The [module](super) shows the
@@ -40,7 +41,8 @@ enum Phase<V> {
 pub struct Client<V, R, W> {
     quorums: ReadWrite<R, W>,
     // Fields that are cleared together are kept apart, because a run of zeros would link `memclr`.
-    /// The counter of its last write. That write may have timed out, and its tag must not be used for another value.
+    /// The counter of its last write. That write may have timed out, and its tag must not be used
+    /// for another value.
     counter: u64,
     /// Members that have answered the query.
     answered: MemberSet,

@@ -4,9 +4,11 @@ use quorum::{Member, MemberSet};
 
 use super::{Message, Round, Tag, Transmit, Version, pop, tag_of};
 
-/// One copy of a register. It answers the members with an index below `MEMBERS`, and ignores all others.
+/// One copy of a register. It answers the members with an index below `MEMBERS`, and ignores all
+/// others.
 ///
-/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_persisted`](Self::handle_persisted).
+/// - *Inputs*: [`handle_message`](Self::handle_message),
+///   [`handle_persisted`](Self::handle_persisted).
 /// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
 /// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist).
 /// - *Queries*: [`version`](Self::version).

@@ -1,11 +1,14 @@
 //! A Dynamo-style register with sloppy quorums, hinted handoff and read repair. It is **not
 //! linearizable**.
 //!
-//! The *owners* of the register are [`Replica`](super::Replica)s. Three things keep it available `[DeCandia07 §4.6]`:
+//! The *owners* of the register are [`Replica`](super::Replica)s. Three things keep it available
+//! `[DeCandia07 §4.6]`:
 //!
 //! - *Sloppy quorums.* The [`Client`] asks a [`StandIn`] instead of each silent owner.
-//! - *Hinted handoff.* A stand-in stores for which owners it holds the value, and offers it to them until they have it.
-//! - *Read repair.* A read answers first, and then sends the latest value to the owners that showed an older one.
+//! - *Hinted handoff.* A stand-in stores for which owners it holds the value, and offers it to them
+//!   until they have it.
+//! - *Read repair.* A read answers first, and then sends the latest value to the owners that showed
+//!   an older one.
 //!
 //! # Guarantees
 //!

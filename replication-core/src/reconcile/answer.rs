@@ -7,15 +7,17 @@ use super::{Error, Side, Store};
 
 /// A range with up to this many keys is listed, which takes about as many bytes as splitting it.
 pub(super) const LISTED_MAX: u8 = 16;
-/// A larger one is split into up to `2^3` parts. More parts need more bytes, fewer need more round trips.
+/// A larger one is split into up to `2^3` parts. More parts need more bytes, fewer need more round
+/// trips.
 const HALVINGS_MAX: u32 = 3;
 /// The approximate encoded size of a part, in bytes.
 const PART_LEN: usize = 21;
 
-/// Answers a question of a [`Session`](super::Session) from `store`, and returns the frame to send back.
+/// Answers a question of a [`Session`](super::Session) from `store`, and returns the frame to send
+/// back.
 ///
-/// What does not fit into `buffer` is left out, and the session asks for it again. `KEY` is the length of the longest key, as in the
-/// session.
+/// What does not fit into `buffer` is left out, and the session asks for it again. `KEY` is the
+/// length of the longest key, as in the session.
 ///
 /// # Errors
 ///
@@ -61,7 +63,8 @@ pub fn answer<'a, const KEY: usize, S: Store>(
     Ok(out.finish())
 }
 
-/// Where the parts of a range with `len` keys end, so that all parts fit into `room` bytes if two do.
+/// Where the parts of a range with `len` keys end, so that all parts fit into `room` bytes if two
+/// do.
 fn split(len: usize, room: usize) -> Stop<'static> {
     if len <= usize::from(LISTED_MAX) {
         return Stop::Next;

@@ -18,7 +18,8 @@ pub(super) const fn len_min(key_len: usize) -> usize {
     HEADER_LEN + 2 * (2 + key_len) + 17
 }
 
-/// Whether a frame is for [`answer`](super::answer()). Any other is for [`Session::handle_frame`](super::Session::handle_frame).
+/// Whether a frame is for [`answer`](super::answer()). Any other is for
+/// [`Session::handle_frame`](super::Session::handle_frame).
 #[must_use]
 pub fn is_question(frame: &[u8]) -> bool {
     frame.first() == Some(&QUESTION)

@@ -29,9 +29,9 @@ const ANSWER_LEN: usize = 96;
 /// | outputs | [`poll_step`](Self::poll_step) until it gives `None`, then [`poll_timeout`](Self::poll_timeout) |
 /// | queries | [`is_done`](Self::is_done), [`rest`](Self::rest) |
 ///
-/// It remembers up to `RANGES` ranges of about `2 * KEY + 32` bytes each. Any number from 2 up finds all differences. With 32 few
-/// questions are repeated, and with 256 a question asks about many ranges at once, which saves round trips. The [module](super) shows the
-/// driving loop.
+/// It remembers up to `RANGES` ranges of about `2 * KEY + 32` bytes each. Any number from 2 up
+/// finds all differences. With 32 few questions are repeated, and with 256 a question asks about
+/// many ranges at once, which saves round trips. The [module](super) shows the driving loop.
 #[doc(alias = "anti-entropy")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -137,13 +137,15 @@ impl<const KEY: usize, const RANGES: usize> Session<KEY, RANGES> {
         }
     }
 
-    /// The next difference or the next question, which is written into `buffer`. `None` if the session waits or [is done](Self::is_done).
+    /// The next difference or the next question, which is written into `buffer`. `None` if the
+    /// session waits or [is done](Self::is_done).
     ///
     /// The caller sets the pace: it may repair each key before it polls again.
     ///
     /// # Errors
     ///
-    /// [`Error`], but never `Malformed`. No difference is lost or repeated if the caller polls again later.
+    /// [`Error`], but never `Malformed`. No difference is lost or repeated if the caller polls
+    /// again later.
     pub fn poll_step<'a, S: Store>(
         &mut self,
         now: Instant,

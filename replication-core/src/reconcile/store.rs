@@ -1,4 +1,5 @@
-//! How the caller's keys are read: from a slice, from numbered records on flash, or from any sorted collection.
+//! How the caller's keys are read: from a slice, from numbered records on flash, or from any sorted
+//! collection.
 
 use core::convert::Infallible;
 
@@ -31,14 +32,15 @@ pub trait Store {
     /// Why a read can fail.
     type Error;
 
-    /// The keys from `from` on, with their digests. `from` need not be a key, and may be shorter than any. The iterator is dropped
-    /// at the end of the range that is being looked at.
+    /// The keys from `from` on, with their digests. `from` need not be a key, and may be shorter
+    /// than any. The iterator is dropped at the end of the range that is being looked at.
     fn items(
         &mut self,
         from: &[u8],
     ) -> impl Iterator<Item = Result<(impl AsRef<[u8]>, u64), Self::Error>>;
 
-    /// The summary of the keys from `from` up to but not including `until`, if the store knows it without reading them.
+    /// The summary of the keys from `from` up to but not including `until`, if the store knows it
+    /// without reading them.
     ///
     /// With a running summary of all keys, two equal stores find that out without reading any.
     fn summary(&mut self, from: &[u8], until: Option<&[u8]>) -> Option<Summary> {

@@ -1,14 +1,16 @@
 //! The fingerprint of a range: two sums that identify the key if only one key differs.
 //!
-//! Each key has a hash `g`, and a hash `h` of key and digest together. A summary is `Σ h` and `Σ h·g`, modulo 2^64. If two ranges differ
-//! in one key, the first sums differ by some `d` and the second by `d·g`. One pass over the keys finds the `g` that fits. This works for
-//! a missing key and for a changed digest alike.
+//! Each key has a hash `g`, and a hash `h` of key and digest together. A summary is `Σ h` and
+//! `Σ h·g`, modulo 2^64. If two ranges differ in one key, the first sums differ by some `d` and the
+//! second by `d·g`. One pass over the keys finds the `g` that fits. This works for a missing key
+//! and for a changed digest alike.
 
 use clocks::Jitter;
 
 /// The fingerprint of a set of keys with their digests. The order of insertion does not matter.
 ///
-/// A store can keep one up to date at each write, and return it from [`Store::summary`](super::Store::summary).
+/// A store can keep one up to date at each write, and return it from
+/// [`Store::summary`](super::Store::summary).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -67,7 +69,8 @@ impl Summary {
     }
 }
 
-/// A hash of bytes, for the digest of a value. It is the same on every CPU and in every release. It is not cryptographic.
+/// A hash of bytes, for the digest of a value. It is the same on every CPU and in every release. It
+/// is not cryptographic.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 #[cfg_attr(not(target_pointer_width = "32"), inline)]
 #[must_use]

@@ -2,20 +2,24 @@
 //!
 //! # Deviations
 //!
-//! A node is the sum of its children and not a hash of them. So a write changes one path without reading any other key, and the tree
-//! is a [`Store`] of its leaves that a session compares like any other. It does not prove anything to a peer that distrusts it.
+//! A node is the sum of its children and not a hash of them. So a write changes one path without
+//! reading any other key, and the tree is a [`Store`] of its leaves that a session compares like
+//! any other. It does not prove anything to a peer that distrusts it.
 
 use core::convert::Infallible;
 use core::ops::RangeInclusive;
 
 use super::{Store, Summary};
 
-/// A Merkle tree: summaries of a store in `LEAVES` buckets, a power of two. About `24 * LEAVES` bytes.
+/// A Merkle tree: summaries of a store in `LEAVES` buckets, a power of two. About `24 * LEAVES`
+/// bytes.
 ///
-/// Take it if the store is not sorted, or too slow to be read at every comparison. Each key has a *position* of 64 bits, usually its
-/// hash, whose highest bits choose the leaf. A [`Session`](super::Session) with `KEY` = 8 over two trees of the same size reports the
-/// leaves that differ, without reading the stores. Then send the keys of those [`positions`](Self::positions), or compare them in a
-/// second session. A leaf does not tell which of its keys differs.
+/// Take it if the store is not sorted, or too slow to be read at every comparison. Each key has a
+/// *position* of 64 bits, usually its hash, whose highest bits choose the leaf. A
+/// [`Session`](super::Session) with `KEY` = 8 over two trees of the same size reports the leaves
+/// that differ, without reading the stores. Then send the keys of those
+/// [`positions`](Self::positions), or compare them in a second session. A leaf does not tell which
+/// of its keys differs.
 ///
 /// ```
 /// use replication_core::reconcile::{Range, Session, Step, Tree, answer, digest};
@@ -43,7 +47,8 @@ use super::{Store, Summary};
 pub struct Tree<const LEAVES: usize> {
     /// The digest of each leaf; zero if it has no keys.
     leaves: [u64; LEAVES],
-    /// The root is node 1. The children of node `n` are `2n` and `2n + 1`, and node `LEAVES + i` is leaf `i`.
+    /// The root is node 1. The children of node `n` are `2n` and `2n + 1`, and node `LEAVES + i` is
+    /// leaf `i`.
     inner: [Summary; LEAVES],
     /// Whether both sums of a key go into its leaf.
     is_weighted: bool,

@@ -341,7 +341,7 @@ fn chain_with_too_few_copies_commits_nothing_until_a_member_is_appended() {
 }
 
 #[test]
-fn one_reading_far_ahead_costs_no_member_its_place() {
+fn one_reading_far_ahead_removes_no_member() {
     for me in 0..3 {
         let mut cluster = Cluster::new(&[0, 1, 2]);
         cluster.write("a");

@@ -3,17 +3,17 @@
 use super::*;
 
 #[derive(Clone, Default, Hash)]
-pub(crate) struct Laws {
+pub(crate) struct Checker {
     /// The commands that any member has applied.
     order: Vec<u32>,
     /// The length of `order` when each member began its read.
     began: [usize; MEMBERS],
     writes: u32,
-    has_written_in_calm: bool,
-    has_read_in_calm: bool,
+    has_written_in_recovery: bool,
+    has_read_in_recovery: bool,
 }
 
-impl Judge<Peer> for Laws {
+impl Judge<Peer> for Checker {
     fn laws() -> Vec<Law> {
         vec![
             law(
@@ -63,7 +63,7 @@ impl Judge<Peer> for Laws {
             Event::Told(me, &Fact::Applied(index, command)) => {
                 if self.order.len() as u64 + 1 == index {
                     self.order.push(command);
-                    self.has_written_in_calm = group.is_calm();
+                    self.has_written_in_recovery = group.is_calm();
                     if group.plan.copies_min > 1 {
                         let copies = group.member(me).unwrap().node.view().members().len();
                         court.must("enough-copies", copies >= group.plan.copies_min, || {
@@ -82,7 +82,7 @@ impl Judge<Peer> for Laws {
                 court.must("fresh-reads", missed.is_none(), || {
                     format!("{me} misses {missed:?}")
                 });
-                self.has_read_in_calm = group.is_calm();
+                self.has_read_in_recovery = group.is_calm();
             }
             Event::Told(me, Fact::Lost(why)) => {
                 let is_struck = group.struck().is_some_and(|(hazard, node)| {
@@ -105,7 +105,7 @@ impl Judge<Peer> for Laws {
         Some(match chance.below(60) {
             // An operator may remove any member at any time.
             0 if !group.is_calm() && !is_overload => (0, Wish::Change(Step::Remove(member(me)))),
-            ..30 if !self.has_written_in_calm => (me, Wish::Write(self.writes + 1)),
+            ..30 if !self.has_written_in_recovery => (me, Wish::Write(self.writes + 1)),
             _ => (me, Wish::Read(chance.below(2) as u32)),
         })
     }
@@ -120,8 +120,8 @@ impl Judge<Peer> for Laws {
         (0..CLIENTS).map(|client| of(client) as u64).collect()
     }
 
-    /// All members are back in the chain and hold all that was ever applied; writes and reads succeed again.
-    /// Nothing can succeed if the disk of the only complete copy hangs.
+    /// All members are back in the chain and hold all that was ever applied; writes and reads
+    /// succeed again. Nothing can succeed if the disk of the only complete copy hangs.
     fn is_well(&self, group: &Group<'_, Peer>) -> bool {
         let is_whole = |(me, it, _): (usize, &Peer, _)| {
             me == 0
@@ -132,7 +132,9 @@ impl Judge<Peer> for Laws {
             (1..group.len()).all(|me| group.is_faulty(me) || !it.view.is_confirmed(member(me)))
         });
         has_no_copy
-            || self.has_written_in_calm && self.has_read_in_calm && group.members().all(is_whole)
+            || self.has_written_in_recovery
+                && self.has_read_in_recovery
+                && group.members().all(is_whole)
     }
 
     fn print(&self, print: &mut Print<'_>) {

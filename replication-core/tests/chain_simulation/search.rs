@@ -22,7 +22,7 @@ fn small_world(
         is_small: true,
         copies_min: 1,
     };
-    support::search::<Peer, Laws>((3, plan), bounds)
+    support::search::<Peer, Checker>((3, plan), bounds)
 }
 
 const THE_HEAD_IS_REPLACED: [&[Wish]; 3] = [
@@ -32,7 +32,7 @@ const THE_HEAD_IS_REPLACED: [&[Wish]; 3] = [
 ];
 
 #[test]
-fn an_old_primary_is_fenced_in_every_state_of_small_worlds() {
+fn an_old_primary_is_fenced_in_every_state_of_small_models() {
     let removes = |index| [Wish::Change(Step::Remove(member(index)))];
     small_world(
         [&removes(2), &[Wish::Write(1)], &[Wish::Read(1)]],
@@ -59,7 +59,7 @@ fn an_old_primary_is_fenced_in_every_state_of_small_worlds() {
 
 #[test]
 #[ignore = "a million states"]
-fn a_head_that_comes_back_agrees_in_every_state_of_a_larger_world() {
+fn a_head_that_comes_back_agrees_in_every_state_of_a_larger_model() {
     let changes = [Step::Remove(member(1)), Step::Append(member(1))].map(Wish::Change);
     small_world(
         [&changes, &[Wish::Write(1)], &[Wish::Write(3)]],

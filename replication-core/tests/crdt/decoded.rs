@@ -28,7 +28,7 @@ fn joined<C: Crdt + Clone>(one: &C, other: &C) -> C {
     joined
 }
 
-fn keeps_the_laws<C>(states: &[impl Serialize; 3]) -> C
+fn check_join_properties<C>(states: &[impl Serialize; 3]) -> C
 where
     C: Crdt + Clone + PartialEq + Debug + Serialize + DeserializeOwned,
 {
@@ -48,24 +48,24 @@ where
 proptest! {
     #[test]
     fn any_sets_join(states in [(); 3].map(|()| vec(lane(), 0..=3))) {
-        keeps_the_laws::<Set>(&states);
+        check_join_properties::<Set>(&states);
     }
 
     #[test]
     fn any_counters_join(states in [(); 3].map(|()| (vec(total(), 0..=3), vec(total(), 0..=3)))) {
-        let value = keeps_the_laws::<Counter<3>>(&states).value();
+        let value = check_join_properties::<Counter<3>>(&states).value();
         prop_assert!(value.unsigned_abs() <= 3 * u128::from(u64::MAX));
     }
 
     #[test]
     fn any_escrows_join(states in [(); 3].map(|()| vec((total(), total(), vec(total(), 0..=3)), 0..=3))) {
-        let stock = keeps_the_laws::<Escrow<3>>(&states);
+        let stock = check_join_properties::<Escrow<3>>(&states);
         prop_assert!(stock.rights(super::A) <= u64::MAX / 2);
     }
 
     #[test]
     fn any_last_writers_join(states in [(); 3].map(|()| prop::option::of((total(), 0..2_u8, 0..2_u8)))) {
-        keeps_the_laws::<LastWriter<u8, u8>>(&states);
+        check_join_properties::<LastWriter<u8, u8>>(&states);
     }
 
     #[test]

@@ -160,7 +160,7 @@ fn every_history<S: Subject>(changes: usize, kinds: u8) -> usize {
 }
 
 #[test]
-fn joins_keep_their_laws_in_every_state_of_small_worlds() {
+fn joins_match_the_model_in_every_short_history() {
     let counts = [
         every_history::<GrowCounter<3>>(4, 2),
         every_history::<Counter<3>>(4, 2),
@@ -199,7 +199,7 @@ fn long_history<S: Subject>(steps: &[[u8; 4]]) -> Verdict {
 
 proptest! {
     #[test]
-    fn joins_keep_their_laws_in_long_histories(steps in prop::collection::vec(any::<[u8; 4]>(), 0..64)) {
+    fn joins_match_the_model_in_long_histories(steps in prop::collection::vec(any::<[u8; 4]>(), 0..64)) {
         let all = [
             long_history::<GrowCounter<3>>,
             long_history::<Counter<3>>,
@@ -268,7 +268,7 @@ impl Subject for Flawed {
 }
 
 #[test]
-fn each_law_of_joins_notices_its_fault() {
+fn each_join_property_detects_its_fault() {
     for (fault, law) in [
         ("shared-capacity", "as-specified"),
         ("counts-joins", "one-state"),

@@ -90,7 +90,7 @@ fn reused_number_is_noticed_although_the_contexts_are_equal() {
 }
 
 #[test]
-fn every_type_with_places_notices_a_rollback_and_nothing_else() {
+fn every_type_with_slots_notices_a_rollback_and_nothing_else() {
     fn check<T: DetectLoss + Default + Clone>(change: fn(&mut T, u8) -> Result<(), ChangeError>) {
         let mut older = T::default();
         change(&mut older, 1).unwrap();

@@ -14,9 +14,9 @@ use replication_core::crdt::{AddWins, Crdt, Delta, Escrow};
 use replication_core::reconcile::{Key, Range, Session, Step, answer, digest, is_question};
 use serde::{Deserialize, Serialize};
 
-use self::checker::Laws;
+use self::checker::Checker;
 
-const PATIENCE: Duration = Duration::from_millis(100);
+const TIMEOUT: Duration = Duration::from_millis(100);
 const SETS: u8 = 3;
 /// The key of the stock comes after those of the sets, and the fixed keys after it.
 const STOCK: u8 = SETS;
@@ -104,7 +104,7 @@ impl Peer {
         (self.me + 1 + self.progress.round % 2) % 3
     }
 
-    fn on_wish(&mut self, wish: Wish, out: &mut Out<Fact>) {
+    fn on_request(&mut self, wish: Wish, out: &mut Out<Fact>) {
         let me = Member::new(self.me).unwrap();
         let before = self.data.clone();
         let Data { sets, stock } = &mut self.data;
@@ -163,7 +163,7 @@ impl Peer {
 
     fn reconcile(&mut self, now: Instant, out: &mut Out<Fact>) {
         // A pause longer than a timeout comes from a wrong clock reading.
-        self.rests_until = self.rests_until.min(now.saturating_add(PATIENCE));
+        self.rests_until = self.rests_until.min(now.saturating_add(TIMEOUT));
         if self.session.is_none() && now >= self.rests_until {
             let from = Key::new(&self.progress.from).unwrap();
             if !from.is_empty() {
@@ -177,7 +177,7 @@ impl Peer {
             self.session = Some(Session::new(
                 Range { from, until: None },
                 self.seed,
-                PATIENCE,
+                TIMEOUT,
             ));
         }
         let Some(mut session) = self.session.take() else {
@@ -206,7 +206,7 @@ impl Peer {
                 std::mem::take(&mut self.progress.found),
             ));
             self.progress.round += 1;
-            self.rests_until = now.saturating_add(PATIENCE);
+            self.rests_until = now.saturating_add(TIMEOUT);
         } else {
             self.session = Some(session);
         }
@@ -254,7 +254,7 @@ impl Process for Peer {
         let before = self.data.clone();
         match input {
             Input::Packet(from, packet) => self.on_packet(from, read(packet).unwrap(), out),
-            Input::Wish(wish) => self.on_wish(*wish, out),
+            Input::Wish(wish) => self.on_request(*wish, out),
             Input::Time | Input::Written(..) => {}
         }
         if self.data != before {
@@ -280,18 +280,18 @@ impl Process for Peer {
 }
 
 #[test]
-fn replicas_converge_after_every_storm() {
-    crate::support::storms::<Peer, Laws>(100);
+fn replicas_converge_in_simulation() {
+    crate::support::simulate::<Peer, Checker>(100);
 }
 
 #[test]
-fn each_law_of_replicas_notices_its_fault_alone() {
-    crate::support::faults::<Peer, Laws>(&[]);
+fn each_replica_invariant_detects_its_fault_alone() {
+    crate::support::faults::<Peer, Checker>(&[]);
 }
 
 #[test]
 fn replicas_meet_each_hazard_as_declared() {
-    crate::support::hazards::<Peer, Laws>("CRDTs and reconciliation", 20);
+    crate::support::hazards::<Peer, Checker>("CRDTs and reconciliation", 20);
 }
 
 #[test]
@@ -302,7 +302,7 @@ fn replicas_that_lost_changes_converge_and_show_no_invented_stock() {
             ..Default::default()
         };
         for hazard in [Hazard::WipedDisk, Hazard::RolledBackDisk] {
-            crate::support::withstands::<Peer, Laws>(hazard, 20, options);
+            crate::support::withstands::<Peer, Checker>(hazard, 20, options);
         }
     }
 }

@@ -22,7 +22,8 @@ pub(super) trait Subject: Crdt + Clone + Default + PartialEq + Debug {
     const REPLICAS: usize = 3;
     const KINDS: u8;
 
-    /// Whether the change is accepted. `heard` has the state of each replica after its last change that is known here.
+    /// Whether the change is accepted. `heard` has the state of each replica after its last change
+    /// that is known here.
     fn change(&mut self, me: Member, kind: u8, heard: &[&Self]) -> bool;
     fn shown(&self) -> Vec<i64>;
     fn expected(known: &[Change]) -> Vec<i64>;
@@ -78,7 +79,8 @@ impl Subject for Counter<3> {
     }
 }
 
-/// Add 3, spend 2, give 2 to the next replica. The value is unsigned, so it differs from a sum below zero.
+/// Add 3, spend 2, give 2 to the next replica. The value is unsigned, so it differs from a sum
+/// below zero.
 impl Subject for Escrow<3> {
     const KINDS: u8 = 3;
 
@@ -104,7 +106,8 @@ impl Subject for Escrow<3> {
     }
 }
 
-/// The kind is the time. The value is smaller for later writers, so that it cannot decide in place of the stamp.
+/// The kind is the time. The value is smaller for later writers, so that it cannot decide in place
+/// of the stamp.
 impl Subject for LastWriter<u8, u8> {
     const KINDS: u8 = 3;
 
@@ -283,7 +286,8 @@ impl Subject for Map<u8, u8, 3, 3> {
     }
 }
 
-/// The last addition of a replica, unless it was removed, with all that the replica had counted when it made it.
+/// The last addition of a replica, unless it was removed, with all that the replica had counted
+/// when it made it.
 fn share(known: &[Change], me: usize) -> i64 {
     let own = surviving(known, &[1], &[REMOVE]);
     own.iter().rfind(|it| it.me == me).map_or(0, |last| {

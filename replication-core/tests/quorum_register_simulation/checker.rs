@@ -8,21 +8,21 @@ const OVERLOAD_OPERATIONS_MAX: usize = 300;
 
 /// The clients' history. Time counts completed operations, which is all that their order needs.
 #[derive(Clone, Default)]
-pub(crate) struct Laws {
+pub(crate) struct Checker {
     history: Vec<Operation>,
     open: [Option<(Writer, usize)>; 5],
     answered: [u64; 5],
     ends: u64,
     /// The highest value whose write has ended.
     written: u64,
-    has_read_in_calm: bool,
+    has_read_in_recovery: bool,
 }
 
 fn stored<const S: bool>(group: &Group<'_, Peer<S>>, me: usize) -> Option<Hint<u64>> {
     group.disk(me)?.last(0)
 }
 
-impl Laws {
+impl Checker {
     fn on_ended<const S: bool>(
         &mut self,
         group: &Group<'_, Peer<S>>,
@@ -44,7 +44,7 @@ impl Laws {
                 let is_stale = !is_strict && value.unwrap_or(0) < self.written;
                 court.meet("sloppy reads that miss a write", u64::from(is_stale));
                 self.history[place].action = Action::Read(value.unwrap_or(0));
-                self.has_read_in_calm = group.is_calm();
+                self.has_read_in_recovery = group.is_calm();
             }
             (Outcome::Written, Action::Write(value)) if !is_strict => {
                 let has_it =
@@ -72,7 +72,7 @@ impl Laws {
     }
 }
 
-impl<const S: bool> Judge<Peer<S>> for Laws {
+impl<const S: bool> Judge<Peer<S>> for Checker {
     fn laws() -> Vec<Law> {
         vec![
             law(
@@ -147,18 +147,20 @@ impl<const S: bool> Judge<Peer<S>> for Laws {
         self.answered[..group.len()].to_vec()
     }
 
-    /// Reads end again. Of a sloppy register, all hints are handed off, and reads have brought the latest write to every owner.
+    /// Reads end again. Of a sloppy register, all hints are handed off, and reads have brought the
+    /// latest write to every owner.
     fn is_well(&self, group: &Group<'_, Peer<S>>) -> bool {
-        let is_settled = |me| match group.member(me).map(|it| &it.keeper) {
+        let is_settled = |me| match group.member(me).map(|it| &it.storage) {
             _ if group.is_faulty(me) => true,
-            // Its disk may still name an owner, after a write that was reported as failed. That only repeats a hand-off.
-            Some(Keeper::StandIn(stand_in)) => stand_in
+            // Its disk may still name an owner, after a write that was reported as failed. That
+            // only repeats a hand-off.
+            Some(Storage::StandIn(stand_in)) => stand_in
                 .owners()
                 .iter()
                 .all(|it| group.is_faulty(it.index())),
             _ => stored(group, me).map_or(0, |it| it.version.value) >= self.written,
         };
-        self.has_read_in_calm && (0..group.len()).all(is_settled)
+        self.has_read_in_recovery && (0..group.len()).all(is_settled)
     }
 
     fn close(&mut self, group: &Group<'_, Peer<S>>, court: &mut Court) {

@@ -4,7 +4,7 @@
 use super::*;
 
 const NOW: Instant = Instant::from_micros(1_000_000);
-const DEADLINE: Instant = NOW.saturating_add(PATIENCE);
+const DEADLINE: Instant = NOW.saturating_add(TIMEOUT);
 
 /// A session in the middle of an exchange, with a question in flight.
 #[derive(Clone, PartialEq, Debug)]
@@ -79,7 +79,8 @@ fn no_change_on_error() {
         &reply[..reply.len() - 1],
         &[&reply[..], &[7]].concat(),
         &[&[0x21], &reply[1..]].concat(),
-        // Bounds that do not rise, more shared bytes than there are, a key that is too long, a range after the endless one.
+        // Bounds that do not rise, more shared bytes than there are, a key that is too long, a
+        // range after the endless one.
         &[head, &[4, 0, 1, 5, 4, 0, 1, 5]].concat(),
         &[head, &[4, 1, 1, 5]].concat(),
         &[head, &[4, 0, 17], &[1; 17]].concat(),
@@ -172,7 +173,7 @@ fn late_timeout_is_safe() {
     assert_eq!(waiting.question, Waiting::new().question);
     assert_eq!(
         waiting.session.poll_timeout(),
-        Some(late.saturating_add(PATIENCE))
+        Some(late.saturating_add(TIMEOUT))
     );
     waiting.ends_well();
 }
@@ -184,7 +185,7 @@ fn time_never_runs_back() {
     assert!(waiting.poll(Instant::ZERO));
     assert_eq!(
         waiting.session.poll_timeout(),
-        Some(DEADLINE.saturating_add(PATIENCE))
+        Some(DEADLINE.saturating_add(TIMEOUT))
     );
 }
 

@@ -2,31 +2,31 @@
 
 use clocks::Instant;
 
-use super::{Coordinator, ForgetError, Matter, Phase, Record, Rules, Transaction};
+use super::{Coordinator, ForgetError, Phase, Record, Rules, Transaction, TransactionState};
 
 /// The number of timeouts for which a coordinator tries to decide after an inquiry.
-const PATIENCES: u64 = 32;
+const GIVE_UP_TIMEOUTS: u64 = 32;
 
 impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// The pending record of the transaction in this slot.
     pub(in crate::commit) fn record(&self, place: usize) -> Option<Record> {
-        self.matters.get(place)?.record(&self.rules)
+        self.table.get(place)?.record(&self.rules)
     }
 
     pub(in crate::commit) fn is_deciding(&self, transaction: Transaction) -> bool {
-        let mut matters = self.matters.iter();
-        matters.any(|it| it.transaction == transaction && matches!(it.phase, Phase::Deciding(_)))
+        let mut table = self.table.iter();
+        table.any(|it| it.transaction == transaction && matches!(it.phase, Phase::Deciding(_)))
     }
 
     /// The next deadline of a decision that only an inquiry has triggered.
     pub(in crate::commit) fn give_up_timeout(&self) -> Option<Instant> {
-        let matters = self.matters.iter();
-        matters.filter_map(|it| give_up_at(it, &self.rules)).min()
+        let table = self.table.iter();
+        table.filter_map(|it| give_up_at(it, &self.rules)).min()
     }
 
     pub(in crate::commit) fn maybe_give_up(&mut self, now: Instant) {
-        let is_left = |it: &Matter| give_up_at(it, &self.rules).is_none_or(|at| now < at);
-        self.matters.retain(is_left);
+        let is_left = |it: &TransactionState| give_up_at(it, &self.rules).is_none_or(|at| now < at);
+        self.table.retain(is_left);
     }
 
     pub(in crate::commit) const fn now(&self) -> Instant {
@@ -38,14 +38,14 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         &mut self,
         transaction: Transaction,
     ) -> Result<(), ForgetError> {
-        let (matter, decision) = self.decided(transaction)?;
-        matter.phase = Phase::Over(decision);
+        let (entry, decision) = self.decided(transaction)?;
+        entry.phase = Phase::Over(decision);
         Ok(())
     }
 
     pub(in crate::commit) fn mark_forgotten(&mut self, transaction: Transaction) {
-        if let Some(matter) = self.find(transaction) {
-            matter.mark_forgotten();
+        if let Some(entry) = self.find(transaction) {
+            entry.mark_forgotten();
         }
     }
 }
@@ -53,8 +53,8 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
 /// A late inquiry about a deleted transaction starts a second Paxos instance, which reuses ballots
 /// and may never finish. So an attempt that only answers an inquiry has a deadline. A participant
 /// that is still in doubt asks again.
-fn give_up_at(matter: &Matter, rules: &Rules) -> Option<Instant> {
-    let answers = !matter.is_own && matches!(matter.phase, Phase::Deciding(_));
-    let span = rules.patience.saturating_mul(PATIENCES);
-    answers.then(|| matter.until.saturating_add(span))
+fn give_up_at(entry: &TransactionState, rules: &Rules) -> Option<Instant> {
+    let answers = !entry.is_own && matches!(entry.phase, Phase::Deciding(_));
+    let span = rules.patience.saturating_mul(GIVE_UP_TIMEOUTS);
+    answers.then(|| entry.until.saturating_add(span))
 }

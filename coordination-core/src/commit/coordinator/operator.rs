@@ -4,7 +4,7 @@ use core::fmt;
 
 use quorum::MemberSet;
 
-use super::{Coordinator, Decision, Matter, Phase, Presumption, Transaction};
+use super::{Coordinator, Decision, Phase, Presumption, Transaction, TransactionState};
 
 /// A transaction that occupies a slot of a coordinator.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -51,7 +51,7 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// The transactions that occupy a slot, oldest first.
     #[doc(alias = "xa_recover")]
     pub fn transactions(&self) -> impl Iterator<Item = Pending> {
-        let open = self.matters.iter().filter(|it| !it.is_over());
+        let open = self.table.iter().filter(|it| !it.is_over());
         open.map(|it| Pending {
             transaction: it.transaction,
             decision: it.decision(),
@@ -65,9 +65,9 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     /// A retired participant that returns is never told a presumed outcome. It learns the real one
     /// from a peer or stays in doubt. The set is configuration: store it before this call, and set
     /// it again at each start before any message is handled. Remove a participant from it only when
-    /// that participant is in doubt of nothing. Under presumed commit it must also have restarted with
-    /// a stored watermark that covers every transaction forgotten meanwhile, or late work could
-    /// commit alone.
+    /// that participant is in doubt of nothing. Under presumed commit it must also have restarted
+    /// with a stored watermark that covers every transaction forgotten meanwhile, or late work
+    /// could commit alone.
     pub const fn set_retired(&mut self, participants: MemberSet) {
         self.retired = participants;
     }
@@ -85,12 +85,12 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             Presumption::Commit => Decision::Commit,
         };
         let retired = self.retired;
-        let (matter, decision) = self.decided(transaction)?;
-        let misled = matter.missing.difference(retired);
+        let (entry, decision) = self.decided(transaction)?;
+        let misled = entry.missing.difference(retired);
         if decision != presumed && !misled.is_empty() {
             return Err(ForgetError::Unacknowledged(misled));
         }
-        matter.phase = Phase::Forgetting(decision);
+        entry.phase = Phase::Forgetting(decision);
         Ok(())
     }
 
@@ -98,10 +98,10 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
     pub(super) fn decided(
         &mut self,
         transaction: Transaction,
-    ) -> Result<(&mut Matter, Decision), ForgetError> {
-        let matter = self.find(transaction).filter(|it| !it.is_over());
-        let matter = matter.ok_or(ForgetError::Unknown)?;
-        let decision = matter.decision().ok_or(ForgetError::Undecided)?;
-        Ok((matter, decision))
+    ) -> Result<(&mut TransactionState, Decision), ForgetError> {
+        let entry = self.find(transaction).filter(|it| !it.is_over());
+        let entry = entry.ok_or(ForgetError::Unknown)?;
+        let decision = entry.decision().ok_or(ForgetError::Undecided)?;
+        Ok((entry, decision))
     }
 }

@@ -290,14 +290,14 @@ impl<const TRANSACTIONS: usize> ResourceManager<TRANSACTIONS> {
         })
     }
 
-    /// Forces the outcome of a transaction that is in doubt, to free its locks. **It may differ from
-    /// the outcome elsewhere.** Apply it when [`poll_persist`](Self::poll_persist) offers
+    /// Forces the outcome of a transaction that is in doubt, to free its locks. **It may differ
+    /// from the outcome elsewhere.** Apply it when [`poll_persist`](Self::poll_persist) offers
     /// [`Change::Forced`].
     ///
     /// No other node is told. The transaction keeps its slot and asks for the real outcome, also
-    /// after a restart, and ends with [`Change::Closed`] or [`Change::Mismatch`]. If its coordinator
-    /// is lost for good, establish one outcome for all participants, and pass it to their
-    /// [`handle_message`](Self::handle_message) as a [`Message::Decided`].
+    /// after a restart, and ends with [`Change::Closed`] or [`Change::Mismatch`]. If its
+    /// coordinator is lost for good, establish one outcome for all participants, and pass it to
+    /// their [`handle_message`](Self::handle_message) as a [`Message::Decided`].
     ///
     /// # Errors
     ///

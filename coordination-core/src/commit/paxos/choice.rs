@@ -187,7 +187,8 @@ impl Choice {
         }
     }
 
-    /// Takes the write that Paxos offers, so that [`poll_persist`](Self::poll_persist) can repeat it.
+    /// Takes the write that Paxos offers, so that [`poll_persist`](Self::poll_persist) can repeat
+    /// it.
     pub(super) fn maybe_write(&mut self) {
         if let Phase::Agreeing { synod, writing } = &mut self.phase
             && let Some(write) = synod.poll_persist()

@@ -11,14 +11,14 @@ use crate::clock::Moment;
 use crate::decision::Members;
 use crate::fingerprint::Print;
 use crate::group::Group;
-use crate::host::{Habit, Host, Watch};
+use crate::host::{Host, HostConfig, Watch};
 use crate::law::Fault;
 use crate::process::{Input, Out, Process};
 use crate::search::space::{fold, mix};
 use crate::search::table::Table;
 
 /// The outcome of a node's transition.
-pub(super) struct Answer<F> {
+pub(super) struct Transition<F> {
     pub(super) host: u32,
     pub(super) sent: Vec<u16>,
     pub(super) facts: Vec<F>,
@@ -32,7 +32,7 @@ pub(super) const NOTHING: u32 = u32::MAX;
 const UNKNOWN: u32 = u32::MAX - 1;
 
 /// Cached data about an interned host state.
-struct Met {
+struct HostInfo {
     /// The true time until its next timer.
     due_in: Option<u64>,
     /// The index of the transition for each packet id.
@@ -40,21 +40,21 @@ struct Met {
 }
 
 /// The interned host states and packets, and the memoised transitions.
-pub(super) struct Known<P: Process> {
+pub(super) struct Cache<P: Process> {
     pub(super) members: usize,
     plan: P::Plan,
-    habit: Habit,
+    host_config: HostConfig,
     pub(super) wishes: Vec<Vec<P::Wish>>,
     /// The permutations of node ids, for symmetry reduction.
     pub(super) names: Vec<[u8; MEMBERS_MAX]>,
     pub(super) hosts: Vec<Host<P>>,
-    met: Vec<Met>,
+    host_info: Vec<HostInfo>,
     host_ids: Table,
     pub(super) packets: Vec<(usize, usize, Vec<u8>)>,
     packet_ids: HashMap<(usize, usize, Vec<u8>), u16>,
     /// For each node, a bitmap of the packets addressed to it.
     pub(super) inboxes: [[u64; WORDS]; MEMBERS_MAX],
-    pub(super) answers: Vec<Answer<P::Fact>>,
+    pub(super) transitions: Vec<Transition<P::Fact>>,
     /// The indexes of transitions other than deliveries.
     places: Table,
     /// Maps a host state and an elapsed time to the later host state.
@@ -65,26 +65,26 @@ pub(super) struct Known<P: Process> {
     out: Out<P::Fact>,
 }
 
-impl<P: Process> Known<P> {
+impl<P: Process> Cache<P> {
     pub(super) fn new(
         (members, plan): (usize, P::Plan),
-        habit: Habit,
+        host_config: HostConfig,
         wishes: Vec<Vec<P::Wish>>,
         alike: Members,
     ) -> Self {
-        Known {
+        Cache {
             members,
             plan,
-            habit,
+            host_config,
             wishes,
-            names: renamings(members, alike),
+            names: permutations(members, alike),
             hosts: Vec::new(),
-            met: Vec::new(),
+            host_info: Vec::new(),
             host_ids: Table::default(),
             packets: Vec::new(),
             packet_ids: HashMap::new(),
             inboxes: [[0; WORDS]; MEMBERS_MAX],
-            answers: Vec::new(),
+            transitions: Vec::new(),
             places: Table::default(),
             later: Table::default(),
             host_prints: Vec::new(),
@@ -108,7 +108,7 @@ impl<P: Process> Known<P> {
 
     /// The true time until a node's next timer, in microseconds.
     pub(super) fn due_in(&self, state: &State, who: usize) -> Option<u64> {
-        self.met[state.hosts[who] as usize].due_in
+        self.host_info[state.hosts[who] as usize].due_in
     }
 
     /// The words of the packet bitmap that are in use.
@@ -119,8 +119,8 @@ impl<P: Process> Known<P> {
 
     /// About how much memory it takes.
     pub(super) fn bytes(&self) -> usize {
-        let host = size_of::<Host<P>>() + size_of::<Met>() + 4 * self.packets.len() + 512;
-        self.hosts.len() * host + self.answers.len() * (size_of::<Answer<P::Fact>>() + 64)
+        let host = size_of::<Host<P>>() + size_of::<HostInfo>() + 4 * self.packets.len() + 512;
+        self.hosts.len() * host + self.transitions.len() * (size_of::<Transition<P::Fact>>() + 64)
     }
 
     pub(super) fn host_id(&mut self, who: usize, host: Host<P>) -> u32 {
@@ -140,7 +140,7 @@ impl<P: Process> Known<P> {
         let id = self.hosts.len() as u32;
         let deadline = host.process.as_ref().and_then(P::poll_timeout);
         let own = deadline.map(|at| at.saturating_since(now).as_micros());
-        self.met.push(Met {
+        self.host_info.push(HostInfo {
             due_in: own.map(|own| host.watch.takes(own)),
             on_packet: Vec::new(),
         });
@@ -172,11 +172,11 @@ impl<P: Process> Known<P> {
     /// The index of a host's transition on a packet.
     #[inline]
     pub(super) fn on_packet(&mut self, host: u32, who: usize, packet: usize) -> u32 {
-        let known = self.met[host as usize].on_packet.get(packet).copied();
+        let known = self.host_info[host as usize].on_packet.get(packet).copied();
         match known.unwrap_or(UNKNOWN) {
             UNKNOWN => {
                 let place = self.compute(host, Action::Deliver(who as u8, packet as u16));
-                let known = &mut self.met[host as usize].on_packet;
+                let known = &mut self.host_info[host as usize].on_packet;
                 if known.len() <= packet {
                     known.resize(packet + 1, UNKNOWN);
                 }
@@ -204,7 +204,7 @@ impl<P: Process> Known<P> {
     fn compute(&mut self, id: u32, action: Action) -> u32 {
         let mut host = self.hosts[id as usize].clone();
         let mut out = core::mem::take(&mut self.out);
-        let place = match self.happen(&mut host, action, &mut out) {
+        let place = match self.apply(&mut host, action, &mut out) {
             true => self.keep(id, action, host, &mut out),
             false => NOTHING,
         };
@@ -215,8 +215,8 @@ impl<P: Process> Known<P> {
     }
 
     /// Applies an action as a [`World`](crate::World) would. Returns false if it is not enabled.
-    fn happen(&self, host: &mut Host<P>, action: Action, out: &mut Out<P::Fact>) -> bool {
-        let (who, now, habit) = (action.who(), Moment::default(), self.habit);
+    fn apply(&self, host: &mut Host<P>, action: Action, out: &mut Out<P::Fact>) -> bool {
+        let (who, now, host_config) = (action.who(), Moment::default(), self.host_config);
         let mut packet;
         let input = match action {
             Action::Rates(_) => return false,
@@ -225,10 +225,10 @@ impl<P: Process> Known<P> {
             Action::Crash(_, kept) => return host.crash(kept.into()),
             Action::Start(_, returns) => {
                 let (seat, seed) = ((who, self.members), mix(returns.into()));
-                return host.start(seat, &self.plan, seed, now, habit.fault);
+                return host.start(seat, &self.plan, seed, now, host_config.fault);
             }
-            Action::Greet(_) => host.greeting(),
-            Action::Written(_, file, fate) => match host.end_write(file, fate, habit.fault) {
+            Action::Greet(_) => host.first_input(),
+            Action::Written(_, file, fate) => match host.end_write(file, fate, host_config.fault) {
                 None => return false,
                 Some(told) => told.map(|is_stored| Input::Written(file, is_stored)),
             },
@@ -236,7 +236,7 @@ impl<P: Process> Known<P> {
             Action::Deliver(_, id) => {
                 let (from, _, bytes) = &self.packets[usize::from(id)];
                 packet = bytes.clone();
-                if let Fault::Bends(_, bend) = habit.fault
+                if let Fault::Bends(_, bend) = host_config.fault
                     && !bend(&mut packet)
                 {
                     return false;
@@ -244,7 +244,7 @@ impl<P: Process> Known<P> {
                 Some(Input::Packet(*from, &packet))
             }
         };
-        host.tend(now, input, habit, out)
+        host.drive(now, input, host_config, out)
     }
 
     fn keep(&mut self, id: u32, action: Action, after: Host<P>, out: &mut Out<P::Fact>) -> u32 {
@@ -269,13 +269,13 @@ impl<P: Process> Known<P> {
         if host == id && sent.is_empty() && out.facts.is_empty() {
             return NOTHING;
         }
-        self.answers.push(Answer {
+        self.transitions.push(Transition {
             host,
             sent,
             facts: core::mem::take(&mut out.facts),
             is_beyond,
         });
-        self.answers.len() as u32 - 1
+        self.transitions.len() as u32 - 1
     }
 
     /// Advances every host by `micros` of true time.
@@ -304,7 +304,7 @@ impl<P: Process> Known<P> {
 }
 
 /// All permutations of the symmetric nodes, starting with the identity.
-fn renamings(members: usize, alike: Members) -> Vec<[u8; MEMBERS_MAX]> {
+fn permutations(members: usize, alike: Members) -> Vec<[u8; MEMBERS_MAX]> {
     let identity: [u8; MEMBERS_MAX] = core::array::from_fn(|me| me as u8);
     let places: Vec<usize> = alike.iter().take_while(|me| *me < members).collect();
     let mut all = vec![identity];
@@ -334,7 +334,7 @@ mod tests {
     use super::moment;
 
     #[test]
-    fn members_at_different_moments_are_never_taken_for_one() {
+    fn cache_keys_of_host_and_time_do_not_collide() {
         let (members, times) = (0..1 << 10, 0..1 << 10);
         let moments = members.flat_map(|id| times.clone().map(move |micros| moment(id, micros)));
         assert_eq!(moments.collect::<HashSet<_>>().len(), 1 << 20);

@@ -94,9 +94,10 @@ impl<V: Clone> Client<V> {
         Ok(())
     }
 
-    /// Begins a write, which times out at `until`. The value with the highest `stamp` wins. A stamp is raised above all that this
-    /// client has written, read or seen at an owner. So a stamp from a wrong clock hides only the
-    /// next write of each other client, and none if that client reads first.
+    /// Begins a write, which times out at `until`. The value with the highest `stamp` wins. A stamp
+    /// is raised above all that this client has written, read or seen at an owner. So a stamp from
+    /// a wrong clock hides only the next write of each other client, and none if that client reads
+    /// first.
     ///
     /// # Errors
     ///
@@ -143,7 +144,8 @@ impl<V: Clone> Client<V> {
                 self.covered.insert(from);
             }
             (Message::Hinted(tag, hinted), Task::Writing) if self.is_latest(tag) => {
-                // A stand-in counts only while it holds the value for an owner; otherwise it may drop it.
+                // A stand-in counts only while it holds the value for an owner; otherwise it may
+                // drop it.
                 if !(*hinted & owners).is_empty() {
                     self.answered.insert(from);
                     self.covered = self.covered | *hinted;
@@ -248,7 +250,8 @@ impl<V: Clone> Client<V> {
                 let mut holders = self.quorums.stand_ins & self.answered;
                 (pop(&mut self.untried).or_else(|| pop(&mut holders))?, owner)
             }
-            // Too few members have answered, so one more is asked even for an owner that is covered.
+            // Too few members have answered, so one more is asked even for an owner that is
+            // covered.
             _ if self.is_open => (pop(&mut self.untried)?, self.replaced.iter().next()?),
             _ => return None,
         };

@@ -23,7 +23,8 @@ pub struct Hint<V> {
 /// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted).
 /// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
-/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist),
+///   [`poll_timeout`](Self::poll_timeout).
 /// - *Queries*: [`owners`](Self::owners).
 ///
 /// At most three messages are pending for each member.
@@ -85,7 +86,8 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
         }
     }
 
-    /// The hint with this tag and these owners, which [`poll_persist`](Self::poll_persist) gave, is durable.
+    /// The hint with this tag and these owners, which [`poll_persist`](Self::poll_persist) gave, is
+    /// durable.
     pub fn handle_persisted(&mut self, tag: Tag, owners: MemberSet) {
         let replica = &mut self.replica;
         if Some(tag) < replica.stored || replica.version().is_none_or(|it| it.tag < tag) {
@@ -127,7 +129,8 @@ impl<V: Clone, const MEMBERS: usize> StandIn<V, MEMBERS> {
         (!(self.owners & self.stored_owners).is_empty()).then(|| self.timer.timeout(self.timer.due))
     }
 
-    /// The owners that still lack the value. When there are none, the stand-in and what it has stored can be dropped.
+    /// The owners that still lack the value. When there are none, the stand-in and what it has
+    /// stored can be dropped.
     #[must_use]
     pub fn owners(&self) -> MemberSet {
         self.owners

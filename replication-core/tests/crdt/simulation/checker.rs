@@ -7,7 +7,7 @@ use super::*;
 type Change = (Wish, usize, [u64; 3]);
 
 #[derive(Clone, Default)]
-pub(super) struct Laws {
+pub(super) struct Checker {
     changes: Vec<Change>,
     latest: BTreeMap<usize, Data>,
     stock: i64,
@@ -15,7 +15,7 @@ pub(super) struct Laws {
     sessions: [u64; 3],
 }
 
-impl Laws {
+impl Checker {
     /// The elements with an addition that is known, and that no known removal has seen.
     fn expected(&self, key: u8, seen: &[u64; 3]) -> BTreeSet<u8> {
         let includes = |seen: &[u64; 3], (_, me, own): &Change| own[*me] <= seen[*me];
@@ -46,7 +46,7 @@ impl Laws {
     }
 }
 
-impl Judge<Peer> for Laws {
+impl Judge<Peer> for Checker {
     fn laws() -> Vec<Law> {
         vec![
             law(

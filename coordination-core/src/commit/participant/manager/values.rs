@@ -4,8 +4,8 @@ use core::fmt;
 
 use crate::commit::{Decision, Parties, Promise, Standing, Transaction};
 
-/// What a [`ResourceManager`](super::ResourceManager) has to store, in one atomic write with what it
-/// means for the data.
+/// What a [`ResourceManager`](super::ResourceManager) has to store, in one atomic write with what
+/// it means for the data.
 ///
 /// Keep the latest entry of all, for its watermark, and the latest change of each transaction. A
 /// transaction's change may be deleted once it is a [`Promise::Decided`] or a [`Change::Closed`].
@@ -29,8 +29,8 @@ pub enum Change {
     Promise(Promise),
     /// An operator has forced this outcome. Commit or undo the work, and free its locks.
     Forced(Transaction, Parties, Decision),
-    /// **The forced outcome was wrong**, and this is the real one. Leave the data as it is and alert
-    /// the operator, who has to repair it.
+    /// **The forced outcome was wrong**, and this is the real one. Leave the data as it is and
+    /// alert the operator, who has to repair it.
     #[doc(alias("heuristic damage", "XA_HEURMIX"))]
     Mismatch(Transaction, Decision),
     /// A forced transaction has ended with this real outcome: the forced one was right, or the

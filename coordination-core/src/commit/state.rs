@@ -22,7 +22,7 @@ pub(super) enum Phase {
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(super) struct Matter {
+pub(super) struct TransactionState {
     pub(super) transaction: Transaction,
     /// The participants that need the decision.
     pub(super) participants: MemberSet,
@@ -39,7 +39,7 @@ pub(super) struct Matter {
     pub(super) is_own: bool,
 }
 
-impl Matter {
+impl TransactionState {
     pub(super) const fn new(
         transaction: Transaction,
         participants: MemberSet,
