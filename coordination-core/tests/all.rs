@@ -2,11 +2,11 @@
 
 mod commit;
 mod commit_faults;
-mod commit_laws;
+mod commit_invariants;
 mod commit_node;
 mod commit_operator;
 mod commit_random;
-mod commit_storm;
+mod commit_simulation;
 mod deadlock;
 mod deadlock_probes;
 mod deadlock_simulation;
@@ -15,22 +15,22 @@ mod election_faults;
 mod fence;
 mod golden;
 mod hazard_checks;
-mod laws;
+mod invariants;
 mod lock;
 mod lock_faults;
 mod lock_model;
 mod lock_session;
+mod lock_simulation;
 mod lock_states;
-mod lock_storm;
 mod paxos;
 mod saga;
 mod saga_invariants;
 mod saga_retries;
 mod saga_service;
-mod saga_storm;
+mod saga_simulation;
 mod three_phase;
 mod three_phase_random;
-mod three_phase_storm;
+mod three_phase_simulation;
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -39,17 +39,17 @@ use coordination_core::{Duration, Instant};
 use proof_kit::search::small::Bounds;
 use proof_kit::{Fault, Judge, Process, Seeds, Word, laws, noticed, run};
 
-/// So many milliseconds after the beginning.
+/// The instant `millis` after the start.
 pub(crate) const fn at(millis: u64) -> Instant {
     Instant::from_micros(millis * 1_000)
 }
 
-/// So many milliseconds.
+/// A duration in milliseconds.
 pub(crate) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// Visits every state that can come of this one, and says how many there are, or what is wrong.
+/// Visits every state reachable from `first`. Returns their number, or the first violation.
 pub(crate) fn explore<S: Clone + Eq + Hash>(
     first: S,
     next: impl Fn(&S) -> Result<Vec<S>, String>,
@@ -66,8 +66,8 @@ pub(crate) fn explore<S: Clone + Eq + Hash>(
     Ok(seen.len())
 }
 
-/// So many storms, in which every law holds and every case happens.
-pub(crate) fn storms<P: Process, J: Judge<P>>(count: u64) {
+/// Simulates `count` seeds. Every invariant must hold, and every coverage case must be reached.
+pub(crate) fn simulate<P: Process, J: Judge<P>>(count: u64) {
     let seeds = harness::fault_table::seeds(count);
     let report = run::<P, J>(&Word::Storms(seeds), &[]).unwrap_or_else(|found| panic!("{found}"));
     println!("{report}");
@@ -77,7 +77,7 @@ pub(crate) fn storms<P: Process, J: Judge<P>>(count: u64) {
     }
 }
 
-/// Each law notices its fault when it judges alone.
+/// Checks that each invariant alone detects its injected fault.
 pub(crate) fn faults<P: Process, J: Judge<P>>() {
     for law in laws::<P, J>() {
         let is_seeded = law.seeded != Fault::None;
@@ -88,7 +88,7 @@ pub(crate) fn faults<P: Process, J: Judge<P>>() {
     }
 }
 
-/// Crashes at every write of some histories.
+/// Tests a crash at every write of `count` runs.
 pub(crate) fn crash_points<P: Process, J: Judge<P>>(count: u64) {
     let seeds = Seeds {
         seeds: Some(count),
@@ -99,7 +99,7 @@ pub(crate) fn crash_points<P: Process, J: Judge<P>>(count: u64) {
     println!("{}", report.unwrap_or_else(|found| panic!("{found}")));
 }
 
-/// Every state of a small world, until there is none left.
+/// Model-checks a small cluster, and asserts that all its states were visited.
 pub(crate) fn search<P: Process, J: Judge<P>>(
     name: &'static str,
     group: (usize, P::Plan),

@@ -1,4 +1,4 @@
-//! Three processes that wait for each other, in every order of events; and the rules that let nobody wait in a circle.
+//! Exhaustive tests of deadlock detection among three processes, and of the prevention rules.
 
 use std::collections::BTreeSet;
 
@@ -14,38 +14,38 @@ const MEMBERS: usize = 3;
 #[derive(Clone, Copy, PartialEq)]
 enum Flaw {
     None,
-    /// A probe that has come back is believed.
+    /// A cycle is reported after the first round, without confirmation.
     OneRound,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Packet {
     Request(u32),
-    /// Granted, or confirmed that nothing is wanted any more.
+    /// The request was granted, or its withdrawal confirmed.
     Answer(u32),
-    /// Not wanted any more.
+    /// The request is withdrawn.
     Withdraw(u32),
     Probe(Probe<MEMBERS>),
 }
 
-/// Who waits, for whom, and by which number.
+/// The waiting process, the one that it waits for, and the wait's number.
 type Edge = (usize, usize, u32);
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct State {
     detectors: [Detector<MEMBERS>; MEMBERS],
     wires: Vec<(usize, usize, Packet)>,
-    /// As the waiting ones know it.
+    /// The edges as the waiting processes see them.
     waits: BTreeSet<Edge>,
-    /// As those know it that keep them waiting.
+    /// The edges as the awaited processes see them.
     open: BTreeSet<Edge>,
-    /// All circles that there ever were, from the highest member on.
-    circles: BTreeSet<Vec<(usize, u32)>>,
-    /// So many more waits begin.
+    /// Every cycle that ever existed, starting at its highest member.
+    cycles: BTreeSet<Vec<(usize, u32)>>,
+    /// The number of waits that may still begin.
     begins: u8,
-    /// So many more end, because somebody gives up or is served.
+    /// The number of waits that may still end, by withdrawal or by a grant.
     ends: u8,
-    /// Who may still look for a circle.
+    /// The members that may still start a search.
     looks: [bool; MEMBERS],
 }
 
@@ -60,10 +60,10 @@ impl State {
             wires: Vec::new(),
             waits: BTreeSet::new(),
             open: BTreeSet::new(),
-            circles: BTreeSet::new(),
+            cycles: BTreeSet::new(),
             begins,
             ends: 1,
-            // Only the probe of the highest one can come round.
+            // Only the highest member's probe can return.
             looks: [false, false, true],
         }
     }
@@ -74,17 +74,17 @@ impl State {
         self.wires.push((from, to, Packet::Request(number)));
     }
 
-    /// The circles that there are now.
+    /// The current cycles.
     fn present(&self) -> BTreeSet<Vec<(usize, u32)>> {
         let edges: Vec<&Edge> = self.waits.intersection(&self.open).collect();
         let mut paths: Vec<Vec<&Edge>> = edges.iter().map(|edge| vec![*edge]).collect();
-        let mut circles = BTreeSet::new();
+        let mut cycles = BTreeSet::new();
         while let Some(path) = paths.pop() {
             let (first, last) = (path[0], path[path.len() - 1]);
             if last.1 == first.0 {
                 let is_highest = path.iter().all(|edge| edge.0 <= first.0);
-                let circle = path.iter().map(|edge| (edge.0, edge.2)).collect();
-                circles.extend(is_highest.then_some(circle));
+                let cycle = path.iter().map(|edge| (edge.0, edge.2)).collect();
+                cycles.extend(is_highest.then_some(cycle));
                 continue;
             }
             for next in edges.iter().filter(|edge| edge.0 == last.1) {
@@ -93,7 +93,7 @@ impl State {
                 }
             }
         }
-        circles
+        cycles
     }
 
     fn deliver(&mut self, place: usize) {
@@ -118,26 +118,26 @@ impl State {
         }
     }
 
-    /// What the detectors say now.
+    /// Polls the detectors, and checks their reports.
     fn look(mut self, flaw: Flaw) -> Result<(Self, usize), String> {
-        self.circles.extend(self.present());
+        self.cycles.extend(self.present());
         let mut reports = 0;
         for me in 0..MEMBERS {
-            let mut circles = Vec::new();
+            let mut cycles = Vec::new();
             while let Some((to, probe)) = self.detectors[me].poll_probe() {
                 let is_back = probe.round == Round::Second && probe.path[0].member == member(me);
                 if flaw == Flaw::OneRound && is_back {
-                    circles.push(probe.path.clone());
+                    cycles.push(probe.path.clone());
                 }
                 self.wires.push((me, to.index(), Packet::Probe(probe)));
             }
-            circles.extend(self.detectors[me].poll_deadlock());
-            for circle in circles {
+            cycles.extend(self.detectors[me].poll_deadlock());
+            for cycle in cycles {
                 reports += 1;
-                let circle = circle
+                let cycle = cycle
                     .iter()
                     .map(|Wait { member, number }| (member.index(), *number));
-                if !self.circles.contains(&circle.collect::<Vec<_>>()) {
+                if !self.cycles.contains(&cycle.collect::<Vec<_>>()) {
                     return Err("a phantom is reported".into());
                 }
             }
@@ -145,9 +145,9 @@ impl State {
         Ok((self, reports))
     }
 
-    /// If nothing else happens any more, a circle is reported by one of its members, once in each round of timers.
+    /// Checks that a lasting cycle is reported by one of its members, once per round of timeouts.
     fn is_found(&self) -> Result<(), String> {
-        let circles = self.present();
+        let cycles = self.present();
         let mut state = self.clone();
         let mut reports = 0;
         for me in 0..MEMBERS {
@@ -161,9 +161,9 @@ impl State {
                 state.deliver(0);
             }
         }
-        match reports == circles.len() {
+        match reports == cycles.len() {
             true => Ok(()),
-            false => Err(format!("{reports} reports of {} circles", circles.len())),
+            false => Err(format!("{reports} reports of {} circles", cycles.len())),
         }
     }
 }
@@ -222,7 +222,7 @@ fn next(state: &State, flaw: Flaw) -> Result<Vec<State>, String> {
 }
 
 #[test]
-fn each_circle_is_reported_once_and_phantoms_never() {
+fn each_cycle_is_reported_once_and_phantoms_never() {
     let states = explore(State::new(3), |state| next(state, Flaw::None)).unwrap();
     println!("{states} states");
     assert!(states > 10_000, "{states}");
@@ -235,7 +235,7 @@ fn a_probe_that_goes_round_once_reports_phantoms() {
 }
 
 #[test]
-fn the_highest_member_of_a_circle_gives_up() {
+fn the_highest_member_of_a_cycle_reports_it() {
     let mut state = State::new(0);
     for me in 0..MEMBERS {
         state.begin(me, (me + 1) % MEMBERS);
@@ -258,17 +258,17 @@ fn the_highest_member_of_a_circle_gives_up() {
             if let Packet::Probe(probe) = packet {
                 state.detectors[to].handle_probe(probe);
             }
-            if let Some(circle) = state.detectors[to].poll_deadlock() {
-                assert_eq!((to, circle.len()), (2, MEMBERS));
+            if let Some(cycle) = state.detectors[to].poll_deadlock() {
+                assert_eq!((to, cycle.len()), (2, MEMBERS));
                 return;
             }
         }
     }
-    panic!("nobody has found it");
+    panic!("the cycle was not detected");
 }
 
 #[test]
-fn a_late_copy_of_a_request_keeps_nobody_waiting() {
+fn a_late_duplicate_request_reopens_no_wait() {
     let first = |number| Probe {
         round: Round::First,
         path: [Wait {
@@ -289,16 +289,16 @@ fn a_late_copy_of_a_request_keeps_nobody_waiting() {
     assert_eq!(detector.poll_probe(), None);
 }
 
-/// Whoever may wait by one of the rules: there is no circle among any processes, in any order.
+/// Under either rule, the waits that are allowed can form no cycle.
 #[test]
-fn prevention_lets_nobody_wait_in_a_circle() {
+fn prevention_allows_no_wait_cycle() {
     const AGES: u32 = 5;
     let rules: [fn(&u32, &u32) -> bool; 2] = [
         |asks, holds| wait_die(asks, holds) == WaitDie::Wait,
         |asks, holds| wound_wait(asks, holds) == WoundWait::Wait,
     ];
     for may_wait in rules {
-        // Whom each can reach by waiting for somebody, who waits for somebody, and so on.
+        // The transitive closure of the allowed waits.
         let mut reach: BTreeSet<(u32, u32)> = (0..AGES)
             .flat_map(|asks| (0..AGES).map(move |holds| (asks, holds)))
             .filter(|(asks, holds)| asks != holds && may_wait(asks, holds))
@@ -306,7 +306,7 @@ fn prevention_lets_nobody_wait_in_a_circle() {
         assert_eq!(
             reach.len() as u32,
             AGES * (AGES - 1) / 2,
-            "somebody may wait"
+            "one of each pair may wait"
         );
         for _ in 0..AGES {
             let further = reach.iter().flat_map(|(from, over)| {

@@ -44,9 +44,9 @@ enum Fact {
     Requested(Edge),
     Served(Edge),
     Stopped(Edge),
-    /// The timer was set anew.
+    /// The timer was restarted.
     Period,
-    /// To whom, for which initiator, and in which round.
+    /// The receiver, the initiator and the round.
     Probed(Member, Member, Round),
     Reported(Vec<Wait>),
 }
@@ -318,7 +318,7 @@ type All = (Invariants, Timely);
 
 #[test]
 fn every_deadlock_ends_with_few_probes_and_without_phantoms() {
-    crate::storms::<Peer, All>(300);
+    crate::simulate::<Peer, All>(300);
     crate::faults::<Peer, All>();
 }
 

@@ -1,4 +1,4 @@
-//! Elections of the textbooks: they end, and under partition they have two winners.
+//! The bully and ring elections terminate, and elect two leaders under a partition.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::hazard_checks::{self, Timely, timeout_with};
 use crate::ms;
 
-const PATIENCE: Duration = ms(100);
+const TIMEOUT: Duration = ms(100);
 /// A planted bug: a ring member takes a bid for an announcement.
 const CREDULOUS: &str = "credulous";
 
@@ -42,7 +42,7 @@ struct Peer {
     members: MemberSet,
     machine: Machine,
     writing: Option<Token>,
-    /// The reign that the laws know of.
+    /// The latest leadership that was reported to the checkers.
     told: Option<Token>,
 }
 
@@ -65,12 +65,12 @@ impl Peer {
 }
 
 /// A member leads, with this token.
-type Reign = Token;
+type Leadership = Token;
 
 impl Process for Peer {
     type Plan = Kind;
     type Wish = Member;
-    type Fact = Reign;
+    type Fact = Leadership;
 
     fn plan(chance: &mut Random) -> (usize, Kind) {
         (2 + chance.index(4), chance.pick(&[Kind::Bully, Kind::Ring]))
@@ -100,9 +100,9 @@ impl Process for Peer {
         );
         let stored = seat.disk.last(0);
         let machine = match seat.plan {
-            Kind::Bully => Machine::Bully(Bully::restore(seat.now, me, members, stored, PATIENCE)),
+            Kind::Bully => Machine::Bully(Bully::restore(seat.now, me, members, stored, TIMEOUT)),
             Kind::Ring => {
-                let patience = PATIENCE.saturating_mul(2);
+                let patience = TIMEOUT.saturating_mul(2);
                 Machine::Ring(Ring::restore(seat.now, me, members, stored, patience))
             }
         };
@@ -117,7 +117,7 @@ impl Process for Peer {
         }
     }
 
-    fn handle(&mut self, now: Instant, input: Input<'_, Member>, out: &mut Out<Reign>) {
+    fn handle(&mut self, now: Instant, input: Input<'_, Member>, out: &mut Out<Leadership>) {
         if let Input::Wish(removed) = input {
             self.removed = Some(*removed);
             if let Machine::Ring(ring) = &mut self.machine {
@@ -204,12 +204,12 @@ impl Process for Peer {
 }
 
 #[derive(Clone, Default, Hash)]
-struct Laws {
+struct Checker {
     tokens: BTreeSet<Token>,
     removed: Option<Member>,
 }
 
-impl Judge<Peer> for Laws {
+impl Judge<Peer> for Checker {
     fn laws() -> Vec<Law> {
         vec![
             law(
@@ -271,7 +271,7 @@ impl Judge<Peer> for Laws {
     }
 }
 
-/// What one would like to have, and cannot.
+/// The single-leader invariant, which these elections cannot keep.
 #[derive(Clone, Default)]
 struct OneLeader;
 
@@ -301,23 +301,26 @@ impl Judge<Peer> for OneLeader {
 
 #[test]
 fn elections_end_and_no_token_is_used_twice() {
-    crate::storms::<Peer, (Laws, Timely)>(1_000);
-    crate::faults::<Peer, (Laws, Timely)>();
+    crate::simulate::<Peer, (Checker, Timely)>(1_000);
+    crate::faults::<Peer, (Checker, Timely)>();
 }
 
 #[test]
 fn elections_respond_to_hazards_as_declared() {
-    hazard_checks::check::<Peer, (Laws, Timely)>("Bully and ring elections", 400);
-    hazard_checks::each_plan_needs_the_duties::<Peer, (Laws, Timely)>(&[Kind::Bully, Kind::Ring]);
+    hazard_checks::check::<Peer, (Checker, Timely)>("Bully and ring elections", 400);
+    hazard_checks::each_plan_needs_the_duties::<Peer, (Checker, Timely)>(&[
+        Kind::Bully,
+        Kind::Ring,
+    ]);
 }
 
 #[test]
-fn storms_find_two_leaders() {
+fn simulation_finds_two_leaders() {
     let law = OneLeader::laws()[0];
     assert!(noticed::<Peer, OneLeader>(&law, 100).is_some());
 }
 
-/// Three members, until nothing is left to do for two seconds. Nothing passes between those in `cut` and the others.
+/// Runs three members for two seconds, with those in `cut` partitioned from the others.
 fn run(members: &mut [Bully], cut: MemberSet, now: &mut Instant) {
     for _ in 0..200 {
         *now = now.saturating_add(ms(10));
@@ -340,7 +343,7 @@ fn run(members: &mut [Bully], cut: MemberSet, now: &mut Instant) {
 fn bully_must_fail_under_partition_and_a_fence_makes_it_harmless() {
     let mut now = Instant::ZERO;
     let all = MemberSet::first(3);
-    let member = |me| Bully::restore(now, Member::new(me).unwrap(), all, None, PATIENCE);
+    let member = |me| Bully::restore(now, Member::new(me).unwrap(), all, None, TIMEOUT);
     let mut members = [0, 1, 2].map(member);
     run(&mut members, MemberSet::EMPTY, &mut now);
     let leader = members[0].leader().unwrap();
@@ -364,7 +367,8 @@ fn bully_must_fail_under_partition_and_a_fence_makes_it_harmless() {
     };
     assert!(enter(other.token) && enter(one.token) && !enter(other.token));
 
-    // Together again, the highest one leads with a greater token than both.
+    // After the partition heals, the highest member leads with a greater token than both leaders
+    // had.
     run(&mut members, MemberSet::EMPTY, &mut now);
     let leader = members[0].leader().unwrap();
     assert!(leader.member.index() == 2 && leader.token > one.token);
@@ -376,9 +380,9 @@ fn a_ring_elects_the_highest_with_few_messages() {
     const MEMBERS: usize = 8;
     let mut now = Instant::ZERO;
     let all = MemberSet::first(MEMBERS);
-    let member = |me| Ring::restore(now, Member::new(me).unwrap(), all, None, PATIENCE);
+    let member = |me| Ring::restore(now, Member::new(me).unwrap(), all, None, TIMEOUT);
     let mut members: [Ring; MEMBERS] = core::array::from_fn(member);
-    now = now.saturating_add(PATIENCE);
+    now = now.saturating_add(TIMEOUT);
     members[3].handle_timeout(now);
     let mut messages = 0;
     loop {
@@ -407,6 +411,7 @@ fn a_ring_elects_the_highest_with_few_messages() {
         (members[7].leader(), members[7].poll_transmit()),
         (Some(leader), None)
     );
-    // Each of those above member 3 replaces the bid by its own; the last one goes round, and then the news.
+    // Each member above 3 replaces the bid with its own. The last bid goes round the ring, and then
+    // the announcement.
     assert_eq!(messages, 4 + MEMBERS + MEMBERS);
 }

@@ -1,6 +1,8 @@
-//! Three-phase commit in every history of three members: without a cut it is right, and with one it must fail.
+//! Exhaustive search of three-phase commit with three members. It is correct without a partition,
+//! and fails with one.
 //!
-//! Time goes on when nothing is on its way any more: so whoever does not answer in time has crashed, unless a link is cut.
+//! Time advances only when no message is in flight. So a member that does not answer in time has
+//! crashed, unless a link is cut.
 
 use coordination_core::commit::three_phase::{self, Message, Site};
 use coordination_core::commit::{Decision, Vote};
@@ -14,11 +16,11 @@ const SITES: usize = 3;
 struct State {
     now: Instant,
     sites: [Option<Site>; SITES],
-    /// From whom, to whom, what.
+    /// Sender, receiver and message.
     wires: Vec<(usize, usize, Message)>,
     decided: [Option<Decision>; SITES],
     crashes: u8,
-    /// Nothing passes between this one and the others any more.
+    /// The member that is partitioned from the others.
     cut: Option<usize>,
     can_cut: bool,
 }
@@ -89,7 +91,7 @@ fn next(state: &State) -> Result<Vec<State>, String> {
     } else if is_idle {
         let undecided = |site: &Site| site.decision().is_none();
         if state.sites.iter().flatten().any(undecided) {
-            return Err("somebody waits for ever".into());
+            return Err("a member blocks for ever".into());
         }
     }
     Ok(states)
@@ -111,7 +113,7 @@ fn visit(votes: [Vote; SITES], crashes: u8, can_cut: bool) -> Result<usize, Stri
 }
 
 #[test]
-fn without_a_cut_two_may_crash_and_nobody_waits() {
+fn without_a_partition_two_crashes_block_no_member() {
     let states = visit([Vote::Yes; SITES], 2, false).unwrap();
     println!("{states} states");
     assert!(states > 500, "{states}");
@@ -126,12 +128,12 @@ fn three_phase_commit_must_fail_when_the_network_is_divided() {
 }
 
 #[test]
-fn what_one_member_knows_commits_for_all_that_are_left() {
+fn one_pre_committed_survivor_makes_all_commit() {
     let all = MemberSet::first(SITES);
     let member = |me| Member::new(me).unwrap();
     let [mut second, mut third] =
         [1, 2].map(|me| Site::new(at(0), member(me), all, Vote::Yes, ms(100)));
-    // The first one has told the third that all have said yes, and crashes.
+    // The first member has pre-committed the third, and crashes.
     third.handle_message(
         at(0),
         member(0),

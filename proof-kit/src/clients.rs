@@ -1,8 +1,9 @@
 //! Ready-made checkers for any protocol: a linearizable register workload, and agreement.
 //!
-//! [`Clients`] read, write and swap the values of a few registers. They ask any member, ask another one when nobody answers, miss
-//! some answers, and give up. Nobody looks into the members: one order of all operations has to explain what clients were told.
-//! [`Decisions`] looks whether everybody who tells of a decision tells the same.
+//! [`Clients`] read, write and compare-and-swap a few registers. They send to any node, retry at
+//! another after a timeout, miss some responses, and give up. The check is black-box: the history
+//! that the clients saw must be linearizable. [`Decisions`] checks that all nodes report the same
+//! decision for each slot.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -10,99 +11,99 @@ use std::hash::Hash;
 
 use serde::{Deserialize, Serialize};
 
+use crate::fingerprint::Print;
 use crate::group::{Event, Group};
 use crate::law::{Court, Fault, Judge, Law, law};
 use crate::linear::{Action, Operation, Verdict, search, text};
-use crate::print::Print;
 use crate::process::Process;
 use crate::random::Random;
 
-/// Steps of the search for an order.
+/// The step budget of the linearizability check.
 const STEPS_MAX: u64 = 4 * search::STEPS_MAX;
-/// Changes without an answer: each doubles the orders that the search may have to try.
+/// The limit on writes with an unknown outcome. Each doubles the orders that may have to be tried.
 const UNKNOWN_MAX: usize = 12;
-/// So many operations begin on end, then clients pause for so many patiences of the members: where several want something at the
-/// same time, members get into each other's way.
-const CROWD: usize = 8;
+/// Operations start in bursts of `BURST`, every `PAUSE` timeouts, so that they contend.
+const BURST: usize = 8;
 const PAUSE: u64 = 5;
-/// Patiences after which a client asks another member.
+/// Timeouts after which a client retries at another node.
 const WAIT: u64 = 4;
-/// One answer in so many gets lost.
+/// One response in this many is lost.
 const MISSED: u32 = 16;
 
-/// What must not happen, unlike other cases: the search for an order took too many steps.
+/// A coverage counter that should stay at zero: the linearizability check ran out of steps.
 pub const UNDECIDED: &str = "histories without a verdict";
 
-/// What a client wants to do to a register, whose first value is 0.
+/// An operation on a register, whose initial value is 0.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Want {
-    /// Tell the value.
+    /// Reads the value.
     Read,
-    /// Replace the value. No other operation writes this one, unless it is 0: then there is none any more.
+    /// Writes a value that is unique to this operation, or 0 to delete.
     Write(u32),
-    /// Replace the first value by the second, if it is there.
+    /// Compare-and-swap: writes the second value if the register holds the first.
     Swap(u32, u32),
 }
 
-/// What a member is asked.
+/// A client request.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Request {
-    /// The number of the operation: the same when it is asked again.
+    /// The operation's id, which a retry keeps.
     pub number: u32,
     /// The register.
     pub key: u32,
-    /// What shall happen to it.
+    /// The operation.
     pub want: Want,
 }
 
-/// What a member says.
+/// A node's response to a [`Request`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Answer {
-    /// It has happened, and this value was there afterwards.
+    /// The operation took effect, and left this value in the register.
     Done(u32),
-    /// It has happened or not, and will not happen any more.
+    /// The outcome is unknown, but the operation will not take effect later.
     Unknown,
-    /// Ask another member: here it has not happened, or may happen again.
+    /// Retry at another node: the operation did not take effect here, or is safe to repeat.
     Elsewhere,
 }
 
-/// Wishes, among them those of clients.
+/// A [`Process::Wish`] type that can carry a client [`Request`].
 pub trait Asks {
-    /// That of a client.
+    /// Wraps a client request.
     fn ask(request: Request) -> Self;
-    /// What a client asks, if it is one.
+    /// The client request, if this is one.
     fn asked(&self) -> Option<Request>;
 }
 
-/// Facts, among them answers and decisions.
+/// A [`Process::Fact`] type that can carry responses and decisions.
 pub trait Tells {
-    /// Which operation it answers, and how, if it does.
+    /// The operation's id and its response, if this is a response.
     fn answer(&self) -> Option<(u32, Answer)>;
-    /// Whose decision it tells, if it tells one: an object, and a place there. Facts about one place are equal.
+    /// The object and slot, if this reports a decision. Facts about the same slot must be equal.
     fn place(&self) -> Option<(u64, u64)>;
 }
 
-/// What the clients of a group are like.
+/// The parameters of the client workload.
 #[derive(Clone, Copy, Debug)]
+#[doc(alias = "Workload")]
 pub struct Habits {
-    /// A request may be asked again, because it takes effect once.
+    /// Whether retries are safe, because a request takes effect at most once.
     pub is_repeatable: bool,
     /// How many registers there are.
     pub keys: u32,
-    /// Operations in all.
+    /// The total number of operations.
     pub operations_max: usize,
-    /// Operations that are open at once.
+    /// The limit on concurrent operations.
     pub open_max: usize,
-    /// While there are faults, a client waits for so many patiences of the members, and then gives up.
+    /// The number of node timeouts after which a client gives up, while faults last.
     pub patience: u64,
-    /// Of a thousand writes, so many write 0.
+    /// The share of writes that write 0, in thousandths.
     pub deletions: u64,
 }
 
 impl Habits {
-    /// Any.
+    /// Draws a random workload.
     pub fn draw(chance: &mut Random, is_repeatable: bool) -> Self {
-        // Deletions are all alike, so the search has more orders to try.
+        // Deletions all write the same value, so the checker has more orders to try.
         let (deletions, operations_max) = match chance.chance(500) {
             true => (300, 20 + chance.index(30)),
             false => (0, 20 + chance.index(100)),
@@ -119,7 +120,7 @@ impl Habits {
 }
 
 impl Want {
-    /// The value after it, if this one was there.
+    /// The register's value after this operation, given the value before.
     pub const fn apply(self, found: u32) -> u32 {
         match self {
             Want::Write(value) => value,
@@ -129,25 +130,25 @@ impl Want {
     }
 }
 
-/// How an operation stands.
+/// The progress of an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
-    /// Somebody may answer.
+    /// Waiting for a response.
     Asked,
-    /// It is to be asked again.
+    /// Waiting to be retried.
     Again,
-    /// Nobody will tell what has become of it, or nobody waits for that any more.
+    /// No response will come, or the client has given up.
     Lost,
-    /// This value was there afterwards, and when that was told.
+    /// The resulting value, and the logical time of the response.
     Done(u32, u64),
 }
 
-/// An operation.
+/// A client operation.
 #[derive(Clone, Debug)]
-struct Errand {
+struct ClientOp {
     request: Request,
     stage: Stage,
-    /// Whom it was asked of last, how often again, and when it was first and last, in microseconds.
+    /// The node of the latest attempt. `first` and `last` are the attempts' times in microseconds.
     member: usize,
     repeats: u32,
     first: u64,
@@ -155,7 +156,7 @@ struct Errand {
     call: u64,
 }
 
-impl Errand {
+impl ClientOp {
     const fn value(&self) -> Option<u32> {
         match self.stage {
             Stage::Done(value, _) => Some(value),
@@ -167,7 +168,7 @@ impl Errand {
         matches!(self.stage, Stage::Lost | Stage::Done(..))
     }
 
-    /// What it did, or without an answer what it wanted to do.
+    /// The operation as the checker sees it: its effect, or without a response its intent.
     fn operation(&self) -> Operation {
         let want = self.request.want;
         let value = self.value().unwrap_or(match want {
@@ -182,7 +183,7 @@ impl Errand {
                     from: from.into(),
                     to: to.into(),
                 },
-                // Who is told what was there has read it.
+                // A failed swap returns the current value, so it counts as a read.
                 Want::Read | Want::Swap(..) => Action::Read(value.into()),
             },
             call: self.call,
@@ -194,31 +195,30 @@ impl Errand {
     }
 }
 
-/// Speaks for clients, and judges by what they are told.
+/// A register workload, and the linearizability check of its history.
 #[derive(Clone, Debug, Default)]
 pub struct Clients {
-    errands: Vec<Errand>,
-    /// Calls and answers so far, whose order is all that counts.
+    ops: Vec<ClientOp>,
+    /// A logical clock that counts calls and responses.
     clock: u64,
-    /// Operations that began after the storm.
+    /// The number of operations started in the recovery phase.
     probes: usize,
 }
 
 impl Clients {
     fn next(&self) -> u32 {
-        let numbers = self.errands.iter().map(|errand| errand.request.number + 1);
+        let numbers = self.ops.iter().map(|op| op.request.number + 1);
         numbers.max().unwrap_or(0)
     }
 
-    /// What a client wants now.
+    /// Draws a new request.
     fn begin(&self, habits: &Habits, chance: &mut Random) -> Request {
         let (number, key) = (self.next(), chance.below(habits.keys.into()) as u32);
-        let of_key = |errand: &&Errand| errand.request.key == key;
-        let mut seen = self.errands.iter().rev().filter(of_key);
-        let seen = seen.find_map(Errand::value).unwrap_or(0);
-        let is_unknown =
-            |errand: &&Errand| errand.value().is_none() && errand.request.want != Want::Read;
-        let unknown = self.errands.iter().filter(is_unknown).count();
+        let of_key = |op: &&ClientOp| op.request.key == key;
+        let mut seen = self.ops.iter().rev().filter(of_key);
+        let seen = seen.find_map(ClientOp::value).unwrap_or(0);
+        let is_unknown = |op: &&ClientOp| op.value().is_none() && op.request.want != Want::Read;
+        let unknown = self.ops.iter().filter(is_unknown).count();
         let want = match chance.below(10) {
             _ if unknown >= UNKNOWN_MAX => Want::Read,
             0..4 => Want::Read,
@@ -229,7 +229,8 @@ impl Clients {
         Request { number, key, want }
     }
 
-    /// After the storm each register is written once more, and then read at each member, one after the other.
+    /// The next request of the recovery phase, which writes each register and then reads it at
+    /// every node in turn.
     fn probe(&self, keys: u32, members: usize) -> Option<(usize, Request)> {
         let (key, step) = (self.probes / (members + 1), self.probes % (members + 1));
         let (number, key) = (self.next(), key as u32);
@@ -237,30 +238,31 @@ impl Clients {
             0 => Want::Write(number + 1),
             _ => Want::Read,
         };
-        let is_next = key < keys && self.errands.iter().all(Errand::is_over);
+        let is_next = key < keys && self.ops.iter().all(ClientOp::is_over);
         is_next.then_some((step.saturating_sub(1), Request { number, key, want }))
     }
 
     fn note_asked(&mut self, member: usize, request: Request, now: u64, is_repeatable: bool) {
         let mut stage = Stage::Asked;
-        let mut errands = self.errands.iter_mut().rev();
-        if let Some(errand) = errands.find(|errand| errand.request == request) {
-            if is_repeatable || errand.stage == Stage::Again {
-                (errand.member, errand.last) = (member, now);
-                errand.repeats += 1;
-                if !errand.is_over() {
-                    errand.stage = Stage::Asked;
+        let mut ops = self.ops.iter_mut().rev();
+        if let Some(op) = ops.find(|op| op.request == request) {
+            if is_repeatable || op.stage == Stage::Again {
+                (op.member, op.last) = (member, now);
+                op.repeats += 1;
+                if !op.is_over() {
+                    op.stage = Stage::Asked;
                 }
                 return;
             }
-            // It may happen twice, as it does where a story was changed, and nobody knows which answer belongs to what.
+            // An edited trace can repeat a request that is not repeatable. It may then take effect
+            // twice, and responses cannot be matched to attempts.
             stage = Stage::Lost;
-            if errand.stage == Stage::Asked {
-                errand.stage = stage;
+            if op.stage == Stage::Asked {
+                op.stage = stage;
             }
         }
         self.clock += 1;
-        self.errands.push(Errand {
+        self.ops.push(ClientOp {
             request,
             stage,
             member,
@@ -278,16 +280,16 @@ impl Clients {
         is_calm: bool,
         is_repeatable: bool,
     ) {
-        let is_meant = |errand: &&mut Errand| {
-            let was_asked = is_repeatable || errand.member == member;
-            errand.request.number == number && was_asked && !errand.is_over()
+        let is_meant = |op: &&mut ClientOp| {
+            let was_asked = is_repeatable || op.member == member;
+            op.request.number == number && was_asked && !op.is_over()
         };
-        let Some(errand) = self.errands.iter_mut().rev().find(is_meant) else {
+        let Some(op) = self.ops.iter_mut().rev().find(is_meant) else {
             return;
         };
-        // The same ones in a story.
-        let is_missed = !is_calm && (number + errand.repeats) % MISSED == 1;
-        errand.stage = match answer {
+        // This uses no RNG, so that a replay misses the same responses.
+        let is_missed = !is_calm && (number + op.repeats) % MISSED == 1;
+        op.stage = match answer {
             Answer::Done(value) if !is_missed => {
                 self.clock += 1;
                 Stage::Done(value, self.clock)
@@ -298,12 +300,12 @@ impl Clients {
         };
     }
 
-    /// Whoever has waited for so long waits no more, unless it has just asked again.
+    /// Abandons operations older than `patience` microseconds, unless they were just retried.
     fn give_up(&mut self, now: u64, patience: u64) {
-        let is_late = |errand: &&mut Errand| now > errand.first + patience && now > errand.last;
-        for errand in self.errands.iter_mut().filter(is_late) {
-            if !errand.is_over() {
-                errand.stage = Stage::Lost;
+        let is_late = |op: &&mut ClientOp| now > op.first + patience && now > op.last;
+        for op in self.ops.iter_mut().filter(is_late) {
+            if !op.is_over() {
+                op.stage = Stage::Lost;
             }
         }
     }
@@ -346,10 +348,9 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
                 }
             }
             Event::Crashed(me) => {
-                let is_there =
-                    |errand: &&mut Errand| errand.stage == Stage::Asked && errand.member == *me;
-                for errand in self.errands.iter_mut().filter(is_there) {
-                    errand.stage = match habits.is_repeatable {
+                let is_there = |op: &&mut ClientOp| op.stage == Stage::Asked && op.member == *me;
+                for op in self.ops.iter_mut().filter(is_there) {
+                    op.stage = match habits.is_repeatable {
                         true => Stage::Again,
                         false => Stage::Lost,
                     };
@@ -360,33 +361,32 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
     }
 
     fn wish(&self, group: &Group<'_, P>, chance: &mut Random) -> Option<(usize, P::Wish)> {
-        let (habits, errands) = (group.plan.as_ref(), || self.errands.iter());
+        let (habits, ops) = (group.plan.as_ref(), || self.ops.iter());
         let patience = P::patience(group.plan).as_micros().max(1);
         let patiences = |since: u64| (group.now().as_micros() - since) / patience;
-        let is_due = |errand: &&Errand| match errand.stage {
-            Stage::Asked => habits.is_repeatable && patiences(errand.last) >= WAIT,
+        let is_due = |op: &&ClientOp| match op.stage {
+            Stage::Asked => habits.is_repeatable && patiences(op.last) >= WAIT,
             Stage::Again => true,
             Stage::Lost | Stage::Done(..) => false,
         };
-        let again = errands().filter(is_due).min_by_key(|errand| errand.last);
+        let again = ops().filter(is_due).min_by_key(|op| op.last);
         let again = again.filter(|_| group.is_calm() || chance.chance(800));
         let request = match again {
-            Some(errand) => errand.request,
+            Some(op) => op.request,
             None if group.is_calm() => {
                 let (member, request) = self.probe(habits.keys, group.len())?;
                 return Some((member, P::Wish::ask(request)));
             }
             None => {
-                let is_open = |errand: &&Errand| {
-                    errand.stage == Stage::Asked && patiences(errand.last) < WAIT
-                };
+                let is_open =
+                    |op: &&ClientOp| op.stage == Stage::Asked && patiences(op.last) < WAIT;
                 let crowds = 1 + patiences(0) / PAUSE;
-                let may_begin = errands().filter(is_open).count() < habits.open_max
-                    && self.errands.len() < habits.operations_max.min(CROWD * crowds as usize);
+                let may_begin = ops().filter(is_open).count() < habits.open_max
+                    && self.ops.len() < habits.operations_max.min(BURST * crowds as usize);
                 may_begin.then(|| self.begin(habits, chance))?
             }
         };
-        // Most ask somebody who leads, or has led.
+        // Most requests go to a node that believes it is the leader.
         let leaders = || group.members().filter(|(_, member, _)| member.is_leader());
         let leader = leaders().nth(chance.index(leaders().count()));
         let leader = leader.filter(|_| chance.chance(700));
@@ -396,13 +396,13 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
 
     fn is_well(&self, group: &Group<'_, P>) -> bool {
         let probes = group.plan.as_ref().keys as usize * (group.len() + 1);
-        self.probes >= probes && self.errands.iter().all(Errand::is_over)
+        self.probes >= probes && self.ops.iter().all(ClientOp::is_over)
     }
 
     fn close(&mut self, _: &Group<'_, P>, court: &mut Court) {
-        let operations: Vec<Operation> = self.errands.iter().map(Errand::operation).collect();
-        for (errand, operation) in self.errands.iter().zip(&operations) {
-            let case = match (operation.action, errand.request.want) {
+        let operations: Vec<Operation> = self.ops.iter().map(ClientOp::operation).collect();
+        for (op, operation) in self.ops.iter().zip(&operations) {
+            let case = match (operation.action, op.request.want) {
                 _ if operation.end.is_none() => "operations given up",
                 (Action::Write(_), _) => "writes done",
                 (Action::Swap { .. }, _) => "swaps done",
@@ -410,7 +410,7 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
                 _ => "swaps that found another value",
             };
             court.meet(case, 1);
-            court.meet("questions asked again", errand.repeats.into());
+            court.meet("questions asked again", op.repeats.into());
         }
         let verdict = search::check(&operations, STEPS_MAX);
         court.meet(UNDECIDED, (verdict == Verdict::Undecided).into());
@@ -422,15 +422,15 @@ impl<P: Process<Plan: AsRef<Habits>, Wish: Asks, Fact: Tells>> Judge<P> for Clie
     }
 
     fn print(&self, print: &mut Print<'_>) {
-        for errand in &self.errands {
-            let Operation { call, end, .. } = errand.operation();
-            print.member(errand.member);
-            print.value(&(errand.request, errand.value(), call, end));
+        for op in &self.ops {
+            let Operation { call, end, .. } = op.operation();
+            print.member(op.member);
+            print.value(&(op.request, op.value(), call, end));
         }
     }
 }
 
-/// Who first told of each decision, and what.
+/// An agreement checker. It keeps the first report of each decision, and the reporting node.
 #[derive(Clone, Debug)]
 pub struct Decisions<F>(BTreeMap<(u64, u64), (usize, F)>);
 

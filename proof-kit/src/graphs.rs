@@ -11,13 +11,13 @@ use crate::decision::{Decision, Members};
 use crate::law::{ENDS, Judge};
 use crate::panics;
 use crate::process::Process;
-use crate::story::{Story, go_on};
+use crate::story::{Story, play_events};
 
-/// Members of a group whose graphs are tried, at most: five have a million.
+/// The largest cluster that is tested. Five nodes have a million link graphs.
 pub const MEMBERS_MAX: usize = 4;
 
-/// Tries all link graphs on the group of a seed. Gives how many there are, or what went wrong; none if there are too many,
-/// or if the checker takes no account of links.
+/// Tests every link graph of a seed's cluster. Returns their number, or the first violation. The
+/// number is 0 if the cluster is too large or the checker ignores links.
 pub fn every<P: Process, J: Judge<P>>(seed: u64) -> Result<u64, Box<Finding<P::Wish>>> {
     let blank = Story::new(seed);
     let group = blank.group::<P>();
@@ -46,7 +46,9 @@ pub fn every<P: Process, J: Judge<P>>(seed: u64) -> Result<u64, Box<Finding<P::W
             ..blank.clone()
         };
         let world = story.begin::<P, J>(group.clone());
-        let breach = world.ok().and_then(|world| go_on(world, &story.lines));
+        let breach = world
+            .ok()
+            .and_then(|world| play_events(world, &story.lines));
         if let Some(breach) = breach {
             let expect = Some(breach.law.into());
             let story = Story { expect, ..story };

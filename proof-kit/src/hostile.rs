@@ -6,29 +6,29 @@
 use crate::clock::Moment;
 use crate::crash::Finding;
 use crate::decision::Decision;
+use crate::disk::Fate;
+use crate::fingerprint::Print;
 use crate::group::{Event, Group};
 use crate::law::{Court, Judge, Law};
-use crate::media::Fate;
-use crate::print::Print;
 use crate::process::Process;
 use crate::random::{Random, Stream};
 use crate::storm::{Options, Storm};
-use crate::story::{Lines, go_on};
+use crate::story::{Lines, play_events};
 
-/// Lies and other things that happen to the member.
+/// The number of events in an episode.
 pub const STEPS: u64 = 200;
-/// Packets that the liars have heard, at most.
+/// The limit on packets recorded for mutation and replay.
 const HEARD_MAX: usize = 1_000;
-/// Bytes that matter: limits, and what is next to them.
+/// Boundary values for mutated bytes.
 const BYTES: [u8; 6] = [0, 1, 0x7f, 0x80, 0xfe, 0xff];
 
-/// An episode: in the middle of a sound history a member is left alone with liars.
+/// Runs one episode: partway through a normal run, all peers of one node turn Byzantine.
 pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::Wish>>> {
     let options = Options {
         keeps_story: true,
         ..Options::default()
     };
-    let mut storm = Storm::<P, (Ear, J)>::new(seed, options);
+    let mut storm = Storm::<P, (PacketRecorder, J)>::new(seed, options);
     while !storm.world.is_calm && !storm.is_over() {
         storm.step();
     }
@@ -41,19 +41,19 @@ pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::
     let storm = story.lines.iter().position(is_calm).unwrap_or(0);
     let later = story.lines.split_off(chance.index(storm + 1));
     let group = story.group::<P>();
-    let liars = Liars {
+    let peers = ByzantinePeers {
         members: group.0,
         victim: chance.index(group.0),
         patience: P::patience(&group.1).as_micros(),
         heard,
     };
     let now = story.lines.last().map_or(0, |(at, _)| at.as_micros());
-    let lies = liars.lie::<P>(now, later, &mut chance);
+    let lies = peers.lie::<P>(now, later, &mut chance);
     story.lines.extend(lies);
     let Ok(world) = story.begin::<P, J>(group) else {
         return Ok(());
     };
-    match go_on(world, &story.lines) {
+    match play_events(world, &story.lines) {
         None => Ok(()),
         Some(breach) => {
             story.expect = Some(breach.law.into());
@@ -62,15 +62,16 @@ pub fn episode<P: Process, J: Judge<P>>(seed: u64) -> Result<(), Box<Finding<P::
     }
 }
 
-struct Liars {
+struct ByzantinePeers {
     members: usize,
     victim: usize,
     patience: u64,
     heard: Vec<(usize, usize, Vec<u8>)>,
 }
 
-impl Liars {
-    /// What follows from this time on. Clients want what they would have wanted later in the history.
+impl ByzantinePeers {
+    /// Generates the episode's events from time `at`. Client requests come from the rest of the
+    /// original run.
     fn lie<P: Process>(
         &self,
         mut at: u64,
@@ -85,7 +86,7 @@ impl Liars {
                 _ => None,
             });
         let others = (0..self.members).filter(|other| *other != me);
-        // Who lies is nobody's concern: judges see the honest member alone.
+        // Crash the Byzantine nodes, so that checkers see only the honest one.
         let mut lies: Vec<Decision<P::Wish>> =
             others.map(|other| Decision::Crash(other, 0)).collect();
         lies.push(Decision::Start(me));
@@ -135,11 +136,11 @@ impl Liars {
     }
 }
 
-/// Hears what members say to each other.
+/// A checker that only records the packets sent.
 #[derive(Clone, Default)]
-struct Ear(Vec<(usize, usize, Vec<u8>)>);
+struct PacketRecorder(Vec<(usize, usize, Vec<u8>)>);
 
-impl<P: Process> Judge<P> for Ear {
+impl<P: Process> Judge<P> for PacketRecorder {
     fn laws() -> Vec<Law> {
         Vec::new()
     }

@@ -74,13 +74,15 @@
 //! equal. Records are written atomically, and a run has at most one hazard.
 //! A check that passes is evidence, not proof. The README lists more limits.
 
-mod calm;
 pub mod clients;
 pub mod clock;
 pub mod crash;
 pub mod decision;
 pub mod determinism;
+mod disk;
 pub mod draw;
+mod fault_profile;
+mod fingerprint;
 pub mod forks;
 pub mod graphs;
 mod group;
@@ -90,33 +92,31 @@ pub mod hostile;
 mod injection;
 pub mod law;
 pub mod linear;
-mod media;
 mod packets;
 mod panics;
 pub mod pipe;
-mod print;
 mod process;
 mod prove;
 mod queue;
 pub mod random;
+mod recovery;
 pub mod restarts;
 pub mod search;
 mod shrink;
 pub mod storm;
 pub mod story;
 pub mod tell;
-mod weather;
 mod world;
 
 pub use clocks::{Duration, Instant};
 pub use decision::{Decision, Members, Which};
+pub use disk::{Disk, Fate};
+pub use fingerprint::Print;
 pub use group::{Event, Group};
 pub use hazard::{Hazard, Response};
 pub use host::Driver;
 pub use injection::Injection;
 pub use law::{Breach, Court, Fault, Judge, Law, law, laws, own_law};
-pub use media::{Disk, Fate};
-pub use print::Print;
 pub use process::{Input, Out, Process, Seat};
 pub use prove::{Format, Seeds, SmallWorld, Word, noticed, prove, run};
 pub use random::Random;
@@ -126,12 +126,13 @@ pub use {clap, clocks, serde};
 
 use serde::{Serialize, de::DeserializeOwned};
 
-/// The bytes of a value.
+/// Serialises a value with postcard.
 pub fn write(what: &impl Serialize) -> Vec<u8> {
     postcard::to_stdvec(what).expect("a value that postcard can write")
 }
 
-/// Reads what [`write()`], [`Out::say`] or [`Out::store`] wrote; nothing else, and nothing with more behind it.
+/// Decodes what [`write()`], [`Out::say`] or [`Out::store`] wrote. Returns `None` for invalid or
+/// trailing bytes.
 pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     match postcard::take_from_bytes(bytes) {
         Ok((value, [])) => Some(value),
@@ -139,7 +140,7 @@ pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     }
 }
 
-/// A packet in words, as [`Process::words`] gives them, if members send values of one type.
+/// Implements [`Process::words`] for nodes whose packets are all values of type `T`.
 pub fn words<T: DeserializeOwned + std::fmt::Debug>(packet: &[u8]) -> String {
     read::<T>(packet).map_or_else(|| "nonsense".into(), |value| format!("{value:?}"))
 }

@@ -1,19 +1,20 @@
-//! The shortest story in which the same law is broken.
+//! Shrinks a counterexample to a short trace that violates the same invariant.
 
 use crate::clock::Moment;
 use crate::decision::Decision;
 use crate::law::{Judge, NO_PANIC};
 use crate::panics;
 use crate::process::Process;
-use crate::story::{Story, go_on};
+use crate::story::{Story, play_events};
 use crate::world::WAKES_MAX;
 
-/// Up to so many lines are tried at every place, not only one block behind the other.
+/// Blocks of up to this many lines are tried at every offset, and larger ones only end to end.
 const NEAR: usize = 8;
 
 impl<W: Clone> Story<W> {
-    /// The same with as few lines as can be, so that the same law is broken: lines go in blocks, then a few at a time, until none can
-    /// go. Then packets arrive once, and waits get short and round.
+    /// Returns a shorter trace that violates the same invariant. It removes ever smaller blocks of
+    /// lines until none can go, then removes duplicate deliveries, and shortens and rounds the
+    /// delays.
     pub fn shrink<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         group: &(usize, P::Plan),
@@ -28,10 +29,12 @@ impl<W: Clone> Story<W> {
         has_time: &dyn Fn() -> bool,
     ) -> Result<Self, String> {
         let law = self.expected::<P, J>()?;
-        // First with timers that end when they are due, then to the letter.
+        // First try waiting until each timer is due, then the exact times.
         let breaks = |story: &Self| {
             let mut ways = [true, false].into_iter();
-            ways.find_map(|is_patient| story.retell::<P, J>(group, law?, is_patient))
+            ways.find_map(|waits_for_timers| {
+                story.replay_and_trim::<P, J>(group, law?, waits_for_timers)
+            })
         };
         // A node that spins is woken many times at the end, and `calm` does the same in one line.
         let without_spin = self.without_spin().and_then(|story| breaks(&story));
@@ -42,7 +45,7 @@ impl<W: Clone> Story<W> {
         while best.lines.len() < before {
             before = best.lines.len();
             while size > 0 {
-                let has_shrunk = best.leave_out(size, &breaks, has_time);
+                let has_shrunk = best.remove_blocks(size, &breaks, has_time);
                 size = match size {
                     ..=NEAR if has_shrunk => NEAR,
                     ..=NEAR => size - 1,
@@ -67,8 +70,8 @@ impl<W: Clone> Story<W> {
         (wakes >= WAKES_MAX as usize).then_some(story)
     }
 
-    /// Leaves out blocks of so many lines; says whether any could go.
-    fn leave_out(
+    /// Tries to remove blocks of `size` lines, and returns whether any was removed.
+    fn remove_blocks(
         &mut self,
         size: usize,
         breaks: &impl Fn(&Self) -> Option<Self>,
@@ -88,7 +91,7 @@ impl<W: Clone> Story<W> {
         self.lines.len() < before
     }
 
-    /// Packets arrive once, and waits get short and round.
+    /// Removes duplicate deliveries, and shortens and rounds the delays.
     fn simplify(&mut self, breaks: &impl Fn(&Self) -> Option<Self>, has_time: &dyn Fn() -> bool) {
         for place in (0..self.lines.len()).take_while(|_| has_time()) {
             let mut once = self.clone();
@@ -119,13 +122,14 @@ impl<W: Clone> Story<W> {
         at(place).saturating_sub(place.checked_sub(1).map_or(0, at))
     }
 
-    /// What happens, if the law is broken: up to there, with the packets that are meant by their words. Some were called otherwise
-    /// before lines went. Timers that would be woken too early are waited for, if this is patient.
-    fn retell<P: Process<Wish = W>, J: Judge<P>>(
+    /// Replays the trace and, if it violates the invariant, returns it up to that point. Packet
+    /// descriptions are refreshed, because removing lines can change them. Optionally, a timer that
+    /// would fire early is delayed until it is due.
+    fn replay_and_trim<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         group: &(usize, P::Plan),
         law: &str,
-        is_patient: bool,
+        waits_for_timers: bool,
     ) -> Option<Self> {
         let mut told = self.clone();
         told.lines.clear();
@@ -143,7 +147,7 @@ impl<W: Clone> Story<W> {
                     let name = place.and_then(|place| world.packets.name::<P>(place));
                     *which = name.unwrap_or(which.clone());
                 }
-                Decision::Wake(me) if is_patient && *me < world.hosts.len() => {
+                Decision::Wake(me) if waits_for_timers && *me < world.hosts.len() => {
                     let due = world.deadline(*me).unwrap_or(at);
                     late = late.saturating_add(due.since(at));
                     at = due;
@@ -158,7 +162,7 @@ impl<W: Clone> Story<W> {
                 return (broken == law).then_some(told);
             }
         }
-        let breach = go_on(world, &[])?;
+        let breach = play_events(world, &[])?;
         (breach.law == law).then_some(told)
     }
 }
@@ -179,7 +183,7 @@ mod tests {
             Some(shorter.clone())
         };
         let has_time = || replays.get() < 3;
-        story.leave_out(1, &breaks, &has_time);
+        story.remove_blocks(1, &breaks, &has_time);
         story.simplify(&breaks, &has_time);
         assert_eq!((replays.get(), story.lines.len()), (3, 97));
     }

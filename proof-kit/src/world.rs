@@ -1,4 +1,4 @@
-//! Hosts, packets and time; and [`World::perform`], the one function by which anything happens.
+//! The simulated cluster: hosts, network and time. Every event goes through [`World::perform`].
 
 mod inject;
 
@@ -10,25 +10,25 @@ use self::inject::Timers;
 use crate::clock::{HostClock, Moment};
 use crate::decision::{Decision, Members, Which};
 use crate::group::{Event, Group, known};
-use crate::host::{Driver, Habit, Host, Watch};
+use crate::host::{Driver, Host, HostConfig, Watch};
 use crate::law::{Court, ENDS, Fault, Judge};
 use crate::packets::Packets;
 use crate::process::{Input, Out, Process};
 use crate::search::space::mix;
 
-/// A case: a packet was sent where nothing passes.
+/// The coverage counter for packets sent into a cut link.
 pub(crate) const CUT: &str = "packets into a cut link";
 
 /// Times that a node may be woken at one moment.
 pub(crate) const WAKES_MAX: u32 = 1_000;
 
-/// Members of a world, at most.
+/// The maximum number of nodes in a simulation.
 const MEMBERS_MAX: usize = 64;
 
-/// What clocks show at the beginning at least, in microseconds.
+/// The minimum initial reading of a clock, in microseconds.
 pub(crate) const CLOCKS_BEGIN: u64 = 1 << 40;
 
-/// In a world each host stands at its own place.
+/// The identity mapping for `Group::places`: in a simulation, node `n` is host `n`.
 const PLACES: [u32; MEMBERS_MAX] = {
     let mut places = [0; MEMBERS_MAX];
     let mut place = 0;
@@ -46,20 +46,20 @@ pub struct World<P: Process, J> {
     /// True time.
     pub(crate) now: Moment,
     pub(crate) plan: P::Plan,
-    pub(crate) habit: Habit,
+    pub(crate) host_config: HostConfig,
     pub(crate) seed: u64,
     pub(crate) hosts: Vec<Host<P>>,
     pub(crate) packets: Packets,
     pub(crate) cut: Vec<Members>,
     pub(crate) is_calm: bool,
-    /// Who judges.
+    /// The invariant checker.
     pub judge: J,
-    /// What was seen.
+    /// The violation and the coverage counters.
     pub court: Court,
     out: Out<P::Fact>,
-    /// Members to whom something has happened since somebody looked here.
-    pub(crate) stirred: Members,
-    /// What was decided and when, if somebody wants to know.
+    /// The nodes that have changed since the scheduler last cleared this set.
+    pub(crate) dirty: Members,
+    /// The trace, if it is being recorded.
     pub(crate) story: Option<Vec<(Moment, Decision<P::Wish>)>>,
 }
 
@@ -80,25 +80,25 @@ impl<P: Process, J: Clone> Clone for World<P, J> {
 }
 
 impl<P: Process, J: Judge<P>> World<P, J> {
-    /// A group whose members have just started.
+    /// Creates a cluster and starts its nodes.
     pub fn new(members: usize, plan: P::Plan, seed: u64, fault: Fault) -> Self {
-        let habit = Habit {
+        let host_config = HostConfig {
             fault,
             driver: Driver::Slow,
         };
-        Self::with(members, plan, seed, habit, false)
+        Self::with(members, plan, seed, host_config, false)
     }
 
-    /// Without time each timer may end at any moment, because all clocks stand at the end of time.
+    /// With `is_timeless`, all clocks read `Instant::MAX`, so any timer may fire at any moment.
     pub(crate) fn with(
         members: usize,
         plan: P::Plan,
         seed: u64,
-        habit: Habit,
+        host_config: HostConfig,
         is_timeless: bool,
     ) -> Self {
         let watch = |me: usize| {
-            // As in a search, no clock is so near its beginning that a time before now could not be told.
+            // As in model checking, clocks start far from zero, so that earlier instants exist.
             let offset = CLOCKS_BEGIN + mix(seed ^ me as u64) % 1_000_000_000;
             let offset = Duration::from_micros(offset);
             match is_timeless {
@@ -113,7 +113,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         let mut world = World {
             now: Moment::default(),
             plan,
-            habit,
+            host_config,
             seed,
             hosts: (0..members).map(|me| Host::new(watch(me))).collect(),
             packets: Packets::default(),
@@ -122,7 +122,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             judge: J::default(),
             court: Court::default(),
             out: Out::default(),
-            stirred: Members::default(),
+            dirty: Members::default(),
             story: None,
         };
         for me in 0..members {
@@ -131,13 +131,13 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         world
     }
 
-    /// The members.
+    /// The checkers' view of the cluster.
     pub fn group(&self) -> Group<'_, P> {
         Group {
             hosts: &self.hosts,
             places: &PLACES[..self.hosts.len()],
             now: self.now,
-            cut: known(&self.cut, self.is_calm, self.habit.fault),
+            cut: known(&self.cut, self.is_calm, self.host_config.fault),
             is_calm: self.is_calm,
             has_looked: Cell::new(false),
             has_asked_links: Cell::new(false),
@@ -145,12 +145,12 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         }
     }
 
-    /// Time goes on to this moment, if it is not past.
+    /// Advances time to `to`, unless that is in the past.
     pub(crate) fn pass(&mut self, to: Moment) {
         self.now = self.now.max(to);
     }
 
-    /// Lets it happen now; false: it fits nothing here, and nothing has happened.
+    /// Performs an event now. Returns false if it does not apply, and then nothing has changed.
     pub fn perform(&mut self, decision: Decision<P::Wish>) -> bool {
         let told = self.story.is_some().then(|| self.named(decision.clone()));
         // It is recorded first, so that the trace of a panic ends with its cause.
@@ -176,15 +176,15 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             }
             Decision::Wake(me) => self.wake(me),
             Decision::Idle(me) => self.set_idle(me, true),
-            Decision::Serve(me) => self.set_idle(me, false) && self.tend(me, None),
+            Decision::Serve(me) => self.set_idle(me, false) && self.drive(me, None),
             Decision::ServeOnce(me, chore) => self.serve_once(me, chore),
             Decision::Written(me, file, fate) => {
-                let fault = self.habit.fault;
+                let fault = self.host_config.fault;
                 let host = self.hosts.get_mut(me);
                 match host.and_then(|host| host.end_write(file, fate, fault)) {
                     None => false,
-                    Some(None) => self.tend(me, None),
-                    Some(Some(is_stored)) => self.tend(me, Some(Input::Written(file, is_stored))),
+                    Some(None) => self.drive(me, None),
+                    Some(Some(is_stored)) => self.drive(me, Some(Input::Written(file, is_stored))),
                 }
             }
             Decision::Crash(me, kept) => {
@@ -200,11 +200,11 @@ impl<P: Process, J: Judge<P>> World<P, J> {
                 let is_up = self.group().member(me).is_some();
                 if is_up {
                     self.look(&Event::Asked(me, &wish));
-                    self.tend(me, Some(Input::Wish(&wish)));
+                    self.drive(me, Some(Input::Wish(&wish)));
                 }
                 is_up
             }
-            Decision::Lie(from, to, bytes) => self.tend(to, Some(Input::Packet(from, &bytes))),
+            Decision::Lie(from, to, bytes) => self.drive(to, Some(Input::Packet(from, &bytes))),
             Decision::Cut(from, to) => self.link(from, to, |cut, to| cut.0 |= to.0),
             Decision::Mend(from, to) => self.link(from, to, |cut, to| cut.0 &= !to.0),
             Decision::Rate(me, rate) => self.set_rate(me, rate),
@@ -214,7 +214,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
 
     /// A timer fires. One that is due again and again at one moment would stop the simulation.
     fn wake(&mut self, me: usize) -> bool {
-        if !self.tend(me, Some(Input::Time)) {
+        if !self.drive(me, Some(Input::Time)) {
             return false;
         }
         let now = self.now;
@@ -229,7 +229,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         true
     }
 
-    /// The same with packets by their words, as a story tells it.
+    /// Replaces a packet's slot with its description, for the trace.
     fn named(&self, decision: Decision<P::Wish>) -> Decision<P::Wish> {
         let name = |which: Which| match which {
             Which::Place(place) => self.packets.name::<P>(place).unwrap_or(which),
@@ -256,15 +256,15 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         let Some((from, to, number, mut bytes)) = self.packets.take(place) else {
             return false;
         };
-        let claimed = match self.habit.fault {
+        let claimed = match self.host_config.fault {
             Fault::MixesUp if number.is_multiple_of(10) => to,
             _ => from,
         };
-        let did = if let Fault::Bends(_, bend) = self.habit.fault {
+        let did = if let Fault::Bends(_, bend) = self.host_config.fault {
             let mut bent = bytes.clone();
-            !bend(&mut bent) || self.tend(to, Some(Input::Packet(claimed, &bent)))
+            !bend(&mut bent) || self.drive(to, Some(Input::Packet(claimed, &bent)))
         } else {
-            self.tend(to, Some(Input::Packet(claimed, &bytes)))
+            self.drive(to, Some(Input::Packet(claimed, &bytes)))
         };
         if stays {
             self.packets.put_back(place, bytes);
@@ -280,20 +280,21 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         let members = self.hosts.len();
         let seed = self.seed_of_start(me);
         let host = &mut self.hosts[me];
-        let fault = self.habit.fault;
+        let fault = self.host_config.fault;
         let did = host.start((me, members), &self.plan, seed, self.now, fault);
         if did {
-            let greeting = host.greeting();
+            let first_input = host.first_input();
             let is_late = timers == Timers::Late && self.deadline(me) == Some(self.now);
-            let greeting = greeting.filter(|_| !is_late);
+            let first_input = first_input.filter(|_| !is_late);
             self.look(&Event::Started(me));
-            self.tend(me, greeting);
+            self.drive(me, first_input);
         }
         did
     }
 
-    /// The same for the same start, whatever was taken out of the story. A search has no seed, and members that are alike are
-    /// the same there: it counts who has come back.
+    /// The seed for a node's next start, which is stable when lines are removed from a trace. Model
+    /// checking has no seed and needs symmetric nodes to be equal, so it uses the cluster's restart
+    /// count.
     fn seed_of_start(&self, me: usize) -> u64 {
         let starts = self.hosts[me].starts;
         if self.seed > 0 {
@@ -318,7 +319,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             Watch::Runs(clock) => clock.set_rate(now, rate),
             Watch::Stands(_, own) => *own = rate,
         }
-        self.stirred.0 |= 1 << me;
+        self.dirty.0 |= 1 << me;
         true
     }
 
@@ -326,7 +327,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         if !self.is_calm {
             self.check_fairness();
         }
-        if self.habit.fault != Fault::StaysCut && !self.is_calm {
+        if self.host_config.fault != Fault::StaysCut && !self.is_calm {
             self.cut.fill(Members::default());
         }
         !core::mem::replace(&mut self.is_calm, true)
@@ -346,24 +347,24 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         let host = self.hosts.get_mut(me);
         let did = host.is_some_and(|host| host.serve_once(chore, self.now, &mut self.out));
         if did {
-            self.take_out(me);
+            self.dispatch_output(me);
         }
         did
     }
 
-    /// Something happens to a member, and what comes of it goes where it belongs.
-    pub(crate) fn tend(&mut self, me: usize, input: Option<Input<'_, P::Wish>>) -> bool {
-        let (now, habit) = (self.now, self.habit);
+    /// Steps a node, and passes its output to the checker and the network.
+    pub(crate) fn drive(&mut self, me: usize, input: Option<Input<'_, P::Wish>>) -> bool {
+        let (now, host_config) = (self.now, self.host_config);
         let host = self.hosts.get_mut(me);
-        let is_up = host.is_some_and(|host| host.tend(now, input, habit, &mut self.out));
+        let is_up = host.is_some_and(|host| host.drive(now, input, host_config, &mut self.out));
         if is_up {
-            self.take_out(me);
+            self.dispatch_output(me);
         }
         is_up
     }
 
-    fn take_out(&mut self, me: usize) {
-        self.stirred.0 |= 1 << me;
+    fn dispatch_output(&mut self, me: usize) {
+        self.dirty.0 |= 1 << me;
         let World {
             hosts,
             plan,
@@ -378,7 +379,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             hosts,
             places: &PLACES[..hosts.len()],
             now: self.now,
-            cut: known(cut, self.is_calm, self.habit.fault),
+            cut: known(cut, self.is_calm, self.host_config.fault),
             is_calm: self.is_calm,
             has_looked: Cell::new(false),
             has_asked_links: Cell::new(false),
@@ -400,14 +401,14 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         self.check_hazard(me);
     }
 
-    /// The members, and who looks at them.
+    /// Borrows the view, the checker and the violations at the same time.
     #[inline]
     fn parts(&mut self) -> (Group<'_, P>, &mut J, &mut Court) {
         let group = Group {
             hosts: &self.hosts,
             places: &PLACES[..self.hosts.len()],
             now: self.now,
-            cut: known(&self.cut, self.is_calm, self.habit.fault),
+            cut: known(&self.cut, self.is_calm, self.host_config.fault),
             is_calm: self.is_calm,
             has_looked: Cell::new(false),
             has_asked_links: Cell::new(false),
@@ -422,7 +423,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         judge.look(&group, event, court);
     }
 
-    /// Whether all that has to come has come.
+    /// Whether all nodes are up and the liveness condition holds.
     pub fn is_well(&self) -> bool {
         self.hosts.iter().all(|host| host.process.is_some()) && self.judge.is_well(&self.group())
     }
@@ -434,7 +435,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         process.as_ref().is_some_and(P::has_stopped)
     }
 
-    /// The history is over.
+    /// Runs the checker's end-of-run checks.
     pub fn close(&mut self) {
         let (group, judge, court) = self.parts();
         judge.close(&group, court);

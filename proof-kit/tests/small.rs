@@ -1,4 +1,4 @@
-//! The exhaustive search of any protocol: what it finds happens in a world too.
+//! Model checking of a `Process`. Its counterexamples must replay in a simulation.
 
 use proof_kit::search::explore::{Caught, End, Limits, Report, explore};
 use proof_kit::search::small::{Bounds, Small, Timers};
@@ -7,7 +7,7 @@ use proof_kit::*;
 use crate::flawed::{DOES_NOT_WAIT, Flawed, SOUND};
 use crate::lock::{Laws, Lock};
 
-/// Two records that belong together, each in a file of its own: a mistake, if anything fails between them.
+/// Writes two related records to separate files, which is a bug if anything fails between them.
 #[derive(Clone)]
 struct Pair {
     left: [bool; 2],
@@ -67,7 +67,7 @@ impl Process for Pair {
     }
 }
 
-/// Which of the two records can be there alone.
+/// Detects either record being stored without the other.
 #[derive(Clone, Default)]
 struct Together;
 
@@ -88,7 +88,7 @@ impl Judge<Pair> for Together {
     fn print(&self, _: &mut Print<'_>) {}
 }
 
-/// Explores, and plays what is caught.
+/// Explores the model, and replays any counterexample.
 fn search<P: Process<Plan = ()>, J: Judge<P>>(
     members: usize,
     bounds: &Bounds<P::Wish>,
@@ -111,20 +111,20 @@ fn search<P: Process<Plan = ()>, J: Judge<P>>(
     (report, Some(invariant))
 }
 
-/// The law that the story breaks in a world, written down and read again.
+/// The invariant that the trace violates in a simulation, after it was printed and parsed.
 fn played<P: Process<Plan = ()>, J: Judge<P>>(
     members: usize,
     bounds: &Bounds<P::Wish>,
     caught: &Caught,
 ) -> Option<&'static str> {
-    let story = bounds.story(caught).expect("lines of a story").to_string();
-    let story: Story<P::Wish> = story.parse().expect("what a story prints");
+    let story = bounds.story(caught).expect("lines of a trace").to_string();
+    let story: Story<P::Wish> = story.parse().expect("a printed trace parses");
     let breach = story.play::<P, J>((members, ())).expect("a known fault");
     breach.map(|breach| breach.law)
 }
 
 #[test]
-fn members_that_are_alike_may_change_places() {
+fn symmetry_reduction_keeps_the_verdict() {
     fn assert_same<const FLAW: u8>(fault: Fault, law: Option<&str>) {
         let [apart, alike] = [0b000, 0b110].map(|alike| {
             let bounds = Bounds {
@@ -146,14 +146,14 @@ fn members_that_are_alike_may_change_places() {
 }
 
 #[test]
-fn a_lock_is_safe_as_long_as_clocks_are_as_right_as_was_declared() {
+fn the_lock_is_safe_only_within_the_declared_drift() {
     let with = |drift| search::<Lock, Laws>(3, &Bounds::in_time(4, drift)).1;
     assert_eq!(with(50_000), None);
     assert_eq!(with(300_000), Some("one-holder"));
 }
 
 #[test]
-fn a_crash_keeps_a_part_and_a_write_fails() {
+fn the_model_includes_partial_crashes_and_failed_writes() {
     let with = |driver, crashes, failures| {
         let bounds = Bounds {
             wishes: vec![vec![()]],
@@ -173,7 +173,7 @@ fn a_crash_keeps_a_part_and_a_write_fails() {
 }
 
 #[test]
-fn a_lazy_driver_does_things_in_any_order() {
+fn a_lazy_driver_runs_tasks_in_any_order() {
     let bounds = Bounds {
         wishes: vec![vec![()]],
         crashes: 1,

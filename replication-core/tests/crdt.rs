@@ -1,9 +1,9 @@
-//! CRDTs: single cases here, and their laws in the modules.
+//! Scenario tests of the CRDTs. The submodules check their algebraic properties.
 
 mod decoded;
 mod histories;
 mod losses;
-mod storm;
+mod simulation;
 mod subjects;
 
 use clocks::hybrid::{Stamp, Time};
@@ -48,7 +48,7 @@ fn full_sets_that_have_removed_different_elements_join() {
 }
 
 #[test]
-fn member_without_a_place_is_refused_by_every_type() {
+fn member_without_a_slot_is_refused_by_every_type() {
     let refused = Err(ChangeError::NoPlace);
     assert_eq!(Counter::<2>::new().add(C, -1), refused);
     assert_eq!(Escrow::<2>::new().increment(C, 1), refused);
@@ -157,7 +157,7 @@ fn mark_stays_until_no_concurrent_addition_can_arrive() {
     let before = here.clone();
     assert_eq!(here.forget(A, &[]), Ok(0));
     assert_eq!(here.forget(A, &[here.context(), Dense::new()]), Ok(0));
-    // The peer has seen the mark, but its addition from before is still under way.
+    // The peer has seen the mark, but its earlier addition is still in flight.
     there.join(&here);
     assert_eq!(here.forget(A, &[here.context(), there.context()]), Ok(0));
     assert_eq!(here, before);

@@ -1,4 +1,4 @@
-//! The process that decides.
+//! The two-phase commit coordinator.
 
 #[cfg(feature = "paxos")]
 mod for_paxos;
@@ -10,7 +10,7 @@ use clocks::{Duration, Instant, Latest, Reading};
 use heapless::Vec;
 use quorum::{Member, MemberSet};
 
-use super::matter::{Matter, Phase, Rules};
+use super::state::{Phase, Rules, TransactionState};
 use super::{Decision, Full, Message, Presumption, Transaction, Transmit, Vote};
 
 pub use operator::{ForgetError, Pending};
@@ -20,22 +20,23 @@ pub use operator::{ForgetError, Pending};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Record {
-    /// It has begun, with these participants. Without a decision it is aborted.
+    /// The transaction has begun with these participants. Without a later record, recovery aborts
+    /// it.
     Began(Transaction, MemberSet),
-    /// The decision, and the participants that have to confirm it.
+    /// The decision, and the participants that must acknowledge it.
     Decided(Transaction, MemberSet, Decision),
-    /// Nothing has to be known of it any more: what was stored of it can go.
+    /// The transaction has ended, and its records can be deleted.
     Over(Transaction),
 }
 
-/// Why there is no such transaction. Nothing changed.
+/// Why a transaction could not begin. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum BeginError {
-    /// So many are under way already. Try again later.
+    /// Too many transactions are in flight. Try again later.
     Full,
-    /// It has begun before: names are used once.
+    /// The transaction id is already in use.
     Known,
     /// It has no participants.
     Nobody,
@@ -69,12 +70,13 @@ impl core::error::Error for TooLate {}
 
 /// A two-phase commit coordinator that decides up to `TRANSACTIONS` transactions at a time.
 ///
-/// - *Something happened*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
+/// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted).
-/// - *The application wants*: [`begin`](Self::begin), [`abort`](Self::abort).
-/// - *The machine wants, once*: [`poll_transmit`](Self::poll_transmit).
-/// - *The machine needs, until met*: [`poll_persist`](Self::poll_persist), [`poll_timeout`](Self::poll_timeout).
-/// - *Questions*: [`decision`](Self::decision).
+/// - *Commands*: [`begin`](Self::begin), [`abort`](Self::abort).
+/// - *Outputs, returned once*: [`poll_transmit`](Self::poll_transmit).
+/// - *Outputs, repeated until handled*: [`poll_persist`](Self::poll_persist),
+///   [`poll_timeout`](Self::poll_timeout).
+/// - *Queries*: [`decision`](Self::decision).
 /// - *For operators*: [`transactions`](Self::transactions), [`forget`](Self::forget),
 ///   [`set_retired`](Self::set_retired).
 ///
@@ -124,13 +126,14 @@ pub struct Coordinator<const TRANSACTIONS: usize> {
     latest: Latest,
     /// The participants that get no presumed answers.
     retired: MemberSet,
-    matters: Vec<Matter, TRANSACTIONS>,
-    /// To a participant that has asked. If it is lost, the participant asks again.
+    table: Vec<TransactionState, TRANSACTIONS>,
+    /// The pending reply to an inquiry. If it is lost, the participant asks again.
     answer: Option<Transmit>,
 }
 
 impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
-    /// One with nothing to decide. A participant that does not answer is asked again after `patience`: a few round trips with a write each.
+    /// Creates a coordinator without transactions. `patience` is the retransmission timeout, and
+    /// should cover a few round trips with a write each.
     #[must_use]
     pub fn new(presumption: Presumption, patience: Duration) -> Self {
         Self {
@@ -140,16 +143,17 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             },
             latest: Latest::new(Instant::ZERO),
             retired: MemberSet::EMPTY,
-            matters: Vec::new(),
+            table: Vec::new(),
             answer: None,
         }
     }
 
-    /// After a restart: this was stored. Give the records in their order, or only the latest of each transaction.
+    /// Replays a stored record after a restart. Pass all records in order, or only the latest of
+    /// each transaction.
     ///
     /// # Errors
     ///
-    /// [`Full`]: there are more than there is room. Without this one the coordinator must not go on.
+    /// [`Full`] if the table has no room. The coordinator must not run without this record.
     pub fn recover(&mut self, now: Instant, stored: Record) -> Result<(), Full> {
         let (transaction, participants, decision) = match stored {
             Record::Began(transaction, participants) => {
@@ -159,20 +163,21 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
                 (transaction, participants, decision)
             }
             Record::Over(transaction) => {
-                self.matters.retain(|it| it.transaction != transaction);
+                self.table.retain(|it| it.transaction != transaction);
                 return Ok(());
             }
         };
-        let mut matter = Matter::new(transaction, participants, now);
-        // Nobody has to confirm it, so somebody may only have asked.
-        matter.is_own = !participants.is_empty();
-        matter.become_telling(now, &self.rules, decision);
-        self.insert(matter)?;
+        let mut entry = TransactionState::new(transaction, participants, now);
+        // A record without participants may stem from an inquiry alone.
+        entry.is_own = !participants.is_empty();
+        entry.become_telling(now, &self.rules, decision);
+        self.insert(entry)?;
         self.observe(now);
         Ok(())
     }
 
-    /// Begins a transaction: all participants are asked for their votes. Without all of them it is aborted at `until`.
+    /// Begins a transaction by asking all participants to vote. It aborts at `until` if a vote is
+    /// missing.
     ///
     /// A participant that is asked before it has joined votes no, so send the work first. The
     /// coordinator keeps no queue: after [`BeginError::Full`], retry requests in their order of
@@ -194,34 +199,34 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         if self.find(transaction).is_some() {
             return Err(BeginError::Known);
         }
-        if self.matters.is_full() && self.oldest_over().is_none() {
+        if self.table.is_full() && self.oldest_over().is_none() {
             return Err(BeginError::Full);
         }
         let now = self.observe(now);
-        let mut matter = Matter::new(transaction, participants, until);
+        let mut entry = TransactionState::new(transaction, participants, until);
         if self.rules.presumption != Presumption::Commit {
-            matter.become_asking(now, self.rules.patience);
+            entry.become_asking(now, self.rules.patience);
         }
-        self.insert(matter).map_err(|Full| BeginError::Full)
+        self.insert(entry).map_err(|Full| BeginError::Full)
     }
 
-    /// Decides that nothing comes of it.
+    /// Aborts an undecided transaction.
     ///
     /// # Errors
     ///
     /// [`TooLate`].
     pub fn abort(&mut self, now: Instant, transaction: Transaction) -> Result<(), TooLate> {
         let rules = self.rules;
-        let matter = self.find(transaction).ok_or(TooLate)?;
-        if !matches!(matter.phase, Phase::Beginning | Phase::Asking) {
+        let entry = self.find(transaction).ok_or(TooLate)?;
+        if !matches!(entry.phase, Phase::Beginning | Phase::Asking) {
             return Err(TooLate);
         }
-        matter.become_deciding(now, &rules, Decision::Abort);
+        entry.become_deciding(now, &rules, Decision::Abort);
         self.observe(now);
         Ok(())
     }
 
-    /// A message has arrived. A late or repeated one does no harm.
+    /// Handles a message. Late or duplicate ones are harmless.
     pub fn handle_message(
         &mut self,
         now: Instant,
@@ -234,12 +239,12 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             Message::Voted(vote) => self.on_voted(now, from, transaction, vote),
             Message::Acknowledged => {
                 let rules = self.rules;
-                if let Some(matter) = self.find(transaction)
-                    && let Phase::Telling(_) = matter.phase
+                if let Some(entry) = self.find(transaction)
+                    && let Phase::Telling(_) = entry.phase
                 {
-                    matter.missing.remove(from);
-                    matter.unsent.remove(from);
-                    matter.maybe_over(&rules);
+                    entry.missing.remove(from);
+                    entry.unsent.remove(from);
+                    entry.maybe_over(&rules);
                 }
             }
             Message::Inquire => self.on_inquire(now, from, transaction),
@@ -247,59 +252,60 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         }
     }
 
-    /// Time has passed. Too early is a no-op.
+    /// Fires the timers that are due. An early call does nothing.
     pub fn handle_timeout(&mut self, now: Instant) {
         let (now, rules) = (self.observe(now), self.rules);
-        for matter in &mut self.matters {
-            if matter.timeout(&rules).is_none_or(|timeout| now < timeout) {
+        for entry in &mut self.table {
+            if entry.timeout(&rules).is_none_or(|timeout| now < timeout) {
                 continue;
             }
-            match matter.phase {
-                Phase::Beginning | Phase::Asking if now >= matter.until => {
-                    matter.become_deciding(now, &rules, Decision::Abort);
+            match entry.phase {
+                Phase::Beginning | Phase::Asking if now >= entry.until => {
+                    entry.become_deciding(now, &rules, Decision::Abort);
                 }
-                _ => matter.mark_missing(now, rules.patience),
+                _ => entry.mark_missing(now, rules.patience),
             }
         }
     }
 
-    /// This record is stored; records of one transaction in the order in which they were given.
+    /// Reports that a record is durable. Store the records of one transaction in the order given.
     ///
-    /// If the medium holds the other decision already, hand that back: what is stored counts.
+    /// If storage already holds the opposite decision, pass that one, because the stored decision
+    /// wins.
     pub fn handle_persisted(&mut self, now: Instant, stored: Record) {
         let now = self.observe(now);
         self.on_persisted(now, stored);
     }
 
-    /// `now` is the time that counts, and no new reading of the clock.
+    /// Like `handle_persisted`, but `now` is an already corrected time and not a new clock reading.
     pub(super) fn on_persisted(&mut self, now: Instant, stored: Record) {
         let rules = self.rules;
         let (Record::Began(transaction, _)
         | Record::Decided(transaction, ..)
         | Record::Over(transaction)) = stored;
-        let Some(matter) = self.find(transaction) else {
+        let Some(entry) = self.find(transaction) else {
             return;
         };
-        match (matter.phase, stored) {
-            (Phase::Beginning, Record::Began(..)) => matter.become_asking(now, rules.patience),
+        match (entry.phase, stored) {
+            (Phase::Beginning, Record::Began(..)) => entry.become_asking(now, rules.patience),
             (Phase::Deciding(_), Record::Decided(.., decision)) => {
-                matter.become_telling(now, &rules, decision);
+                entry.become_telling(now, &rules, decision);
             }
             (Phase::Deciding(decision), Record::Over(_))
                 if !rules.presumption.remembers(decision) =>
             {
-                matter.become_telling(now, &rules, decision);
+                entry.become_telling(now, &rules, decision);
             }
-            (_, Record::Over(_)) => matter.mark_forgotten(),
+            (_, Record::Over(_)) => entry.mark_forgotten(),
             _ => {}
         }
     }
 
-    /// What has to be stored next. The same again, until [`handle_persisted`](Self::handle_persisted) has it or something later has taken
-    /// its place.
+    /// The next record to store. It is repeated until [`handle_persisted`](Self::handle_persisted)
+    /// confirms it or a later record supersedes it.
     #[must_use]
     pub fn poll_persist(&self) -> Option<Record> {
-        self.matters.iter().find_map(|it| it.record(&self.rules))
+        self.table.iter().find_map(|it| it.record(&self.rules))
     }
 
     /// The next message.
@@ -308,33 +314,33 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             return Some(answer);
         }
         let rules = self.rules;
-        self.matters.iter_mut().find_map(|matter| {
-            let message = match matter.phase {
+        self.table.iter_mut().find_map(|entry| {
+            let message = match entry.phase {
                 Phase::Asking => Message::Prepare,
                 Phase::Telling(decision) => Message::Decided {
                     decision,
                     // The answer to an inquiry about an unknown transaction is only presumed.
-                    wants_answer: matter.is_own && rules.presumption.remembers(decision),
+                    wants_answer: entry.is_own && rules.presumption.remembers(decision),
                 },
                 _ => return None,
             };
-            let to = matter.unsent.iter().next()?;
-            matter.unsent.remove(to);
-            matter.maybe_over(&rules);
+            let to = entry.unsent.iter().next()?;
+            entry.unsent.remove(to);
+            entry.maybe_over(&rules);
             Some(Transmit {
                 to,
-                transaction: matter.transaction,
+                transaction: entry.transaction,
                 message,
             })
         })
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let mut next = self.latest.poll_timeout();
-        for matter in &self.matters {
-            if let Some(timeout) = matter.timeout(&self.rules)
+        for entry in &self.table {
+            if let Some(timeout) = entry.timeout(&self.rules)
                 && next.is_none_or(|next| timeout < next)
             {
                 next = Some(timeout);
@@ -343,59 +349,62 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
         next
     }
 
-    /// What was decided of a transaction that began here, once it is stored, and as long as there is room to remember it.
+    /// The decision on a transaction that began here, from when it is final until its slot is
+    /// reused.
     #[must_use]
     pub fn decision(&self, transaction: Transaction) -> Option<Decision> {
-        let mut matters = self.matters.iter().filter(|it| it.is_own);
-        matters.find(|it| it.transaction == transaction)?.decision()
+        let mut table = self.table.iter().filter(|it| it.is_own);
+        table.find(|it| it.transaction == transaction)?.decision()
     }
 
-    /// The time that counts. When the clock is corrected, all timers move back with it.
+    /// Takes a clock reading and returns the current time. A clock correction moves all timers
+    /// back.
     #[inline(never)]
     pub(super) fn observe(&mut self, now: Instant) -> Instant {
         if let Reading::Corrected { by } = self.latest.observe(now) {
-            for matter in &mut self.matters {
-                matter.timer = matter.timer.saturating_sub(by);
-                matter.until = matter.until.saturating_sub(by);
+            for entry in &mut self.table {
+                entry.timer = entry.timer.saturating_sub(by);
+                entry.until = entry.until.saturating_sub(by);
             }
         }
         self.latest.now()
     }
 
     #[inline(never)]
-    fn find(&mut self, transaction: Transaction) -> Option<&mut Matter> {
-        let mut matters = self.matters.iter_mut();
-        matters.find(|it| it.transaction == transaction)
+    fn find(&mut self, transaction: Transaction) -> Option<&mut TransactionState> {
+        let mut table = self.table.iter_mut();
+        table.find(|it| it.transaction == transaction)
     }
 
-    /// Takes the place of what is known of the transaction, or else that of one that is over for the longest time.
-    fn insert(&mut self, matter: Matter) -> Result<(), Full> {
-        let leaves = match self.find(matter.transaction) {
-            Some(_) => Some(matter.transaction),
-            None => self.oldest_over().filter(|_| self.matters.is_full()),
+    /// Inserts a transaction, replacing its earlier entry or, in a full table, the oldest finished
+    /// one.
+    fn insert(&mut self, entry: TransactionState) -> Result<(), Full> {
+        let leaves = match self.find(entry.transaction) {
+            Some(_) => Some(entry.transaction),
+            None => self.oldest_over().filter(|_| self.table.is_full()),
         };
         if let Some(leaves) = leaves {
-            self.matters.retain(|it| it.transaction != leaves);
+            self.table.retain(|it| it.transaction != leaves);
         }
-        self.matters.push(matter).map_err(|_| Full)
+        self.table.push(entry).map_err(|_| Full)
     }
 
     #[inline(never)]
     fn oldest_over(&self) -> Option<Transaction> {
-        let oldest = self.matters.iter().find(|it| it.is_over());
+        let oldest = self.table.iter().find(|it| it.is_over());
         oldest.map(|it| it.transaction)
     }
 
     fn on_voted(&mut self, now: Instant, from: Member, transaction: Transaction, vote: Vote) {
         let rules = self.rules;
-        let Some(matter) = self.find(transaction) else {
+        let Some(entry) = self.find(transaction) else {
             return;
         };
-        if matter.phase != Phase::Asking || !matter.participants.contains(from) {
+        if entry.phase != Phase::Asking || !entry.participants.contains(from) {
             return;
         }
-        matter.missing.remove(from);
-        matter.unsent.remove(from);
+        entry.missing.remove(from);
+        entry.unsent.remove(from);
         // Where a commit is presumed, a no-voter acknowledges the abort too. Its vote may be older
         // than a promise that it has stored.
         let is_done = match vote {
@@ -404,48 +413,49 @@ impl<const TRANSACTIONS: usize> Coordinator<TRANSACTIONS> {
             Vote::ReadOnly => true,
         };
         if is_done {
-            matter.participants.remove(from);
+            entry.participants.remove(from);
         }
         if vote == Vote::No {
-            matter.become_deciding(now, &rules, Decision::Abort);
-        } else if matter.missing.is_empty() {
-            // Nothing was changed anywhere, so nothing has to be known of it. But a stored `Began`
-            // means an abort until it is deleted.
-            if matter.participants.is_empty() && rules.presumption != Presumption::Commit {
-                matter.phase = Phase::Over(Decision::Commit);
+            entry.become_deciding(now, &rules, Decision::Abort);
+        } else if entry.missing.is_empty() {
+            // A read-only transaction needs no record, except that a stored `Began` means an abort
+            // until it is deleted.
+            if entry.participants.is_empty() && rules.presumption != Presumption::Commit {
+                entry.phase = Phase::Over(Decision::Commit);
             } else {
-                matter.become_deciding(now, &rules, Decision::Commit);
+                entry.become_deciding(now, &rules, Decision::Commit);
             }
         }
     }
 
-    /// A participant has voted yes, and has not heard of the outcome.
+    /// Handles an inquiry from a participant in doubt.
     fn on_inquire(&mut self, now: Instant, from: Member, transaction: Transaction) {
         let rules = self.rules;
         let is_retired = self.retired.contains(from);
         let decision = match self.find(transaction) {
-            Some(matter) if matter.is_own || !is_retired => {
-                if matter.phase == Phase::Asking && matter.participants.contains(from) {
+            Some(entry) if entry.is_own || !is_retired => {
+                if entry.phase == Phase::Asking && entry.participants.contains(from) {
                     // Another `Prepare` shows that this coordinator still collects votes.
-                    matter.unsent.insert(from);
+                    entry.unsent.insert(from);
                 }
-                // Without a decision, it will be told.
-                let Some(decision) = matter.decision() else {
+                // If there is no decision yet, the participant gets it later.
+                let Some(decision) = entry.decision() else {
                     return;
                 };
                 decision
             }
-            // An operator may have had the real outcome forgotten.
+            // An operator may have made the coordinator forget the real outcome.
             Some(_) => return,
             None if is_retired => return,
             None => match rules.presumption {
                 Presumption::Nothing => {
-                    // It is told once, and need not confirm it: this may be a late copy of its question.
-                    let mut matter = Matter::new(transaction, MemberSet::EMPTY, now);
-                    matter.become_deciding(now, &rules, Decision::Abort);
-                    (matter.unsent, matter.is_own) = (MemberSet::single(from), false);
-                    // Without room it asks again.
-                    return self.insert(matter).unwrap_or(());
+                    // Reply once and expect no acknowledgement, because the inquiry may be a late
+                    // duplicate.
+                    let mut entry = TransactionState::new(transaction, MemberSet::EMPTY, now);
+                    entry.become_deciding(now, &rules, Decision::Abort);
+                    (entry.unsent, entry.is_own) = (MemberSet::single(from), false);
+                    // If the table is full, the participant asks again.
+                    return self.insert(entry).unwrap_or(());
                 }
                 Presumption::Abort => Decision::Abort,
                 Presumption::Commit => Decision::Commit,

@@ -1,49 +1,50 @@
-//! From a story of any protocol to a diagram: a row for each line from which something follows.
+//! Turns a trace into a diagram, with a row for each event that has an effect.
 
 use core::mem::{replace, take};
 use std::collections::BTreeSet;
 
 use super::{Cause, Diagram, PENS, Rank, Row, Sign, State};
 use crate::decision::Decision;
+use crate::disk::Fate;
+use crate::fingerprint::Print;
 use crate::group::{Event, Group};
 use crate::injection::Injection;
 use crate::law::{Court, Judge, Law};
-use crate::media::Fate;
 use crate::packets::kind;
 use crate::panics;
-use crate::print::Print;
 use crate::process::Process;
 use crate::story::Story;
 use crate::world::World;
 
-/// Characters at an arrow or beside a lane, at most. Long ones take several lines.
-const LETTERS_MAX: usize = 70;
+/// The maximum length of a label or a note, in characters. Long ones are wrapped.
+const LABEL_CHARS_MAX: usize = 70;
 
 impl<W: Clone> Story<W> {
-    /// Plays it and draws what happens. What changes nothing is left out, and so are packets that are still on their way at the end.
+    /// Replays the trace and draws it. Events without effect are omitted, as are packets that are
+    /// still in flight at the end.
     pub fn draw<P: Process<Wish = W>, J: Judge<P>>(
         &self,
         title: &str,
         group: (usize, P::Plan),
     ) -> Result<Diagram, String> {
         let breach = self.play::<P, J>(group.clone())?;
-        let mut reel = Reel::new(title, self.begin::<P, (J, Scribe)>(group)?);
+        let mut replay = Replay::new(title, self.begin::<P, (J, Recorder)>(group)?);
         for (at, decision) in &self.lines {
-            reel.world.pass(*at);
-            if reel.world.court.breach.is_some() || !reel.take(decision) {
+            replay.world.pass(*at);
+            if replay.world.court.breach.is_some() || !replay.take(decision) {
                 break;
             }
         }
-        let is_later = reel.world.is_calm && reel.world.court.breach.is_none();
+        let is_later = replay.world.is_calm && replay.world.court.breach.is_none();
         if is_later && breach.is_some() {
             let words = "the run continues without faults, and then:";
-            reel.step(0, Cause::World(words.into()), true);
+            replay.step(0, Cause::World(words.into()), true);
         }
-        let mut diagram = reel.diagram;
-        let lanes = diagram.keep(reel.matters, &reel.lost);
+        let mut diagram = replay.diagram;
+        let lanes = diagram.keep(replay.matters, &replay.lost);
         diagram.explain_all();
         if let Some(breach) = breach {
-            let leads = reel.states.iter().map(|state| state.rank == Rank::Leads);
+            let leads = replay.states.iter().map(|state| state.rank == Rank::Leads);
             let lanes = lanes.into_iter().zip(leads);
             let leaders: Vec<usize> = lanes
                 .filter_map(|(lane, leads)| leads.then_some(lane))
@@ -54,15 +55,15 @@ impl<W: Clone> Story<W> {
     }
 }
 
-/// Takes down what the laws are told.
+/// A checker that only records facts and sent packets.
 #[derive(Clone, Default)]
-struct Scribe {
+struct Recorder {
     facts: Vec<String>,
-    /// Sender, receiver and words.
+    /// Sender, receiver and description.
     sent: Vec<(usize, usize, String)>,
 }
 
-impl<P: Process> Judge<P> for Scribe {
+impl<P: Process> Judge<P> for Recorder {
     fn laws() -> Vec<Law> {
         Vec::new()
     }
@@ -78,30 +79,30 @@ impl<P: Process> Judge<P> for Scribe {
     fn print(&self, _: &mut Print<'_>) {}
 }
 
-/// A world, and everything that has happened in it.
-struct Reel<P: Process, J> {
-    world: World<P, (J, Scribe)>,
+/// A simulated cluster, and the diagram of its events so far.
+struct Replay<P: Process, J> {
+    world: World<P, (J, Recorder)>,
     diagram: Diagram,
-    /// For each row of the diagram whether it matters by itself.
+    /// For each row, whether it has a visible effect of its own.
     matters: Vec<bool>,
-    /// Messages that never arrive, where that is worth seeing.
+    /// Lost messages that should be drawn.
     lost: BTreeSet<usize>,
-    /// Which message was last at each place of the world.
+    /// The diagram's message for each packet slot of the network.
     places: Vec<usize>,
     kinds: Vec<String>,
     /// What was last shown of each member.
     states: Vec<State>,
     rates: Vec<i64>,
-    /// Writes that ended in the latest row of that kind.
+    /// The number of writes that completed in the latest disk row.
     writes: usize,
 }
 
-impl<P: Process, J: Judge<P>> Reel<P, J> {
-    fn new(title: &str, mut world: World<P, (J, Scribe)>) -> Self {
+impl<P: Process, J: Judge<P>> Replay<P, J> {
+    fn new(title: &str, mut world: World<P, (J, Recorder)>) -> Self {
         let members = world.hosts.len();
         let names: Vec<String> = (0..members).map(|me| me.to_string()).collect();
         let sent = take(&mut world.judge.1).sent;
-        let mut reel = Reel {
+        let mut replay = Replay {
             world,
             diagram: Diagram::new(title, names.iter().map(String::as_str)),
             matters: Vec::new(),
@@ -113,13 +114,13 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
             writes: 0,
         };
         for me in 0..members {
-            reel.step(me, Cause::Other(String::new()), false);
+            replay.step(me, Cause::Other(String::new()), false);
             let own = sent.iter().filter(|(from, ..)| *from == me);
-            reel.send(own.cloned().collect());
-            reel.states[me] = reel.state(me).unwrap_or_default();
-            reel.diagram.begin(me, reel.states[me].clone());
+            replay.send(own.cloned().collect());
+            replay.states[me] = replay.state(me).unwrap_or_default();
+            replay.diagram.begin(me, replay.states[me].clone());
         }
-        reel
+        replay
     }
 
     fn step(&mut self, me: usize, cause: Cause, matters: bool) {
@@ -128,7 +129,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         self.matters.push(matters);
     }
 
-    /// A write ends. Writes that end in a row at one node share a row, unless more is said there.
+    /// Records a completed write. Consecutive ones at a node share a row, unless it has other text.
     fn end_write(&mut self, me: usize, matters: bool) {
         let note = |writes: usize| (writes > 1).then(|| format!("({writes} writes)"));
         let row = self.diagram.rows.last_mut().filter(|row| {
@@ -145,7 +146,8 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         *row_matters |= matters;
     }
 
-    /// What was sent in the latest step. What goes into a cut link is lost, all else has a place in the world.
+    /// Records the packets of the latest event. Those sent into a cut link are lost, and the others
+    /// have a slot in the network.
     fn send(&mut self, sent: Vec<(usize, usize, String)>) {
         for (from, to, words) in sent.into_iter().filter(|sent| sent.1 < self.states.len()) {
             let kind = kind(&words);
@@ -171,7 +173,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         Some(member.show(now).unwrap_or_default())
     }
 
-    /// All that can still make a difference at a host.
+    /// The fingerprint of a host.
     fn print(&self, me: usize) -> u64 {
         let host = &self.world.hosts[me];
         let mut print = Print::new(host.watch.show(self.world.now), &[]);
@@ -179,7 +181,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         print.end()
     }
 
-    /// Lets it happen and takes down what comes of it; false: somebody panicked.
+    /// Performs an event and records its effects. Returns false after a panic.
     fn take(&mut self, decision: &Decision<P::Wish>) -> bool {
         let Some((me, cause)) = self.cause(decision) else {
             return true;
@@ -194,7 +196,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         if let Cause::Receives(message) = cause
             && (!did || matches!(decision, Decision::Lose(_)))
         {
-            // Somebody who is down receives nothing.
+            // A node that is down receives nothing.
             self.lost.insert(message);
             return true;
         }
@@ -203,7 +205,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
             cause => *cause == Cause::Other(String::new()),
         };
         let came_back = cause == Cause::Restart;
-        let Scribe { facts, sent } = take(&mut self.world.judge.1);
+        let Recorder { facts, sent } = take(&mut self.world.judge.1);
         let matters = !follows || !facts.is_empty() || before != self.print(me);
         if cause == Cause::Disk && did {
             self.end_write(me, matters);
@@ -225,7 +227,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         true
     }
 
-    /// Looks who is another one now: the member of the latest step, or anybody else because time has passed.
+    /// Records state changes: at the node of the latest event, and at others as time passes.
     fn see(&mut self, me: usize, came_back: bool) {
         let others = (0..self.states.len()).filter(|other| *other != me);
         for lane in core::iter::once(me).chain(others) {
@@ -245,7 +247,7 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
         }
     }
 
-    /// To whom it happens, and as what it is shown.
+    /// The node at which an event happens, and how it is drawn.
     fn cause(&mut self, decision: &Decision<P::Wish>) -> Option<(usize, Cause)> {
         let other = |words: &str| Cause::Other(words.into());
         if let Some((me, injection)) = decision.injection() {
@@ -301,8 +303,8 @@ impl<P: Process, J: Judge<P>> Reel<P, J> {
 }
 
 impl Diagram {
-    /// Keeps the rows that matter, those that led to them, the packets between them, and the lanes where they are. Returns the new
-    /// places of the lanes.
+    /// Keeps the rows that have an effect, the rows that caused them, the packets between them and
+    /// their lanes. Returns each lane's new index.
     fn keep(&mut self, mut matters: Vec<bool>, lost: &BTreeSet<usize>) -> Vec<usize> {
         let mut kept = vec![false; self.messages.len()];
         for (place, row) in self.rows.iter().enumerate().rev() {
@@ -313,7 +315,7 @@ impl Diagram {
                 kept[message] = lost.contains(&message) || arrivals.any(|row| matters[*row]);
                 matters[place] |= kept[message];
             }
-            // A timer has ended, and nobody would see why that matters.
+            // Keep the packets of a timeout that would otherwise show no effect.
             let is_bare = row.notes.is_empty() && row.state.is_none();
             let is_bare =
                 row.cause == Cause::Timeout && is_bare && !kept[own.clone()].contains(&true);
@@ -336,7 +338,7 @@ impl Diagram {
                 .iter_mut()
                 .for_each(|row| *row = rows[*row]);
         }
-        // What concerns everybody shows everybody.
+        // A cluster-wide event keeps every lane.
         let is_world = |row: &Row| matches!(row.cause, Cause::World(_));
         let mut used =
             vec![self.rows.is_empty() || self.rows.iter().any(is_world); self.lanes.len()];
@@ -355,7 +357,7 @@ impl Diagram {
         lanes
     }
 
-    /// The legend explains what there is to see.
+    /// Fills the legend with the signs that the diagram uses.
     fn explain_all(&mut self) {
         let arrows = self.messages.iter();
         let arrows = arrows.map(|it| (Sign::Arrow(it.pen), kind(&it.label).to_owned()));
@@ -391,7 +393,7 @@ impl Diagram {
     }
 }
 
-/// Leaves out what is not kept; returns the new place of everything else.
+/// Removes the items that are not kept, and returns each item's new index.
 fn renumber<T>(all: &mut Vec<T>, kept: &[bool]) -> Vec<usize> {
     let mut flags = kept.iter();
     all.retain(|_| flags.next() == Some(&true));
@@ -402,7 +404,7 @@ fn renumber<T>(all: &mut Vec<T>, kept: &[bool]) -> Vec<usize> {
     places.collect()
 }
 
-/// What `Debug` says, without the names of fields; long numbers by their last digits, and not too much of the rest.
+/// Shortens `Debug` output: drops field names, abbreviates long numbers and limits the length.
 fn short(words: &str) -> String {
     let words = words.replace(" }", "").replace("{ ", "");
     let words = words.split(' ').filter(|word| !word.ends_with(':'));
@@ -410,7 +412,7 @@ fn short(words: &str) -> String {
     let mut out = String::new();
     for part in words
         .join(" ")
-        .split_inclusive(|letter: char| !letter.is_ascii_digit())
+        .split_inclusive(|ch: char| !ch.is_ascii_digit())
     {
         let digits = part.bytes().take_while(u8::is_ascii_digit).count();
         match digits {
@@ -418,8 +420,8 @@ fn short(words: &str) -> String {
             _ => out.extend(["…", &part[digits - 3..]]),
         }
     }
-    if out.chars().count() > LETTERS_MAX {
-        out = out.chars().take(LETTERS_MAX - 1).chain(['…']).collect();
+    if out.chars().count() > LABEL_CHARS_MAX {
+        out = out.chars().take(LABEL_CHARS_MAX - 1).chain(['…']).collect();
     }
     out
 }

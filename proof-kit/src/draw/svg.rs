@@ -1,7 +1,7 @@
 //! A diagram as SVG: lanes tinted by round, slanted arrows, the log of a member as boxes.
 //!
-//! All sizes are whole numbers, so that the same history gives the same bytes everywhere. Colours are those of Okabe and Ito, which
-//! people with any colour sight can tell apart; nothing is said by colour alone.
+//! All sizes are integers, so a trace gives the same bytes on every platform. The palette is Okabe
+//! and Ito's, which is safe for colour blindness, and colour is never the only signal.
 
 use super::layout::{Area, Layout};
 use super::{Cause, Diagram, Log, Pen, Rank, Sign, State};
@@ -32,14 +32,14 @@ pub(super) fn colours(round: u64) -> (&'static str, &'static str) {
 }
 
 /// Role and round.
-pub(super) fn standing(state: &State) -> String {
+pub(super) fn role_text(state: &State) -> String {
     match state.round {
         ("", _) => state.role.into(),
         (name, number) => format!("{}, {name} {number}", state.role),
     }
 }
 
-/// How an arrow is drawn.
+/// The SVG attributes of an arrow.
 fn stroke(pen: Pen) -> String {
     let (width, tenths) = (pen.width / 10, pen.width % 10);
     format!(
@@ -48,8 +48,8 @@ fn stroke(pen: Pen) -> String {
     )
 }
 
-/// How words are written.
-fn letters(size: i32, weight: &str, fill: &str) -> String {
+/// The SVG attributes of text.
+fn font(size: i32, weight: &str, fill: &str) -> String {
     format!("font-size='{size}' font-weight='{weight}' fill='{fill}'")
 }
 
@@ -132,7 +132,7 @@ impl Sheet {
             ));
         }
         self.put("</defs>");
-        self.text((24, 34), &letters(17, "bold", "#111"), &diagram.title);
+        self.text((24, 34), &font(17, "bold", "#111"), &diagram.title);
     }
 
     fn text(&mut self, (x, y): (i32, i32), rest: &str, words: &str) {
@@ -167,7 +167,8 @@ impl Sheet {
         ));
     }
 
-    /// The lanes: a tint for the round, wide and dark while a member leads, dashed while it is down.
+    /// The lanes: a tint for the round, wide and dark while a member leads, dashed while it is
+    /// down.
     fn bands(&mut self, diagram: &Diagram, layout: &Layout) {
         for (lane, mut state) in diagram.begins.iter().enumerate() {
             let x = layout.lanes[lane];
@@ -208,7 +209,7 @@ impl Sheet {
         self.line((x, top), (x, bottom), &pen);
     }
 
-    /// What concerns everybody: a dashed line from side to side.
+    /// Draws each cluster-wide event as a dashed line across the diagram.
     fn worlds(&mut self, diagram: &Diagram, layout: &Layout) {
         for (row, y) in diagram.rows.iter().zip(&layout.rows) {
             if let Cause::World(_) = &row.cause {
@@ -239,7 +240,7 @@ impl Sheet {
         if (to.0 - from.0).abs() > 7 {
             return self.line(from, to, &head);
         }
-        // A packet to oneself is a loop on the left of the lane, where no words stand.
+        // A packet to the sender itself is a loop left of the lane, where there is no text.
         let ((x, start), end) = (from, to.1);
         let (far, near) = (x - 36, x - 7);
         self.put(&format!(
@@ -251,13 +252,13 @@ impl Sheet {
         let y = layout.top - 46;
         for (x, name) in layout.lanes.iter().zip(&diagram.lanes) {
             self.rect([x - 24, y, 48, 22], "rx='5' fill='#222222'");
-            let rest = letters(13, "bold", "#fff") + " text-anchor='middle'";
+            let rest = font(13, "bold", "#fff") + " text-anchor='middle'";
             self.text((*x, y + 16), &rest, name);
         }
-        self.text((16, y + 16), &letters(11, "normal", "#666"), "ms");
+        self.text((16, y + 16), &font(11, "normal", "#666"), "ms");
     }
 
-    /// The log as boxes: filled is on disk, hollow is not yet; underlined is committed.
+    /// Draws a log as boxes. Durable entries are filled, and committed ones underlined.
     fn log(&mut self, mut x: i32, y: i32, log: &Log) {
         const SIDE: i32 = 13;
         let skip = log.rounds.len().saturating_sub(LOG_MAX);
@@ -315,7 +316,7 @@ impl Sheet {
         }
     }
 
-    /// Logs, and words that stay readable over lines.
+    /// Draws logs and labels. A white outline keeps text readable over lines.
     fn labels(&mut self, layout: &Layout) {
         for (x, y, log) in &layout.logs {
             self.log(*x, *y, log);
@@ -332,7 +333,7 @@ impl Sheet {
         }
     }
 
-    /// The contradiction, and what its members are; returns where it ends.
+    /// Draws the violation and the states of its nodes. Returns the y coordinate below it.
     fn ending(&mut self, diagram: &Diagram, layout: &Layout) -> i32 {
         let top = layout.bottom + 14;
         let Some(ending) = &diagram.ending else {
@@ -345,15 +346,15 @@ impl Sheet {
         self.rect([14, top, layout.width - 28, height], paper);
         self.cross((30, top + 18), 6, 3);
         let title = format!("{} is violated", ending.law);
-        self.text((44, top + 23), &letters(13, "bold", "#900000"), &title);
+        self.text((44, top + 23), &font(13, "bold", "#900000"), &title);
         for (place, words) in (0..).zip(&layout.ending) {
             let at = (44, top + 42 + place * 16);
-            self.text(at, &letters(12, "normal", "#222"), words);
+            self.text(at, &font(12, "normal", "#222"), words);
         }
         for lane in &ending.lanes {
             let (x, y) = (layout.lanes[*lane] - 20, top + 40 + lines * 16);
-            let words = format!("{}: {}", diagram.lanes[*lane], standing(&ends[*lane]));
-            self.text((x, y + 6), &letters(11, "bold", "#900000"), &words);
+            let words = format!("{}: {}", diagram.lanes[*lane], role_text(&ends[*lane]));
+            self.text((x, y + 6), &font(11, "bold", "#900000"), &words);
             if let Some(log) = &ends[*lane].log {
                 self.log(x, y + 12, log);
             }
@@ -380,7 +381,7 @@ impl Sheet {
                 }
                 Sign::State(state) => self.band(x + 15, (y - 9, y + 9), state, false),
             }
-            self.text((x + 38, y + 4), &letters(11, "normal", "#333"), words);
+            self.text((x + 38, y + 4), &font(11, "normal", "#333"), words);
         }
     }
 }

@@ -1,39 +1,38 @@
 //! Liveness checking: finds lassos, which are fair cycles without progress.
 //!
-//! The states are explored as usual, and the steps between those in which the good thing has not
-//! happened yet are kept as a graph. A way that never leaves this graph ends in one of its strongly
-//! connected components (found with the algorithm of `[Tarjan72]`). It is a fault if that way can be
-//! fair: if each kind of step that must not be put off for ever is taken there, or is impossible
-//! somewhere there. A state that is not good and has no step at all is a fault too.
+//! The states are explored as usual, and the transitions between states that still wait for the
+//! goal are kept as a graph. An infinite path in this graph ends in one of its strongly connected
+//! components (found with `[Tarjan72]`). That violates liveness if the path can be weakly fair:
+//! every kind of step under a fairness condition is either taken in the component or disabled
+//! somewhere in it. A waiting state without any step is a violation too.
 
 use super::explore::{Caught, End, Limits, Report, explore_with};
 use super::space::{Space, Step};
 use super::table::Table;
 
-/// A space in which something good is to happen at last.
+/// A state space with a liveness property: a goal must eventually be reached.
 pub trait Liveness: Space {
-    /// Whether this state is one in which the promise counts, and not yet kept.
+    /// Whether the property applies in this state and the goal is not reached yet.
     fn is_waiting(&self, state: &Self::State) -> bool;
 
-    /// The kind of a step that must not be put off for ever, below 64.
+    /// The fairness class of a step (below 64), or `None` if it may be postponed for ever.
     fn kind(&self, action: Self::Action) -> Option<u8>;
 
-    /// Whether no time passes in this state, so that it puts off nothing.
+    /// Whether no time passes in this state, so that it does not count for fairness.
     fn is_instant(&self, state: &Self::State) -> bool {
         let _ = state;
         false
     }
 
-    /// Whether a bound of the space left out a step from this state: ways through it are cut off,
-    /// and nothing is said of them.
+    /// Whether a bound pruned a step from this state, so that it does not count as a dead end.
     fn is_cut(&self, state: &Self::State) -> bool;
 }
 
-/// What is kept of a waiting state.
+/// A waiting state in the graph.
 struct Node {
-    /// Where its steps begin in the list of all.
+    /// The index of its first step in `Graph::steps`.
     first: u32,
-    /// Kinds of step that are possible.
+    /// A bit mask of the enabled kinds of step.
     possible: u64,
     is_instant: bool,
     is_cut: bool,
@@ -46,12 +45,12 @@ struct Graph {
     steps: Vec<(u64, u64)>,
 }
 
-/// How many states wait, and how many fair ways go round for ever or end among them.
+/// The result of a liveness check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Waiting {
-    /// Waiting states.
+    /// The number of states that wait for the goal.
     pub states: u64,
-    /// Components in which one can stay for ever, fairly.
+    /// The number of components that are dead ends or contain a fair cycle.
     pub traps: u64,
 }
 
@@ -104,11 +103,11 @@ impl Graph {
         &self.steps[self.nodes[node as usize].first as usize..end]
     }
 
-    /// How many strongly connected components one can stay in for ever, fairly.
+    /// Counts the strongly connected components that violate liveness.
     fn traps(&self, numbers: &Table) -> u64 {
         let mut walk = Walk {
             order: vec![0; self.nodes.len()],
-            lowest: vec![0; self.nodes.len()],
+            low_link: vec![0; self.nodes.len()],
             component: vec![0; self.nodes.len()],
             stack: Vec::new(),
             calls: Vec::new(),
@@ -157,7 +156,7 @@ impl Graph {
                 }
             }
         }
-        // Steps for ever in no time at all are no way to live either.
+        // A cycle in which no time passes is a violation too.
         if stays {
             !lasts || always & !taken == 0
         } else {
@@ -166,16 +165,16 @@ impl Graph {
     }
 }
 
-/// A walk through the graph, depth first.
+/// The state of Tarjan's depth-first search.
 struct Walk {
-    /// When each node was entered; zero is never.
+    /// Each node's discovery index, or zero if it is unvisited.
     order: Vec<u32>,
-    /// The earliest entered node of its component that is known to be reached from it.
-    lowest: Vec<u32>,
+    /// Each node's low-link value.
+    low_link: Vec<u32>,
     /// The component, once it is known.
     component: Vec<u32>,
     stack: Vec<u32>,
-    /// Nodes on the way, and which of their steps is next.
+    /// The call stack: nodes, and the next step of each.
     calls: Vec<(u32, usize)>,
     clock: u32,
 }
@@ -184,30 +183,30 @@ impl Walk {
     fn enter(&mut self, node: u32) {
         self.clock += 1;
         self.order[node as usize] = self.clock;
-        self.lowest[node as usize] = self.clock;
+        self.low_link[node as usize] = self.clock;
         self.stack.push(node);
         self.calls.push((node, 0));
     }
 
-    /// A step leads to a node that was entered before.
+    /// Handles an edge to a visited node.
     fn look(&mut self, from: u32, to: u32) {
         if self.component[to as usize] == 0 {
-            let lowest = &mut self.lowest[from as usize];
-            *lowest = (*lowest).min(self.order[to as usize]);
+            let low_link = &mut self.low_link[from as usize];
+            *low_link = (*low_link).min(self.order[to as usize]);
         }
     }
 
-    /// All steps of a node were looked at: its component, if it was the first of one.
+    /// Finishes a node, and returns its component if it is the root of one.
     fn leave(&mut self, node: u32) -> Option<Vec<u32>> {
         let me = node as usize;
-        let lowest = self.lowest[me];
-        if lowest == self.order[me] {
+        let low_link = self.low_link[me];
+        if low_link == self.order[me] {
             let from = self.stack.iter().rposition(|other| *other == node)?;
             return Some(self.stack.split_off(from));
         }
         if let Some((parent, _)) = self.calls.last() {
-            let parent = &mut self.lowest[*parent as usize];
-            *parent = (*parent).min(lowest);
+            let parent = &mut self.low_link[*parent as usize];
+            *parent = (*parent).min(low_link);
         }
         None
     }
@@ -217,7 +216,7 @@ impl Walk {
 mod tests {
     use super::*;
 
-    /// Numbers with steps between them; the good thing happens at 9.
+    /// An explicit graph whose goal is node 9.
     struct Numbers {
         steps: Vec<(u64, u64, u8)>,
     }
@@ -269,22 +268,22 @@ mod tests {
     }
 
     #[test]
-    fn a_ring_without_a_way_out_is_a_trap() {
+    fn a_cycle_without_an_exit_violates_liveness() {
         assert_eq!(traps(&[(1, 2, 0), (2, 3, 0), (3, 2, 0)]), 1);
     }
 
     #[test]
-    fn a_ring_is_none_where_another_kind_of_step_is_always_possible() {
+    fn a_cycle_is_unfair_if_an_exit_is_always_enabled() {
         assert_eq!(traps(&[(1, 2, 0), (2, 1, 0), (1, 9, 1), (2, 9, 1)]), 0);
     }
 
     #[test]
-    fn a_ring_is_one_where_that_step_is_possible_only_sometimes() {
+    fn a_cycle_is_fair_if_an_exit_is_only_sometimes_enabled() {
         assert_eq!(traps(&[(1, 2, 0), (2, 1, 0), (1, 9, 1)]), 1);
     }
 
     #[test]
-    fn a_dead_end_is_a_trap() {
+    fn a_dead_end_violates_liveness() {
         assert_eq!(traps(&[(1, 2, 0), (1, 9, 1)]), 1);
         assert_eq!(traps(&[(1, 2, 0), (2, 9, 1)]), 0);
     }

@@ -1,5 +1,5 @@
-//! The states that are still to be expanded: first in, first out, in blocks, so that nothing is
-//! copied when there are more and memory is given back as they are taken out.
+//! The search frontier, a FIFO queue of blocks. It never copies to grow, and frees memory as it
+//! drains.
 
 use std::collections::VecDeque;
 
@@ -9,7 +9,7 @@ const BLOCK: usize = 1 << 12;
 /// A queue of states.
 pub(super) struct Queue<T> {
     blocks: VecDeque<Vec<T>>,
-    /// How many of the first block were taken out.
+    /// The number of states already popped from the first block.
     taken: usize,
     len: usize,
 }
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_came_first_leaves_first_and_gives_its_memory_back() {
+    fn the_queue_is_fifo_and_frees_its_blocks() {
         let mut queue = Queue::new();
         (0..3 * BLOCK).for_each(|n| queue.push(n));
         assert_eq!(queue.bytes(), (3 * BLOCK * size_of::<usize>()) as u64);

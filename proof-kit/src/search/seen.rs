@@ -1,33 +1,33 @@
-//! The states that were met, as fingerprints of 64 bits in tables with open addressing.
+//! The visited set: 64-bit fingerprints in open-addressing hash tables.
 //!
 //! Two states with one fingerprint count as one, so a search can miss states: with `n` of them the
 //! chance that it missed any is about `n² / 2^65` (hash compaction, `[Stern95]`). A second run with
 //! another seed has other collisions.
 //!
-//! One table that doubles needs three times its memory while it does, and is half empty afterwards.
-//! So there are many small tables, each for the fingerprints with the same first bits. Each grows by
-//! a quarter, alone: at most four of five places are taken and, once there are many, at least two of
-//! three, so that a state costs 10 to 12.5 bytes (twice that where parents are kept).
+//! A single table that doubles needs three times its memory while it grows, and is half empty
+//! afterwards. So the set is split into many small tables by the first bits of the hash. Each grows
+//! independently by a quarter. The load factor is at most 4/5 and, in large tables, at least 2/3,
+//! so a state costs 10 to 12.5 bytes (twice that with parents).
 
 use crate::search::space::mix;
 
-/// So many tables.
+/// The number of tables.
 const SEGMENTS: usize = 1 << SEGMENT_BITS;
 const SEGMENT_BITS: u32 = 8;
-/// Each begins with so many places.
-const PLACES_MIN: usize = 16;
+/// The initial number of slots in a table.
+const SLOTS_MIN: usize = 16;
 
 /// A set of fingerprints.
 pub(super) struct Seen {
     segments: Vec<Segment>,
     len: usize,
-    places: usize,
+    slots: usize,
 }
 
 struct Segment {
-    /// Zero is an empty place.
-    places: Vec<u64>,
-    /// The fingerprint of the state from which each was met first; none if that is not kept.
+    /// Zero marks an empty slot.
+    slots: Vec<u64>,
+    /// The fingerprint of each state's predecessor. Empty if parents are not kept.
     parents: Vec<u64>,
     len: usize,
 }
@@ -35,14 +35,14 @@ struct Segment {
 impl Seen {
     pub(super) fn new(keeps_parents: bool) -> Self {
         let segment = || Segment {
-            places: vec![0; PLACES_MIN],
-            parents: vec![0; if keeps_parents { PLACES_MIN } else { 0 }],
+            slots: vec![0; SLOTS_MIN],
+            parents: vec![0; if keeps_parents { SLOTS_MIN } else { 0 }],
             len: 0,
         };
         Seen {
             segments: (0..SEGMENTS).map(|_| segment()).collect(),
             len: 0,
-            places: SEGMENTS * PLACES_MIN,
+            slots: SEGMENTS * SLOTS_MIN,
         }
     }
 
@@ -53,16 +53,16 @@ impl Seen {
     /// How much memory the tables take.
     pub(super) fn bytes(&self) -> u64 {
         let has_parents = !self.segments[0].parents.is_empty();
-        self.places as u64 * if has_parents { 16 } else { 8 }
+        self.slots as u64 * if has_parents { 16 } else { 8 }
     }
 
-    /// Whether a fingerprint stands at the place where it belongs. A guess that costs one look and
-    /// depends on no other, so that a processor can do many at once: "no" may be wrong.
+    /// Whether a fingerprint is in its home slot. This can give a false negative, but it is a
+    /// single independent load, so the CPU can overlap many.
     #[inline]
     pub(super) fn has_at_home(&self, fingerprint: u64) -> bool {
         let mixed = mix(fingerprint);
-        let places = &self.segments[segment(mixed)].places;
-        places[home(mixed, places.len())] == fingerprint
+        let slots = &self.segments[segment(mixed)].slots;
+        slots[home(mixed, slots.len())] == fingerprint
     }
 
     /// Adds a fingerprint and says whether it is new.
@@ -71,17 +71,17 @@ impl Seen {
         let fingerprint = fingerprint.max(1);
         let mixed = mix(fingerprint);
         let segment = &mut self.segments[segment(mixed)];
-        let mut place = find(&segment.places, fingerprint, mixed);
-        if segment.places[place] == fingerprint {
+        let mut slot = find(&segment.slots, fingerprint, mixed);
+        if segment.slots[slot] == fingerprint {
             return false;
         }
-        // Beyond four of five places the search for a place gets long.
-        if segment.len * 5 >= segment.places.len() * 4 {
-            self.places += segment.grow();
-            place = find(&segment.places, fingerprint, mixed);
+        // Probe sequences get long above a load factor of 4/5.
+        if segment.len * 5 >= segment.slots.len() * 4 {
+            self.slots += segment.grow();
+            slot = find(&segment.slots, fingerprint, mixed);
         }
-        segment.places[place] = fingerprint;
-        if let Some(known) = segment.parents.get_mut(place) {
+        segment.slots[slot] = fingerprint;
+        if let Some(known) = segment.parents.get_mut(slot) {
             *known = parent;
         }
         segment.len += 1;
@@ -89,24 +89,24 @@ impl Seen {
         true
     }
 
-    /// The state from which this one was met first.
+    /// The state from which this one was first reached.
     pub(super) fn parent(&self, fingerprint: u64) -> Option<u64> {
         let fingerprint = fingerprint.max(1);
         let mixed = mix(fingerprint);
         let segment = &self.segments[segment(mixed)];
-        let place = find(&segment.places, fingerprint, mixed);
-        let is_known = segment.places[place] != 0;
-        segment.parents.get(place).copied().filter(|_| is_known)
+        let slot = find(&segment.slots, fingerprint, mixed);
+        let is_known = segment.slots[slot] != 0;
+        segment.parents.get(slot).copied().filter(|_| is_known)
     }
 }
 
 impl Segment {
-    /// By a quarter; says by how many places.
+    /// Doubles a small table, or grows a large one by a quarter. Returns the slots added.
     #[cold]
     fn grow(&mut self) -> usize {
-        let len = self.places.len();
+        let len = self.slots.len();
         let more = if len < 1 << 12 { len } else { len / 4 };
-        let old = std::mem::replace(&mut self.places, vec![0; len + more]);
+        let old = std::mem::replace(&mut self.slots, vec![0; len + more]);
         let old_parents = std::mem::take(&mut self.parents);
         if !old_parents.is_empty() {
             self.parents = vec![0; len + more];
@@ -115,8 +115,8 @@ impl Segment {
             if fingerprint == 0 {
                 continue;
             }
-            let to = find(&self.places, fingerprint, mix(fingerprint));
-            self.places[to] = fingerprint;
+            let to = find(&self.slots, fingerprint, mix(fingerprint));
+            self.slots[to] = fingerprint;
             if let Some(parent) = self.parents.get_mut(to) {
                 *parent = old_parents[from];
             }
@@ -131,23 +131,23 @@ fn segment(mixed: u64) -> usize {
     (mixed >> (64 - SEGMENT_BITS)) as usize
 }
 
-/// Where a fingerprint belongs in a table of so many places: its last bits, as a fraction.
+/// A fingerprint's home slot: the low 32 bits of its hash, scaled to the table's size.
 #[inline]
-fn home(mixed: u64, places: usize) -> usize {
-    (((mixed & 0xffff_ffff) * places as u64) >> 32) as usize
+fn home(mixed: u64, slots: usize) -> usize {
+    (((mixed & 0xffff_ffff) * slots as u64) >> 32) as usize
 }
 
-/// The place of a fingerprint, or the empty one where it belongs.
+/// The slot that holds a fingerprint, or the empty one where it would go.
 #[inline]
-fn find(places: &[u64], fingerprint: u64, mixed: u64) -> usize {
-    let mut place = home(mixed, places.len());
-    while places[place] != 0 && places[place] != fingerprint {
-        place += 1;
-        if place == places.len() {
-            place = 0;
+fn find(slots: &[u64], fingerprint: u64, mixed: u64) -> usize {
+    let mut slot = home(mixed, slots.len());
+    while slots[slot] != 0 && slots[slot] != fingerprint {
+        slot += 1;
+        if slot == slots.len() {
+            slot = 0;
         }
     }
-    place
+    slot
 }
 
 #[cfg(test)]
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_inserted_is_found_with_its_parent_after_growing() {
+    fn fingerprints_and_parents_survive_growth() {
         let mut seen = Seen::new(true);
         for n in 1..200_000_u64 {
             assert!(seen.insert(mix(n), mix(n - 1)));
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_costs_little() {
+    fn a_state_costs_less_than_13_bytes() {
         let mut seen = Seen::new(false);
         for n in 1..3_000_000_u64 {
             seen.insert(mix(n), 0);

@@ -1,7 +1,7 @@
 //! A map whose values are counters, registers, flags and sets (observed-remove map) `[Almeida18]`.
 //!
-//! All values share the numbers of one dot store. If each had its own, a key that is removed and used again would count from 1 once
-//! more, and a join would take its new changes for old ones.
+//! All values share one dot store. If each had its own, a key that is removed and reused would
+//! count from 1 again, and a join would mistake its new changes for old ones.
 
 use clocks::hybrid::Time;
 use clocks::vector::Dense;
@@ -12,20 +12,22 @@ use crate::Member;
 
 /// Counters, registers, flags and sets by key, under one quota.
 ///
-/// The method decides the type, and values of different types under one key do not disturb each other. So two replicas cannot
-/// disagree about what a key is. For nested maps use a tuple as the key, and [`retain`](Self::retain) to remove a branch.
+/// The method decides the type, and values of different types under one key do not disturb each
+/// other. So two replicas cannot disagree about what a key is. For nested maps use a tuple as the
+/// key, and [`retain`](Self::retain) to remove a branch.
 ///
 /// | value | change | read | entries that it takes of a replica's `Q` |
 /// |---|---|---|---|
 /// | counter | [`add`](Self::add) | [`count`](Self::count) | one, once the replica has counted |
-/// | register of many values | [`write`](Self::write) | [`values`](Self::values) | one, until it is overwritten |
+/// | multi-value register | [`write`](Self::write) | [`values`](Self::values) | one, until it is overwritten |
 /// | register, last writer wins | [`write_at`](Self::write_at) | [`latest`](Self::latest) | one, until it is overwritten |
 /// | flag, enable wins | [`enable`](Self::enable), [`disable`](Self::disable) | [`is_enabled`](Self::is_enabled) | one while it is on |
 /// | set, add wins | [`insert`](Self::insert), [`discard`](Self::discard) | [`contains`](Self::contains), [`elements`](Self::elements) | one for each element |
 ///
-/// [`remove`](Self::remove) resets what the replica has seen under a key, and concurrent changes survive it. A concurrent
-/// [`add`](Self::add) keeps all that its replica has counted under that key, not only the last amount. A key exists while it has an
-/// entry, so an empty set is no key. Every operation is one or two passes over all entries.
+/// [`remove`](Self::remove) resets what the replica has seen under a key, and concurrent changes
+/// survive it. A concurrent [`add`](Self::add) keeps all that its replica has counted under that
+/// key, not only the last amount. A key exists while it has an entry, so an empty set is no key.
+/// Every operation is one or two passes over all entries.
 ///
 /// ```
 /// use replication_core::{Member, crdt::{Crdt, Map}};
@@ -47,7 +49,8 @@ use crate::Member;
 ///
 /// # Errors
 ///
-/// Every change can return a [`ChangeError`], and then nothing changed. The quota never refuses a removal.
+/// Every change can return a [`ChangeError`], and then nothing changed. The quota never refuses a
+/// removal.
 #[doc(alias = "ORMap")]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -61,9 +64,9 @@ pub struct Map<K, T, const N: usize, const Q: usize>(Dots<(K, Field<T>), N, Q>);
 pub enum Field<T> {
     /// All that one replica has added to the counter.
     Share(i64),
-    /// A value of the register of many values.
+    /// A value of the multi-value register.
     Value(T),
-    /// A value of the register in which the last writer wins.
+    /// A value of the last-writer-wins register.
     Stamped(Time, T),
     /// The flag is on.
     Enabled,
@@ -94,7 +97,8 @@ impl<K, T, const N: usize, const Q: usize> Map<K, T, N, Q> {
 }
 
 impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, Q> {
-    /// Adds `amount`, which may be negative, to the counter. The share of each replica must fit into an `i64`.
+    /// Adds `amount`, which may be negative, to the counter. The share of each replica must fit
+    /// into an `i64`.
     pub fn add(&mut self, me: Member, key: &K, amount: i64) -> Result<(), ChangeError> {
         let is_own = |dot: Dot| dot.place == me.index();
         let own = self.shares(key).find(|(dot, _)| is_own(*dot));
@@ -103,13 +107,13 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         self.put(me, key, share)
     }
 
-    /// Replaces the values of the register of many values.
+    /// Replaces the values of the multi-value register.
     pub fn write(&mut self, me: Member, key: &K, value: &T) -> Result<(), ChangeError> {
         self.put(me, key, Field::Value(value.clone()))
     }
 
-    /// Replaces the value of the register in which the last writer wins. It replaces what `me` has seen whatever `time` is. The time,
-    /// and then the place, decide among concurrent writes.
+    /// Writes the last-writer-wins register. This replaces every value that `me` has seen, whatever
+    /// `time` is. Concurrent writes are ordered by time and then by slot.
     pub fn write_at(
         &mut self,
         me: Member,
@@ -125,7 +129,7 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         self.put(me, key, Field::Enabled)
     }
 
-    /// Switches the flag off, and says whether it was on.
+    /// Switches the flag off, and returns whether it was on.
     pub fn disable(&mut self, me: Member, key: &K) -> Result<bool, ChangeError> {
         self.take(me, key, &Field::Enabled)
     }
@@ -135,22 +139,23 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         self.put(me, key, Field::Element(element.clone()))
     }
 
-    /// Removes an element from the set, and says whether it was there.
+    /// Removes an element from the set, and returns whether it was there.
     pub fn discard(&mut self, me: Member, key: &K, element: &T) -> Result<bool, ChangeError> {
         self.take(me, key, &Field::Element(element.clone()))
     }
 
-    /// Removes a key with all its values, and says whether it was there.
+    /// Removes a key with all its values, and returns whether it was there.
     pub fn remove(&mut self, me: Member, key: &K) -> Result<bool, ChangeError> {
         self.retain(me, |own| own != key)
     }
 
-    /// Removes all keys but those that stay, and says whether there were any.
+    /// Removes the keys for which `stays` is false, and returns whether there were any.
     pub fn retain(&mut self, me: Member, stays: impl Fn(&K) -> bool) -> Result<bool, ChangeError> {
         self.0.remove(me, |(key, _)| !stays(key))
     }
 
-    /// Each key once, in an order that is the same for equal states. Each step is a pass over the entries before it.
+    /// Each key once, in an order that is the same for equal states. Each step is a pass over the
+    /// entries before it.
     pub fn keys(&self) -> impl Iterator<Item = &K> {
         distinct(self.0.values().map(|(key, _)| key))
     }
@@ -161,7 +166,7 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         self.shares(key).map(|(_, share)| i128::from(share)).sum()
     }
 
-    /// The different values of the register of many values. More than one is a conflict.
+    /// The different values of the multi-value register. More than one is a conflict.
     pub fn values<'a>(&'a self, key: &'a K) -> impl Iterator<Item = &'a T> {
         distinct(self.fields(key).filter_map(|(_, field)| match field {
             Field::Value(value) => Some(value),
@@ -169,7 +174,7 @@ impl<K: Clone + Eq, T: Clone + Eq, const N: usize, const Q: usize> Map<K, T, N, 
         }))
     }
 
-    /// The value of the register in which the last writer wins, and its time.
+    /// The value of the last-writer-wins register, and its time.
     #[must_use]
     pub fn latest<'a>(&'a self, key: &'a K) -> Option<(Time, &'a T)> {
         let writes = self.fields(key).filter_map(|(_, field)| match field {

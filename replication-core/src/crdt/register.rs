@@ -1,4 +1,5 @@
-//! Registers: one picks a winner among concurrent writes, the other keeps them all `[Shapiro11 §3.2]`.
+//! Registers: one picks a winner among concurrent writes, the other keeps them all
+//! `[Shapiro11 §3.2]`.
 
 use core::fmt;
 
@@ -8,13 +9,15 @@ use super::dots::{Delta, Dots, distinct, forward};
 use super::{ChangeError, Crdt, Gap};
 use crate::Member;
 
-/// A register in which the write with the latest hybrid stamp wins (LWW). Concurrent writes are lost without notice.
+/// A register in which the write with the latest hybrid stamp wins (LWW). Concurrent writes are
+/// lost without notice.
 ///
-/// Writers need no place, only different identifiers `I`, so there may be any number of them. Let the
-/// [clock](clocks::hybrid::Clock) observe the other [`stamp`](Self::stamp) before a join, and skip
-/// the join if the clock rejects it. Then a write beats all that its writer has seen, even if its
-/// wall clock is behind. Only [`overwrite`](Self::overwrite) gets past a stamp far in the future.
-/// If two writes have the same stamp, the greater value wins. To delete, make `T` an `Option`.
+/// Writers need no slot, only different identifiers `I`, so there may be any number of them. Let
+/// the [clock](clocks::hybrid::Clock) observe the other [`stamp`](Self::stamp) before a join, and
+/// skip the join if the clock rejects it. Then a write beats all that its writer has seen, even if
+/// its wall clock is behind. Only [`overwrite`](Self::overwrite) gets past a stamp far in the
+/// future. If two writes have the same stamp, the greater value wins. To delete, make `T` an
+/// `Option`.
 ///
 /// ```
 /// use clocks::hybrid::{Stamp, Time};
@@ -110,8 +113,9 @@ impl<T: Clone + Ord, I: Clone + Ord> Crdt for LastWriter<T, I> {
     }
 }
 
-/// The write is not later than the current value, so it would be lost at once. Let the clock observe the stamp of the register,
-/// then write again. If the clock rejects that stamp, use [`LastWriter::overwrite`]. Nothing changed.
+/// The write is not later than the current value, so it would be lost at once. Let the clock
+/// observe the stamp of the register, then write again. If the clock rejects that stamp, use
+/// [`LastWriter::overwrite`]. Nothing changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -125,10 +129,11 @@ impl fmt::Display for Stale {
 
 impl core::error::Error for Stale {}
 
-/// A register that keeps all concurrent writes, at most one of each replica, until the next write replaces them (multi-value).
+/// A multi-value register. It keeps all concurrent writes, at most one per replica, until a later
+/// write replaces them.
 ///
-/// The replica itself is the writer here. If clients read on one replica and write through another, take
-/// `clocks::version::Siblings`, which replaces exactly what the client had read.
+/// The replica itself is the writer here. If clients read on one replica and write through another,
+/// take `clocks::version::Siblings`, which replaces exactly what the client had read.
 ///
 /// ```
 /// use replication_core::{Member, crdt::{Crdt, ManyValues}};
@@ -166,7 +171,7 @@ impl<T: Clone + Eq, const N: usize> ManyValues<T, N> {
         self.0.change(me, |_, _| true, Some(value.clone()))
     }
 
-    /// Removes all values that replica `me` has seen, and says whether there were any.
+    /// Removes all values that replica `me` has seen, and returns whether there were any.
     ///
     /// # Errors
     ///
@@ -175,7 +180,7 @@ impl<T: Clone + Eq, const N: usize> ManyValues<T, N> {
         self.0.remove(me, |_| true)
     }
 
-    /// The different current values, by the place of their writer. More than one is a conflict.
+    /// The different current values, by the slot of their writer. More than one is a conflict.
     pub fn values(&self) -> impl Iterator<Item = &T> {
         distinct(self.0.values())
     }

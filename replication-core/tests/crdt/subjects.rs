@@ -1,4 +1,5 @@
-//! What each type must show, said without dots or joins: as a function of the changes and of which change knew which.
+//! A specification of each CRDT without dots or joins: its value as a function of the changes and
+//! their causal order.
 
 use std::fmt::Debug;
 
@@ -21,13 +22,14 @@ pub(super) trait Subject: Crdt + Clone + Default + PartialEq + Debug {
     const REPLICAS: usize = 3;
     const KINDS: u8;
 
-    /// Whether the change is accepted. `heard` has the state of each replica after its last change that is known here.
+    /// Whether the change is accepted. `heard` has the state of each replica after its last change
+    /// that is known here.
     fn change(&mut self, me: Member, kind: u8, heard: &[&Self]) -> bool;
     fn shown(&self) -> Vec<i64>;
     fn expected(known: &[Change]) -> Vec<i64>;
 }
 
-/// The changes of one of these kinds that no change of one of those has seen.
+/// The changes of `kinds` that no change of a `replacing` kind has seen.
 fn surviving(known: &[Change], kinds: &[u8], replacing: &[u8]) -> Vec<Change> {
     let replacing = known.iter().filter(|it| replacing.contains(&it.kind));
     let replaced = replacing.fold(0, |all, it| all | it.past);
@@ -77,7 +79,8 @@ impl Subject for Counter<3> {
     }
 }
 
-/// Add 3, spend 2, give 2 to the next replica. The value is unsigned, so it differs from a sum below zero.
+/// Add 3, spend 2, give 2 to the next replica. The value is unsigned, so it differs from a sum
+/// below zero.
 impl Subject for Escrow<3> {
     const KINDS: u8 = 3;
 
@@ -103,7 +106,8 @@ impl Subject for Escrow<3> {
     }
 }
 
-/// The kind is the time. The value is smaller for later writers, so that it cannot decide in place of the stamp.
+/// The kind is the time. The value is smaller for later writers, so that it cannot decide in place
+/// of the stamp.
 impl Subject for LastWriter<u8, u8> {
     const KINDS: u8 = 3;
 
@@ -154,7 +158,7 @@ impl Subject for EnableWins<3> {
     }
 }
 
-/// The latest changes of an element are additions, all of them.
+/// Whether the latest changes of an element are all additions.
 fn is_unopposed(known: &[Change], add: u8, remove: u8) -> bool {
     survives(known, add, &[add, remove]) && !survives(known, remove, &[add, remove])
 }
@@ -199,7 +203,7 @@ impl Subject for AddWins<u8, 3, 2> {
     }
 }
 
-/// Add 0, remove 0, forget, add 1, remove 1. To forget means nothing, so it must show nothing.
+/// Add 0, remove 0, forget, add 1, remove 1. Forgetting must have no visible effect.
 impl Subject for RemoveWins<u8, 2, 2> {
     const REPLICAS: usize = 2;
     const KINDS: u8 = 5;
@@ -282,7 +286,8 @@ impl Subject for Map<u8, u8, 3, 3> {
     }
 }
 
-/// The last addition of a replica, unless it was removed, with all that the replica had counted when it made it.
+/// The last addition of a replica, unless it was removed, with all that the replica had counted
+/// when it made it.
 fn share(known: &[Change], me: usize) -> i64 {
     let own = surviving(known, &[1], &[REMOVE]);
     own.iter().rfind(|it| it.me == me).map_or(0, |last| {

@@ -1,7 +1,8 @@
-//! Clients of a lock that write under it, in storms of the proof kit.
+//! Simulation of clients that write to a resource under a lock.
 //!
-//! Member 0 has the table. Its log is a disk that it waits for; each start is another leader, with another clock. The last member is the
-//! resource. The others want the lock, write while they believe that they have it, and give it back now and then.
+//! Member 0 has the lock table. Its log is a synchronous disk, and each restart is a new leader
+//! with a new clock. The last member is the resource. The others acquire the lock, write while they
+//! believe that they hold it, and sometimes release it.
 
 use std::collections::BTreeMap;
 
@@ -19,21 +20,22 @@ use crate::ms;
 const TIME: Duration = ms(100);
 /// From one request of a client to its next.
 const PAUSE: Duration = ms(30);
-/// In millionths, as far as the kit lets clocks be wrong.
+/// The kit's maximum clock drift, in ppm.
 const DRIFT: u32 = 50_000;
-/// An owner is a member and its start: who comes back is somebody else, or late words of its earlier life would count.
+/// An owner encodes a member and its incarnation, so that late requests from before a restart do
+/// not count.
 const PLACES: usize = 16;
-/// The resource takes whatever comes.
+/// A planted bug: the resource accepts every token.
 const UNFENCED: &str = "unfenced";
-/// A client writes with the token of the next grant.
+/// A planted bug: a client writes with the token of the next grant.
 const GUESSES: &str = "guesses";
 
 #[derive(Serialize, Deserialize, Debug)]
 enum Say {
-    /// By whom, and the number of the question.
+    /// The owner, and the request's number.
     Acquire(Owner, u64),
     Granted(u64, Grant<u8>),
-    /// Whoever has waited asks again.
+    /// Tells a waiting client to ask again.
     Turn,
     Release(Token),
     Write(Token),
@@ -41,19 +43,19 @@ enum Say {
 
 #[derive(Clone, PartialEq, Debug)]
 enum Fact {
-    /// The table lends the lock.
+    /// The table grants the lock.
     Lent(Token, Owner),
     /// A client believes that it has the lock, and writes.
     Wrote,
-    /// The resource has taken what was written under this token.
+    /// The resource has accepted a write with this token.
     Taken(Token),
-    /// It has refused that.
+    /// The resource has rejected a stale write.
     TooLate,
 }
 
 #[derive(Clone)]
 enum Role {
-    Keeper {
+    Server {
         table: Table<u8, 4>,
         stamper: Stamper,
         term: u64,
@@ -63,12 +65,12 @@ enum Role {
         asked: (u64, Instant),
         lease: Option<Lease>,
         writes: u8,
-        /// A wish for the lock can overtake its release, and is answered with the old grant.
+        /// An acquire can overtake this token's release, and then gets the old grant.
         released: Option<Token>,
     },
     Resource {
         fence: Fence,
-        /// What waits for a write of the fence.
+        /// Writes that wait for the fence's mark to be stored.
         waits: Vec<(Token, Mark)>,
     },
 }
@@ -83,7 +85,7 @@ struct Peer {
 
 impl Peer {
     fn keep(&mut self, now: Instant, input: &Input<'_, ()>, out: &mut Out<Fact>) {
-        let Role::Keeper {
+        let Role::Server {
             table,
             stamper,
             term,
@@ -245,7 +247,7 @@ impl Process for Peer {
 
     fn start(seat: Seat<'_, ()>) -> Self {
         let role = match seat.me {
-            0 => Role::Keeper {
+            0 => Role::Server {
                 table: seat.disk.last(0).unwrap_or_default(),
                 stamper: Stamper::new(seat.now),
                 term: seat.seed,
@@ -278,7 +280,7 @@ impl Process for Peer {
 
     fn poll_timeout(&self) -> Option<Instant> {
         let timeout = match &self.role {
-            Role::Keeper {
+            Role::Server {
                 table,
                 stamper,
                 term,
@@ -292,7 +294,7 @@ impl Process for Peer {
 
     fn print(&self, print: &mut Print<'_>) {
         match &self.role {
-            Role::Keeper {
+            Role::Server {
                 table,
                 stamper,
                 term,
@@ -316,16 +318,16 @@ impl Process for Peer {
 }
 
 #[derive(Clone, Default, Hash)]
-struct Laws {
+struct Checker {
     lent: BTreeMap<Token, Owner>,
     taken: Option<Token>,
-    /// Who has had the lock since the storm.
+    /// The members that have held the lock since the faults stopped.
     served: u64,
     /// How often each member has written under the lock.
     writes: [u64; PLACES],
 }
 
-impl Judge<Peer> for Laws {
+impl Judge<Peer> for Checker {
     fn laws() -> Vec<Law> {
         vec![
             law(
@@ -340,7 +342,7 @@ impl Judge<Peer> for Laws {
             ),
             law(
                 "fenced",
-                "after a holder has written, nobody writes who had the lock before",
+                "after a holder has written, no earlier holder writes",
                 Fault::Own(UNFENCED),
             ),
             law(
@@ -412,18 +414,18 @@ impl Judge<Peer> for Laws {
 }
 
 #[test]
-fn laws_of_locks_hold_in_storms() {
-    crate::storms::<Peer, (Laws, Timely)>(1_000);
+fn locks_keep_their_invariants_in_simulation() {
+    crate::simulate::<Peer, (Checker, Timely)>(1_000);
 }
 
 #[test]
-fn each_law_of_locks_notices_its_fault_alone() {
-    crate::faults::<Peer, (Laws, Timely)>();
+fn each_lock_invariant_detects_its_fault_alone() {
+    crate::faults::<Peer, (Checker, Timely)>();
 }
 
 #[test]
 fn locks_respond_to_hazards_as_declared() {
-    hazard_checks::check::<Peer, (Laws, Timely)>("locks (with `Stamper`) and fences", 150);
+    hazard_checks::check::<Peer, (Checker, Timely)>("locks (with `Stamper`) and fences", 150);
 }
 
 /// The table's own violations come first in most runs, so this looks at the fence alone.
@@ -438,12 +440,12 @@ fn a_fence_needs_its_mark_too() {
         Hazard::RolledBackDisk,
         Hazard::DuplicateId,
     ] {
-        let run = |seed| hazard::run::<Peer, (Laws, Timely)>(hazard, seed, options).breach;
+        let run = |seed| hazard::run::<Peer, (Checker, Timely)>(hazard, seed, options).breach;
         assert!((1..2_000).find_map(run).is_some(), "{hazard:?}");
     }
 }
 
-/// With clocks that keep their bound, and with any clocks for what the resource takes.
+/// Checks all invariants with clocks within their bound, and fencing with arbitrary clocks.
 #[test]
 #[ignore = "200 million events: cargo test --release -p coordination-core --all-features million -- --ignored"]
 fn no_two_use_the_resource_in_a_hundred_million_events() {
@@ -455,7 +457,7 @@ fn no_two_use_the_resource_in_a_hundred_million_events() {
     for options in [Options::default(), any_clocks] {
         let (mut events, mut seed) = (0, 0);
         while events < 100_000_000 {
-            let history = storm::run::<Peer, (Laws, Timely)>(seed, options);
+            let history = storm::run::<Peer, (Checker, Timely)>(seed, options);
             assert!(
                 history.breach.is_none(),
                 "seed {seed}: {:?}",

@@ -1,6 +1,7 @@
-//! A chain in storms and small worlds of the proof kit. Member 0 stands for the Raft group: it alone changes the view.
+//! Simulation and model checking of a chain. Member 0 models the Raft group, and alone changes the
+//! view.
 
-mod judge;
+mod checker;
 mod search;
 
 use proof_kit::*;
@@ -10,18 +11,18 @@ use replication_core::chain::{
 };
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::judge::Laws;
-use crate::proof::{self, PATIENCE, member};
+pub(crate) use self::checker::Checker;
+use crate::support::{self, TIMEOUT, member};
 
 const MEMBERS: usize = 5;
-const LEASE: Duration = PATIENCE.saturating_mul(4);
-/// A member reads from its state although it has no lease.
+const LEASE: Duration = TIMEOUT.saturating_mul(4);
+/// A planted bug: a member serves reads without a lease.
 const NO_LEASE: &str = "reads-without-lease";
-/// A member reads from its state although a command that concerns the read is under way.
+/// A planted bug: a member serves a dirty read without waiting for the commit.
 const DIRTY: &str = "reads-when-dirty";
-/// A member removes a silent one by itself, without the group.
+/// A planted bug: a member removes a silent peer without the Raft group.
 const SELF_MADE: &str = "decides-alone";
-/// A member does not require the copies that the plan asks for.
+/// A planted bug: a member does not require the configured number of copies.
 const ANY_LENGTH: &str = "requires-no-copies";
 /// No fault: member 1 is never removed, so it stays the head. No disk hazard strikes it.
 const HEAD_STAYS: &str = "head-stays";
@@ -38,7 +39,8 @@ type Chain = Node<u32, MEMBERS, 4>;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
-    /// In a small world only wishes remove and append members, and time moves by whole leases.
+    /// In model checking, only requests remove and append members, and time advances by whole
+    /// leases.
     is_small: bool,
     copies_min: usize,
 }
@@ -56,7 +58,7 @@ enum Packet {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) enum Wish {
     Write(u32),
-    /// Of this key.
+    /// Reads this key.
     Read(u32),
     Change(Step),
 }
@@ -65,7 +67,7 @@ pub(crate) enum Wish {
 pub(crate) enum Fact {
     Applied(u64, u32),
     Reads,
-    /// The key, and how many commands the state held that answered.
+    /// The key, and the number of commands applied to the state that was read.
     Read(u32, usize),
     /// The node reports that it has lost something.
     Lost(String),
@@ -230,7 +232,7 @@ impl Peer {
             self.asks = now.saturating_add(LEASE);
             return;
         }
-        self.asks = now.saturating_add(PATIENCE.saturating_mul(2));
+        self.asks = now.saturating_add(TIMEOUT.saturating_mul(2));
         out.say(0, &Packet::Fetch(self.view.epoch()));
         let can_work = self.writing.is_none() && self.node.health() != Health::StorageStalled;
         if can_work && !self.view.members().contains(&member(self.me)) {
@@ -389,13 +391,13 @@ impl Process for Peer {
 }
 
 #[test]
-fn laws_of_the_chain_hold_in_storms() {
-    proof::storms::<Peer, Laws>(500);
+fn the_chain_keeps_its_invariants_in_simulation() {
+    support::simulate::<Peer, Checker>(500);
 }
 
 #[test]
-fn each_law_of_the_chain_notices_its_fault_alone() {
-    proof::faults::<Peer, Laws>(&[
+fn each_chain_invariant_detects_its_fault_alone() {
+    support::faults::<Peer, Checker>(&[
         ("fresh-reads", Fault::Own(DIRTY)),
         ("fresh-reads", Fault::ClocksRunAway),
         ("one-order", Fault::Forgets),
@@ -404,7 +406,7 @@ fn each_law_of_the_chain_notices_its_fault_alone() {
 
 #[test]
 fn chain_meets_each_hazard_as_declared() {
-    proof::hazards::<Peer, Laws>("chain", 50);
+    support::hazards::<Peer, Checker>("chain", 50);
 }
 
 #[test]
@@ -414,7 +416,7 @@ fn member_behind_an_intact_head_may_start_from_a_wiped_or_older_disk() {
         ..Default::default()
     };
     for hazard in [Hazard::WipedDisk, Hazard::RolledBackDisk] {
-        proof::withstands::<Peer, Laws>(hazard, 100, options);
+        support::withstands::<Peer, Checker>(hazard, 100, options);
     }
 }
 
@@ -425,5 +427,5 @@ fn head_that_queues_under_the_overload_hazard_serves_every_client() {
         fault,
         ..Default::default()
     };
-    proof::withstands::<Peer, Laws>(Hazard::Overload, 2, options);
+    support::withstands::<Peer, Checker>(Hazard::Overload, 2, options);
 }

@@ -1,7 +1,8 @@
-//! Sagas in storms and small worlds of the proof kit, with and without a conductor.
+//! Simulation and model checking of orchestrated and choreographed sagas.
 //!
-//! With one, member 0 conducts, and the others are the services. Without, all are services. A service refuses some steps, and some
-//! compensations fail until an operator has had a look.
+//! In an orchestrated saga, member 0 orchestrates and the others are services. In a choreography,
+//! all are services. A service refuses some steps, and some compensations fail until an operator
+//! retries them.
 
 use std::collections::BTreeMap;
 
@@ -16,14 +17,14 @@ use crate::hazard_checks::timeout_with;
 use crate::ms;
 use crate::saga_service::{Fact, Service};
 
-const PATIENCE: Duration = ms(100);
-/// Who hears nothing of a step takes it for refused.
+const TIMEOUT: Duration = ms(100);
+/// A planted bug: a step without a reply counts as refused.
 pub(crate) const HOPEFUL: &str = "hopeful";
-/// All steps are taken back at once.
+/// A planted bug: all steps are compensated at once.
 pub(crate) const HASTY: &str = "hasty";
-/// A cancellation is confirmed before it is stored.
+/// A planted bug: a cancellation is confirmed before it is stored.
 pub(crate) const EAGER: &str = "eager";
-const RETRIES: Retries = Retries::new(PATIENCE);
+const RETRIES: Retries = Retries::new(TIMEOUT);
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum Kind {
@@ -55,7 +56,7 @@ pub(crate) struct Peer {
     members: usize,
     seed: u64,
     service: Service,
-    /// The latest one, and what it waits for: since when, and how often it has asked.
+    /// The latest saga. `asked` has its pending task, with the time and the number of attempts.
     saga: Option<(u64, Saga)>,
     asked: Option<(Task, Instant, u8)>,
     orchestrator: Option<(u64, Orchestrator)>,
@@ -92,17 +93,17 @@ impl Peer {
         };
         let idle = choreography::State::Idle;
         let station = self.stations.entry(saga);
-        station.or_insert_with(|| Station::restore(now, place, idle, PATIENCE))
+        station.or_insert_with(|| Station::restore(now, place, idle, TIMEOUT))
     }
 
-    /// The conductor calls services, and does not wait for their answers for ever.
+    /// Drives a plain `Saga`: calls the services, and times out their replies.
     fn conduct(&mut self, now: Instant, out: &mut Out<Fact>) {
         let (unknown, fault) = (self.unknown(), self.fault);
         let Some((number, saga)) = &mut self.saga else {
             return;
         };
         if let Some((task, since, times)) = self.asked
-            && !(since..since.saturating_add(PATIENCE)).contains(&now)
+            && !(since..since.saturating_add(TIMEOUT)).contains(&now)
         {
             if times == 2 && matches!(task, Task::Act(_)) {
                 self.asked = None;
@@ -132,7 +133,7 @@ impl Peer {
         }
     }
 
-    /// The latest saga of a conductor, and its stored state.
+    /// The orchestrator's latest saga, and its stored state.
     fn conducted(&self) -> Option<(u64, Option<State>)> {
         let plain = self.saga.as_ref().map(|it| (it.0, it.1.state()));
         plain.or(self.orchestrator.as_ref().map(|it| (it.0, it.1.state())))
@@ -180,7 +181,8 @@ impl Peer {
         for (saga, station) in &mut self.stations {
             if let Some(task) = station.poll_task() {
                 let outcome = self.service.serve(task, *saga, me, out);
-                // Now and then a service does not hear of what it has done itself, and after a restart it may.
+                // Sometimes a service loses the outcome of its own step. After a restart it may
+                // not.
                 let is_lost = task == choreography::Task::Act && (saga ^ seed) % 5 == me as u64;
                 station.handle_outcome(task, if is_lost { unknown } else { outcome });
             }
@@ -351,7 +353,7 @@ impl Process for Peer {
                         true => Place::Last,
                         false => Place::Inner,
                     };
-                    let mut station = Station::restore(seat.now, place, state, PATIENCE);
+                    let mut station = Station::restore(seat.now, place, state, TIMEOUT);
                     // A finished station answers when it is asked. If all of them spoke at every
                     // start, frequent restarts would flood the simulated network.
                     if let choreography::State::Completed | choreography::State::Undone = state {
@@ -421,7 +423,7 @@ impl Process for Peer {
     fn poll_timeout(&self) -> Option<Instant> {
         let asked = self
             .asked
-            .map(|(_, since, _)| since.saturating_add(PATIENCE));
+            .map(|(_, since, _)| since.saturating_add(TIMEOUT));
         let stations = self.stations.values().filter_map(Station::poll_timeout);
         let attempt = self
             .orchestrator

@@ -1,4 +1,5 @@
-//! What members do about whatever happens to them: computed once by the shipping code, and then looked up.
+//! The model checker's cache of node states, packets and transitions. The real code computes each
+//! transition once.
 
 use std::collections::HashMap;
 
@@ -8,82 +9,82 @@ use super::action::Action;
 use super::{MEMBERS_MAX, State, WORDS};
 use crate::clock::Moment;
 use crate::decision::Members;
+use crate::fingerprint::Print;
 use crate::group::Group;
-use crate::host::{Habit, Host, Watch};
+use crate::host::{Host, HostConfig, Watch};
 use crate::law::Fault;
-use crate::print::Print;
 use crate::process::{Input, Out, Process};
 use crate::search::space::{fold, mix};
 use crate::search::table::Table;
 
-/// What a member does about something.
-pub(super) struct Answer<F> {
+/// The outcome of a node's transition.
+pub(super) struct Transition<F> {
     pub(super) host: u32,
     pub(super) sent: Vec<u16>,
     pub(super) facts: Vec<F>,
-    /// It goes beyond the bounds.
+    /// Whether the new state is outside the bounds.
     pub(super) is_beyond: bool,
 }
 
-/// Nothing that can be noticed.
+/// Marks a transition without any observable effect.
 pub(super) const NOTHING: u32 = u32::MAX;
 /// Not computed yet.
 const UNKNOWN: u32 = u32::MAX - 1;
 
-/// What is known of a member as it was met.
-struct Met {
-    /// True time until it wants to be woken.
+/// Cached data about an interned host state.
+struct HostInfo {
+    /// The true time until its next timer.
     due_in: Option<u64>,
-    /// By the number of the packet, the place of the answer.
+    /// The index of the transition for each packet id.
     on_packet: Vec<u32>,
 }
 
-/// Everything that was met.
-pub(super) struct Known<P: Process> {
+/// The interned host states and packets, and the memoised transitions.
+pub(super) struct Cache<P: Process> {
     pub(super) members: usize,
     plan: P::Plan,
-    habit: Habit,
+    host_config: HostConfig,
     pub(super) wishes: Vec<Vec<P::Wish>>,
-    /// The names of the members in each renaming.
+    /// The permutations of node ids, for symmetry reduction.
     pub(super) names: Vec<[u8; MEMBERS_MAX]>,
     pub(super) hosts: Vec<Host<P>>,
-    met: Vec<Met>,
+    host_info: Vec<HostInfo>,
     host_ids: Table,
     pub(super) packets: Vec<(usize, usize, Vec<u8>)>,
     packet_ids: HashMap<(usize, usize, Vec<u8>), u16>,
-    /// Whom each packet is for.
+    /// For each node, a bitmap of the packets addressed to it.
     pub(super) inboxes: [[u64; WORDS]; MEMBERS_MAX],
-    pub(super) answers: Vec<Answer<P::Fact>>,
-    /// The places of the answers to anything but packets.
+    pub(super) transitions: Vec<Transition<P::Fact>>,
+    /// The indexes of transitions other than deliveries.
     places: Table,
-    /// Which member each becomes when time passes.
+    /// Maps a host state and an elapsed time to the later host state.
     later: Table,
-    /// For each member and packet its print in each renaming.
+    /// The fingerprint of each host state (and, below, of each packet) under each permutation.
     pub(super) host_prints: Vec<u64>,
     pub(super) packet_prints: Vec<u64>,
     out: Out<P::Fact>,
 }
 
-impl<P: Process> Known<P> {
+impl<P: Process> Cache<P> {
     pub(super) fn new(
         (members, plan): (usize, P::Plan),
-        habit: Habit,
+        host_config: HostConfig,
         wishes: Vec<Vec<P::Wish>>,
         alike: Members,
     ) -> Self {
-        Known {
+        Cache {
             members,
             plan,
-            habit,
+            host_config,
             wishes,
-            names: renamings(members, alike),
+            names: permutations(members, alike),
             hosts: Vec::new(),
-            met: Vec::new(),
+            host_info: Vec::new(),
             host_ids: Table::default(),
             packets: Vec::new(),
             packet_ids: HashMap::new(),
             inboxes: [[0; WORDS]; MEMBERS_MAX],
-            answers: Vec::new(),
+            transitions: Vec::new(),
             places: Table::default(),
             later: Table::default(),
             host_prints: Vec::new(),
@@ -105,12 +106,12 @@ impl<P: Process> Known<P> {
         }
     }
 
-    /// When a member wants to be woken, in microseconds of true time from now on.
+    /// The true time until a node's next timer, in microseconds.
     pub(super) fn due_in(&self, state: &State, who: usize) -> Option<u64> {
-        self.met[state.hosts[who] as usize].due_in
+        self.host_info[state.hosts[who] as usize].due_in
     }
 
-    /// Words of a state in which packets can stand.
+    /// The words of the packet bitmap that are in use.
     #[inline]
     pub(super) fn words(&self) -> usize {
         self.packets.len().div_ceil(64)
@@ -118,8 +119,8 @@ impl<P: Process> Known<P> {
 
     /// About how much memory it takes.
     pub(super) fn bytes(&self) -> usize {
-        let host = size_of::<Host<P>>() + size_of::<Met>() + 4 * self.packets.len() + 512;
-        self.hosts.len() * host + self.answers.len() * (size_of::<Answer<P::Fact>>() + 64)
+        let host = size_of::<Host<P>>() + size_of::<HostInfo>() + 4 * self.packets.len() + 512;
+        self.hosts.len() * host + self.transitions.len() * (size_of::<Transition<P::Fact>>() + 64)
     }
 
     pub(super) fn host_id(&mut self, who: usize, host: Host<P>) -> u32 {
@@ -139,7 +140,7 @@ impl<P: Process> Known<P> {
         let id = self.hosts.len() as u32;
         let deadline = host.process.as_ref().and_then(P::poll_timeout);
         let own = deadline.map(|at| at.saturating_since(now).as_micros());
-        self.met.push(Met {
+        self.host_info.push(HostInfo {
             due_in: own.map(|own| host.watch.takes(own)),
             on_packet: Vec::new(),
         });
@@ -168,14 +169,14 @@ impl<P: Process> Known<P> {
         next as u16
     }
 
-    /// The place of what a member does about a packet.
+    /// The index of a host's transition on a packet.
     #[inline]
     pub(super) fn on_packet(&mut self, host: u32, who: usize, packet: usize) -> u32 {
-        let known = self.met[host as usize].on_packet.get(packet).copied();
+        let known = self.host_info[host as usize].on_packet.get(packet).copied();
         match known.unwrap_or(UNKNOWN) {
             UNKNOWN => {
                 let place = self.compute(host, Action::Deliver(who as u8, packet as u16));
-                let known = &mut self.met[host as usize].on_packet;
+                let known = &mut self.host_info[host as usize].on_packet;
                 if known.len() <= packet {
                     known.resize(packet + 1, UNKNOWN);
                 }
@@ -186,7 +187,7 @@ impl<P: Process> Known<P> {
         }
     }
 
-    /// The place of what a member does about anything.
+    /// The index of a host's transition on any action.
     pub(super) fn on_action(&mut self, host: u32, action: Action) -> u32 {
         if let Action::Deliver(who, packet) = action {
             return self.on_packet(host, who.into(), packet.into());
@@ -203,7 +204,7 @@ impl<P: Process> Known<P> {
     fn compute(&mut self, id: u32, action: Action) -> u32 {
         let mut host = self.hosts[id as usize].clone();
         let mut out = core::mem::take(&mut self.out);
-        let place = match self.happen(&mut host, action, &mut out) {
+        let place = match self.apply(&mut host, action, &mut out) {
             true => self.keep(id, action, host, &mut out),
             false => NOTHING,
         };
@@ -213,9 +214,9 @@ impl<P: Process> Known<P> {
         place
     }
 
-    /// As in a [`World`](crate::World). False: it cannot happen.
-    fn happen(&self, host: &mut Host<P>, action: Action, out: &mut Out<P::Fact>) -> bool {
-        let (who, now, habit) = (action.who(), Moment::default(), self.habit);
+    /// Applies an action as a [`World`](crate::World) would. Returns false if it is not enabled.
+    fn apply(&self, host: &mut Host<P>, action: Action, out: &mut Out<P::Fact>) -> bool {
+        let (who, now, host_config) = (action.who(), Moment::default(), self.host_config);
         let mut packet;
         let input = match action {
             Action::Rates(_) => return false,
@@ -224,10 +225,10 @@ impl<P: Process> Known<P> {
             Action::Crash(_, kept) => return host.crash(kept.into()),
             Action::Start(_, returns) => {
                 let (seat, seed) = ((who, self.members), mix(returns.into()));
-                return host.start(seat, &self.plan, seed, now, habit.fault);
+                return host.start(seat, &self.plan, seed, now, host_config.fault);
             }
-            Action::Greet(_) => host.greeting(),
-            Action::Written(_, file, fate) => match host.end_write(file, fate, habit.fault) {
+            Action::Greet(_) => host.first_input(),
+            Action::Written(_, file, fate) => match host.end_write(file, fate, host_config.fault) {
                 None => return false,
                 Some(told) => told.map(|is_stored| Input::Written(file, is_stored)),
             },
@@ -235,7 +236,7 @@ impl<P: Process> Known<P> {
             Action::Deliver(_, id) => {
                 let (from, _, bytes) = &self.packets[usize::from(id)];
                 packet = bytes.clone();
-                if let Fault::Bends(_, bend) = habit.fault
+                if let Fault::Bends(_, bend) = host_config.fault
                     && !bend(&mut packet)
                 {
                     return false;
@@ -243,7 +244,7 @@ impl<P: Process> Known<P> {
                 Some(Input::Packet(*from, &packet))
             }
         };
-        host.tend(now, input, habit, out)
+        host.drive(now, input, host_config, out)
     }
 
     fn keep(&mut self, id: u32, action: Action, after: Host<P>, out: &mut Out<P::Fact>) -> u32 {
@@ -251,7 +252,7 @@ impl<P: Process> Known<P> {
         if let Some(process) = before.process.as_ref()
             && !matches!(action, Action::Greet(_))
         {
-            // What follows from the disk as it was has been told.
+            // Facts that follow from the previous disk state were already reported.
             let mut told = Vec::new();
             process.testify(&before.disk, &[], &mut told);
             out.facts.retain(|fact| !told.contains(fact));
@@ -268,16 +269,16 @@ impl<P: Process> Known<P> {
         if host == id && sent.is_empty() && out.facts.is_empty() {
             return NOTHING;
         }
-        self.answers.push(Answer {
+        self.transitions.push(Transition {
             host,
             sent,
             facts: core::mem::take(&mut out.facts),
             is_beyond,
         });
-        self.answers.len() as u32 - 1
+        self.transitions.len() as u32 - 1
     }
 
-    /// The same members after so much true time.
+    /// Advances every host by `micros` of true time.
     pub(super) fn pass(&mut self, hosts: &mut [u32; MEMBERS_MAX], micros: u64) {
         for (who, id) in hosts.iter_mut().take(self.members).enumerate() {
             let key = moment(*id, micros);
@@ -291,7 +292,7 @@ impl<P: Process> Known<P> {
         }
     }
 
-    /// The clocks of these members are too fast from now on, those of the others too slow.
+    /// Makes the clocks in the bit mask `fast` run fast, and the others slow.
     pub(super) fn set_rates(&mut self, hosts: &mut [u32; MEMBERS_MAX], fast: u8, drift: i64) {
         for (who, id) in hosts.iter_mut().take(self.members).enumerate() {
             let mut host = self.hosts[*id as usize].clone();
@@ -302,8 +303,8 @@ impl<P: Process> Known<P> {
     }
 }
 
-/// All ways in which the members that are alike can change places, the one in which they do not first.
-fn renamings(members: usize, alike: Members) -> Vec<[u8; MEMBERS_MAX]> {
+/// All permutations of the symmetric nodes, starting with the identity.
+fn permutations(members: usize, alike: Members) -> Vec<[u8; MEMBERS_MAX]> {
     let identity: [u8; MEMBERS_MAX] = core::array::from_fn(|me| me as u8);
     let places: Vec<usize> = alike.iter().take_while(|me| *me < members).collect();
     let mut all = vec![identity];
@@ -320,9 +321,9 @@ fn renamings(members: usize, alike: Members) -> Vec<[u8; MEMBERS_MAX]> {
     all
 }
 
-/// Names a member after some time.
+/// The cache key of a host state and an elapsed time.
 fn moment(id: u32, micros: u64) -> u64 {
-    // Mixed first: both numbers are small, and pairs of them must not meet.
+    // Both numbers are small, so mix one first to keep pairs from colliding.
     fold(mix(id.into()), micros)
 }
 
@@ -333,7 +334,7 @@ mod tests {
     use super::moment;
 
     #[test]
-    fn members_at_different_moments_are_never_taken_for_one() {
+    fn cache_keys_of_host_and_time_do_not_collide() {
         let (members, times) = (0..1 << 10, 0..1 << 10);
         let moments = members.flat_map(|id| times.clone().map(move |micros| moment(id, micros)));
         assert_eq!(moments.collect::<HashSet<_>>().len(), 1 << 20);

@@ -2,11 +2,12 @@
 
 use super::*;
 
-/// A change of a set: its wish, its member, and how many changes of each member it includes, with itself.
+/// A change of a set: its request, its member, and its version vector, which includes the change
+/// itself.
 type Change = (Wish, usize, [u64; 3]);
 
 #[derive(Clone, Default)]
-pub(super) struct Laws {
+pub(super) struct Checker {
     changes: Vec<Change>,
     latest: BTreeMap<usize, Data>,
     stock: i64,
@@ -14,7 +15,7 @@ pub(super) struct Laws {
     sessions: [u64; 3],
 }
 
-impl Laws {
+impl Checker {
     /// The elements with an addition that is known, and that no known removal has seen.
     fn expected(&self, key: u8, seen: &[u64; 3]) -> BTreeSet<u8> {
         let includes = |seen: &[u64; 3], (_, me, own): &Change| own[*me] <= seen[*me];
@@ -45,7 +46,7 @@ impl Laws {
     }
 }
 
-impl Judge<Peer> for Laws {
+impl Judge<Peer> for Checker {
     fn laws() -> Vec<Law> {
         vec![
             law(
@@ -140,7 +141,7 @@ impl Judge<Peer> for Laws {
         self.sessions.to_vec()
     }
 
-    /// All have the same, and that includes every change unless a disk has lost some.
+    /// All replicas are equal, and include every change unless a disk has lost some.
     fn is_well(&self, group: &Group<'_, Peer>) -> bool {
         let Some(Peer { data, .. }) = group.member(0) else {
             return false;

@@ -1,21 +1,22 @@
-//! Causal broadcast in storms and small worlds of the proof kit.
+//! Simulation and model checking of causal broadcast.
 
 use proof_kit::search::small::{Bounds, Timers};
 use proof_kit::*;
 use replication_core::causal::{Broadcast, Dense, Message, Refused, Stamped};
 
-use crate::proof::{self, PATIENCE, member};
+use crate::support::{self, TIMEOUT, member};
 
 const MEMBERS: usize = 4;
-/// Messages lose their vector on the way: only the order of each sender is left.
+/// A planted bug: messages lose their vector clocks, which leaves only FIFO order.
 const FIFO: &str = "only-fifo";
-/// The machine is not given the messages of others after a restart.
+/// A planted bug: other members' messages are not recovered after a restart.
 const NO_RECOVERY: &str = "recovers-too-little";
-/// Members pass nothing on for others.
+/// A planted bug: members do not relay messages.
 const NO_RELAY: &str = "no-relay";
 const MESSAGES_MAX: u32 = 40;
 
-/// A bit that names the message, and the bits of all that its sender had delivered: causality without any vector.
+/// A bit that identifies the message, and the bits of all that its sender had delivered. This
+/// tracks causality without vector clocks.
 type Payload = (u64, u64);
 type Log = Vec<Stamped<Payload, MEMBERS>>;
 
@@ -35,7 +36,8 @@ pub(crate) enum Fact {
 pub(crate) struct Peer {
     me: usize,
     fault: &'static str,
-    /// Members 0 and 1 never hear each other, so others have to pass their messages on.
+    /// Whether members 0 and 1 are cut off from each other, so that others must relay their
+    /// messages.
     is_split: bool,
     machine: Broadcast<Payload, MEMBERS, 2>,
     log: Log,
@@ -73,7 +75,7 @@ impl Process for Peer {
     }
 
     fn start(seat: Seat<'_, bool>) -> Self {
-        let mut machine = Broadcast::new(member(seat.me), PATIENCE).unwrap();
+        let mut machine = Broadcast::new(member(seat.me), TIMEOUT).unwrap();
         (seat.members..MEMBERS).for_each(|absent| machine.exclude(member(absent)));
         let log: Log = seat.disk.last(0).unwrap_or_default();
         for message in &log {
@@ -157,13 +159,13 @@ impl Process for Peer {
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Laws {
+pub(crate) struct Checker {
     wishes: u32,
     /// Accepted broadcasts of each member.
     accepted: [u64; MEMBERS],
 }
 
-impl Judge<Peer> for Laws {
+impl Judge<Peer> for Checker {
     fn laws() -> Vec<Law> {
         vec![
             law(
@@ -207,7 +209,7 @@ impl Judge<Peer> for Laws {
             Event::Told(me, Fact::Full) => {
                 court.meet("senders that are pushed back", 1);
                 self.accepted[me] -= 1;
-                // An overload would use up the names at once, so a refused one is used again.
+                // An overload would use up the message bits at once, so a refused one is reused.
                 self.wishes -= u32::from(matches!(group.struck(), Some((Hazard::Overload, _))));
             }
             Event::Told(me, Fact::Refused(why)) => {
@@ -234,7 +236,8 @@ impl Judge<Peer> for Laws {
         self.accepted[..group.len()].to_vec()
     }
 
-    /// All have stored the same messages. They are silent too, unless two of them cannot hear that.
+    /// All have stored the same messages. They are quiescent too, unless two are cut off from each
+    /// other.
     fn is_well(&self, group: &Group<'_, Peer>) -> bool {
         let healthy = || group.members().filter(|it| !group.is_faulty(it.0));
         let all = healthy().fold(0, |all, (_, it, _)| all | bits(&it.log));
@@ -249,13 +252,13 @@ impl Judge<Peer> for Laws {
 }
 
 #[test]
-fn laws_of_causal_broadcast_hold_in_storms() {
-    proof::storms::<Peer, Laws>(300);
+fn causal_broadcast_keeps_its_invariants_in_simulation() {
+    support::simulate::<Peer, Checker>(300);
 }
 
 #[test]
-fn each_law_of_causal_broadcast_notices_its_fault_alone() {
-    proof::faults::<Peer, Laws>(&[
+fn each_causal_broadcast_invariant_detects_its_fault_alone() {
+    support::faults::<Peer, Checker>(&[
         ("always-room", Fault::ReportsEarly),
         ("ends", Fault::Own(NO_RELAY)),
     ]);
@@ -263,11 +266,11 @@ fn each_law_of_causal_broadcast_notices_its_fault_alone() {
 
 #[test]
 fn causal_broadcast_meets_each_hazard_as_declared() {
-    proof::hazards::<Peer, Laws>("causal broadcast", 50);
+    support::hazards::<Peer, Checker>("causal broadcast", 50);
 }
 
 #[test]
-fn causal_order_holds_in_every_state_of_small_worlds() {
+fn causal_order_passes_model_checking() {
     let small_world = |members, wishes: &[&[u32]], crashes, fault| {
         let bounds = Bounds {
             wishes: wishes.iter().map(|it| it.to_vec()).collect(),
@@ -276,10 +279,10 @@ fn causal_order_holds_in_every_state_of_small_worlds() {
             fault,
             ..Bounds::default()
         };
-        proof::search::<Peer, Laws>((members, false), bounds)
+        support::search::<Peer, Checker>((members, false), bounds)
     };
     small_world(3, &[&[0], &[1]], 1, Fault::None).unwrap();
-    // The third message needs the place of the first.
+    // The third message reuses the slot of the first.
     small_world(2, &[&[0, 1, 2], &[3]], 1, Fault::None).unwrap();
     let story = small_world(3, &[&[0], &[1]], 0, Fault::Own(FIFO)).unwrap_err();
     assert!(story.contains("causes-first"), "{story}");

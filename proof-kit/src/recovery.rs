@@ -1,20 +1,20 @@
-//! Fair weather: packets arrive in order, writes end, timers end in time. Whatever has to come comes, or a law is broken.
+//! The recovery phase. Faults stop, and the liveness condition must then hold within a bound.
 
 use crate::clock::Moment;
 use crate::decision::{Decision, Which};
+use crate::disk::Fate;
 use crate::law::{ENDS, Judge};
-use crate::media::Fate;
 use crate::process::Process;
 use crate::random::{Random, Stream};
 use crate::world::{WAKES_MAX, World};
 
-/// For so many times their patience the members may take.
-const PATIENCES: u64 = 200;
-/// Parts of a patience, in each of which everything that is under way comes to its end.
+/// The number of timeouts within which the cluster must recover.
+const RECOVERY_TIMEOUTS: u64 = 200;
+/// Rounds per timeout. Each round delivers all packets and completes all writes.
 const PARTS: u64 = 8;
 
 impl<P: Process, J: Judge<P>> World<P, J> {
-    /// Goes on without faults until all is well, and accuses the members if that does not come.
+    /// Runs without faults until the liveness condition holds, or reports a violation of `ends`.
     pub fn settle(&mut self) {
         for me in 0..self.hosts.len() {
             self.perform(Decision::Start(me));
@@ -23,28 +23,30 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         self.perform(Decision::Calm);
         let mut chance = Random::new(self.seed, Stream::Workload);
         let part = P::patience(&self.plan).as_micros().div_ceil(PARTS).max(1);
-        for _ in 0..PATIENCES * PARTS {
+        for _ in 0..RECOVERY_TIMEOUTS * PARTS {
             if self.court.breach.is_some() || self.is_well() {
                 return;
             }
             if let Some((me, wish)) = self.judge.wish(&self.group(), &mut chance) {
                 self.perform(Decision::Ask(me, wish));
             }
-            self.bring_all(&mut chance);
+            self.complete_all(&mut chance);
             for me in 0..self.hosts.len() {
                 if self.has_stopped(me) {
                     self.perform(Decision::Crash(me, usize::MAX));
                     self.perform(Decision::Start(me));
                 }
             }
-            self.pass_by(part);
+            self.run_for(part);
         }
-        let words = || format!("no recovery within {PATIENCES} timeouts after the last fault");
+        let words =
+            || format!("no recovery within {RECOVERY_TIMEOUTS} timeouts after the last fault");
         self.court.must(ENDS.name, false, words);
     }
 
-    /// What is under way comes to its end. Who comes first is drawn: whoever always comes last may wait for ever.
-    fn bring_all(&mut self, chance: &mut Random) {
+    /// Delivers all packets and completes all writes. The first packet is chosen at random, because
+    /// a node that always comes last could starve.
+    fn complete_all(&mut self, chance: &mut Random) {
         let mut packets = self.packets.in_order();
         let first = chance.index(packets.len());
         packets.rotate_left(first);
@@ -61,8 +63,8 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         }
     }
 
-    /// Time passes, and timers end.
-    fn pass_by(&mut self, micros: u64) {
+    /// Advances time and fires the timers that become due.
+    fn run_for(&mut self, micros: u64) {
         let until = Moment::from_micros(self.now.as_micros() + micros);
         for _ in 0..WAKES_MAX {
             let members = 0..self.hosts.len();
@@ -76,7 +78,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             self.perform(Decision::Wake(me));
         }
         for me in 0..self.hosts.len() {
-            // Without time any timer may end now.
+            // In a timeless run, any timer may fire now.
             if self.deadline(me).is_none() {
                 self.perform(Decision::Wake(me));
             }
