@@ -57,6 +57,7 @@ pub struct Names {
 impl InMemory for Names {
     type Command = Command;
     type Answer = Result<Answer>;
+    const VERSION: u8 = 1;
 
     fn apply(&mut self, command: Command, context: &Context) -> Result<Answer> {
         let time = context.time.duration_since(std::time::UNIX_EPOCH);

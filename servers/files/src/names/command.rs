@@ -1,4 +1,8 @@
 //! The commands of the log, and their answers.
+//!
+//! Servers of different releases apply the same log, so a released command never changes its
+//! effect. New behaviour is a new last variant, whose `version` keeps it out of the log until
+//! every server that holds the names can apply it.
 
 use std::time::Duration;
 
@@ -31,6 +35,16 @@ pub enum Command {
     },
     /// The names come from a backup. Shifts go on `gap` above the backup's and above `seen`.
     Restored { seen: ShiftId, gap: u64 },
+}
+
+impl Command {
+    /// The first version of the names that can apply it.
+    pub fn version(&self) -> u8 {
+        match self {
+            Self::Join(_) | Self::Open(_) | Self::Renew { .. } | Self::Restored { .. } => 0,
+            Self::Change { change, .. } => change.version(),
+        }
+    }
 }
 
 /// Chunks that were stored in the shift of the command.
@@ -104,6 +118,37 @@ pub enum Change {
     Scrubbed(u64),
     AllowDeletion,
     Key(String, Option<AccessKey>),
+}
+
+impl Change {
+    fn version(&self) -> u8 {
+        let is_original = matches!(
+            self,
+            Self::CreateBucket(_)
+                | Self::DeleteBucket(_)
+                | Self::Put { .. }
+                | Self::Touch { .. }
+                | Self::Delete { .. }
+                | Self::Begin { .. }
+                | Self::Part { .. }
+                | Self::Complete(_)
+                | Self::Abort { .. }
+                | Self::Undelete { .. }
+                | Self::Purge
+                | Self::Expire(_)
+                | Self::Copied(_)
+                | Self::Swept
+                | Self::Damaged(..)
+                | Self::Unlist(..)
+                | Self::Health(..)
+                | Self::Drain(_)
+                | Self::Scrub
+                | Self::Scrubbed(_)
+                | Self::AllowDeletion
+                | Self::Key(..)
+        );
+        u8::from(!is_original)
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

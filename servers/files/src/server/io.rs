@@ -75,15 +75,40 @@ impl Io {
             .map_err(Error::unavailable)
     }
 
+    /// Fails unless every server that holds the names runs this version of them. A cluster commits
+    /// its version shortly after it starts, so this waits a little.
+    pub(crate) async fn require_version(&self, version: u8) -> Result<()> {
+        if version == 0 {
+            return Ok(());
+        }
+        let raft = self.member()?;
+        let reached = async {
+            let mut status = raft.status();
+            while status.common_version < version {
+                status = raft.changed(&status).await.map_err(Error::unavailable)?;
+            }
+            Ok(())
+        };
+        let Ok(reached) = tokio::time::timeout(NAMES_TIMEOUT / 2, reached).await else {
+            // Without a majority the version is not known, and the caller should try again.
+            raft.read(|_| ()).await.map_err(Error::unavailable)?;
+            let why =
+                "first upgrade every server that holds the names, or drain those that are lost";
+            return (raft.status().common_version >= version)
+                .then_some(())
+                .ok_or_else(|| Error::Refused(why.into()));
+        };
+        reached
+    }
+
     /// Answers a request without the help of another server's port for chunks.
     pub(crate) async fn answer(&self, request: Request, data: Bytes) -> Result<(Reply, Bytes)> {
         let reply = match request {
-            Request::Execute(command) => Reply::Answer(
-                self.member()?
-                    .execute(&command)
-                    .await
-                    .map_err(Error::unavailable)??,
-            ),
+            Request::Execute(command) => {
+                self.require_version(command.version()).await?;
+                let answer = self.member()?.execute(&command).await;
+                Reply::Answer(answer.map_err(Error::unavailable)??)
+            }
             Request::Query(query) => {
                 let found = self.member()?.read(move |names| names.query(&query));
                 Reply::Found(found.await.map_err(Error::unavailable)??)
