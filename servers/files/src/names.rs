@@ -143,7 +143,11 @@ impl Names {
 
     fn change(&mut self, sender: ServerId, shift: ShiftId, change: Change) -> Result<Answer> {
         match change {
-            Change::CreateBucket(bucket) => self.create_bucket(bucket)?,
+            Change::CreateBucket(bucket) => self.create_bucket(bucket, None)?,
+            Change::CreateBucketIn(bucket, location) => {
+                self.create_bucket(bucket, Some(location))?
+            }
+            Change::Configure(bucket, setting, value) => self.configure(&bucket, setting, value)?,
             Change::DeleteBucket(bucket) => self.delete_bucket(&bucket)?,
             Change::Put {
                 name,
@@ -160,7 +164,12 @@ impl Names {
                 index,
                 headers,
             } => return self.touch(name, index, headers),
-            Change::Delete { bucket, keys } => return self.delete(&bucket, keys),
+            Change::Tag(name, tags) => return self.tag(name, tags),
+            Change::Delete { bucket, keys } => {
+                let keys = keys.into_iter().map(|it| (it.0, it.1, Expected::default()));
+                return self.delete(&bucket, keys.collect());
+            }
+            Change::DeleteExpected { bucket, keys } => return self.delete(&bucket, keys),
             Change::Begin {
                 name,
                 headers,

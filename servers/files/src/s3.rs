@@ -4,10 +4,12 @@ mod access;
 mod attributes;
 mod bodies;
 mod checksums;
+mod cors;
 mod gate;
 mod headers;
 mod lists;
 mod objects;
+mod tags;
 mod uploads;
 
 use std::sync::Arc;
@@ -44,6 +46,9 @@ operations! {
     attributes::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
     attributes::put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput;
     attributes::put_object_acl(PutObjectAclInput) -> PutObjectAclOutput;
+    cors::get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput;
+    cors::put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput;
+    cors::delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput;
     lists::create_bucket(CreateBucketInput) -> CreateBucketOutput;
     lists::head_bucket(HeadBucketInput) -> HeadBucketOutput;
     lists::delete_bucket(DeleteBucketInput) -> DeleteBucketOutput;
@@ -60,6 +65,12 @@ operations! {
     objects::copy_object(CopyObjectInput) -> CopyObjectOutput;
     objects::delete_object(DeleteObjectInput) -> DeleteObjectOutput;
     objects::delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput;
+    tags::get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput;
+    tags::put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput;
+    tags::delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput;
+    tags::get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput;
+    tags::put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput;
+    tags::delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput;
     uploads::create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput;
     uploads::upload_part(UploadPartInput) -> UploadPartOutput;
     uploads::upload_part_copy(UploadPartCopyInput) -> UploadPartCopyOutput;

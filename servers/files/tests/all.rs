@@ -7,6 +7,7 @@ mod model;
 mod names;
 mod operations;
 mod protocol;
+mod settings;
 mod simulation;
 mod support;
 

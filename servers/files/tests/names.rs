@@ -23,7 +23,7 @@ pub(crate) fn apply(names: &mut Names, command: Command) -> Result<Answer> {
     names.apply(command, &Context::new(index, Duration::from_secs(index)))
 }
 
-fn change(names: &mut Names, change: Change) -> Result<Answer> {
+pub(crate) fn change(names: &mut Names, change: Change) -> Result<Answer> {
     let number = names.view.index;
     apply(
         names,

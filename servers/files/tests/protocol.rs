@@ -150,7 +150,6 @@ async fn what_is_not_implemented_is_refused_and_changes_nothing() -> Result<()> 
         ("x-amz-acl", "public-read"),
         ("x-amz-server-side-encryption", "AES256"),
         ("x-amz-object-lock-mode", "COMPLIANCE"),
-        ("x-amz-tagging", "a=b"),
         ("x-amz-storage-class", "GLACIER"),
         ("x-amz-checksum-sha512", "AAAA"),
         ("content-range", "bytes 0-2/4"),
@@ -164,7 +163,7 @@ async fn what_is_not_implemented_is_refused_and_changes_nothing() -> Result<()> 
         "PUT /bucket/a?renameObject",
         "PUT /bucket/a?partNumber=1",
         "DELETE /bucket/a?versionId=7",
-        "DELETE /bucket/a?tagging",
+        "DELETE /bucket/a?cors",
         "PUT /bucket?policy",
         "GET /bucket?lifecycle",
     ] {

@@ -9,7 +9,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AccessKey, Algorithm, Checksum, Chunk, Content, Headers, Health, Name, Profile, Scope,
+    AccessKey, Algorithm, Checksum, Chunk, Content, Headers, Health, Name, Profile, Scope, Setting,
+    TAGS,
 };
 use crate::chunk::{ChunkId, FileId, ServerId, ShiftId};
 use crate::{Error, Result};
@@ -118,10 +119,28 @@ pub enum Change {
     Scrubbed(u64),
     AllowDeletion,
     Key(String, Option<AccessKey>),
+    /// Replaces or removes the tags of an object.
+    Tag(Name, Option<String>),
+    /// Replaces or removes a setting of a bucket.
+    Configure(String, Setting, Option<String>),
+    /// Like `CreateBucket`, with a location. A bucket that exists keeps its own.
+    CreateBucketIn(String, String),
+    /// Like `Delete`, with more conditions.
+    DeleteExpected {
+        bucket: String,
+        keys: Vec<(String, Condition, Expected)>,
+    },
 }
 
 impl Change {
     fn version(&self) -> u8 {
+        // A server of version 0 would send the tags to readers, and drop them in some copies.
+        if let Self::Put { headers, .. } | Self::Touch { headers, .. } | Self::Begin { headers, .. } =
+            self
+            && headers.iter().any(|it| it.0 == TAGS)
+        {
+            return 1;
+        }
         let is_original = matches!(
             self,
             Self::CreateBucket(_)
@@ -208,6 +227,24 @@ impl Condition {
             true => Ok(()),
             false => Err(Error::PreconditionFailed),
         }
+    }
+}
+
+/// What a delete may demand of an object, beside its ETag.
+#[derive(Clone, Copy, Default, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Expected {
+    pub size: Option<i64>,
+    /// In whole seconds since 1970, as clients see it.
+    pub modified: Option<i64>,
+}
+
+impl Expected {
+    pub(super) fn check(self, found: &Content) -> Result<()> {
+        let holds =
+            |expected: Option<i64>, found| expected.is_none_or(|it| u64::try_from(it) == Ok(found));
+        (holds(self.size, found.size) && holds(self.modified, found.modified / 1000))
+            .then_some(())
+            .ok_or(Error::PreconditionFailed)
     }
 }
 

@@ -11,8 +11,11 @@ use super::{Answer, Map};
 use crate::Result;
 use crate::chunk::{ChunkId, File, FileId, ServerId, ShiftId};
 
-/// Content headers and `x-amz-meta-*`, with names in lower case.
+/// Content headers, `x-amz-meta-*` and [`TAGS`], with names in lower case.
 pub type Headers = Vec<(String, String)>;
+
+/// The header that holds an object's tags. Responses leave it out.
+pub const TAGS: &str = "x-amz-tagging";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Algorithm {
@@ -36,7 +39,7 @@ pub struct Content {
     /// With their lengths.
     pub chunks: Vec<(ChunkId, u32)>,
     pub modified: u64,
-    /// The index of the command that wrote it.
+    /// The index of the command that wrote it, or last changed its tags.
     pub index: u64,
 }
 
@@ -62,6 +65,19 @@ pub struct Bucket {
     pub objects: Map<String, Arc<Object>>,
     /// For each key, the ids of its uploads and when they began.
     pub uploads: Map<String, Map<u64, u64>>,
+    #[serde(default)]
+    pub settings: BTreeMap<Setting, String>,
+}
+
+/// What a bucket can be given. The values are texts in the syntax of S3.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum Setting {
+    /// The name of a region. It has no effect on where data is.
+    Location,
+    /// A query string.
+    Tags,
+    /// The XML of a `CORSConfiguration`.
+    Cors,
 }
 
 /// How the checksum of an object follows from those of its parts.

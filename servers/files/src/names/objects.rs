@@ -1,11 +1,17 @@
 //! Commands about buckets, objects, uploads and the trash. Each checks first and changes afterwards.
+//!
+//! Every listed chunk belongs to exactly one object, part or entry of the trash, so chunks need no
+//! count of references. A copy writes new ones. An append, a completion and an undelete move them.
+//! A replaced or deleted object goes to the trash whole, and repair treats its chunks like any
+//! others. Chunks are unlisted only when their part or entry of the trash ends; garbage collection
+//! then finds their files. Headers and tags change in place, and their old values are not kept.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::{
-    Algorithm, Answer, Bucket, Completion, Condition, Content, Headers, Map, Name, Names, Object,
-    PARTS_MAX, Scope, Trashed, Upload, Written, refused,
+    Algorithm, Answer, Bucket, Completion, Condition, Content, Expected, Headers, Map, Name, Names,
+    Object, PARTS_MAX, Scope, Setting, TAGS, Trashed, Upload, Written, refused,
 };
 use crate::chunk::ShiftId;
 use crate::{Error, Result};
@@ -39,7 +45,7 @@ impl Names {
         condition.check(self.object(name)?.map(|it| &it.content))
     }
 
-    pub(super) fn create_bucket(&mut self, name: String) -> Result<()> {
+    pub(super) fn create_bucket(&mut self, name: String, location: Option<String>) -> Result<()> {
         if !self.buckets.contains_key(&name) {
             if self.buckets.size() >= BUCKETS_MAX {
                 return refused(format!("a cluster has at most {BUCKETS_MAX} buckets"));
@@ -48,10 +54,26 @@ impl Names {
                 name,
                 Bucket {
                     created: self.time,
+                    settings: location
+                        .map(|it| (Setting::Location, it))
+                        .into_iter()
+                        .collect(),
                     ..Bucket::default()
                 },
             );
         }
+        Ok(())
+    }
+
+    pub(super) fn configure(
+        &mut self,
+        bucket: &str,
+        setting: Setting,
+        value: Option<String>,
+    ) -> Result<()> {
+        let settings = &mut self.bucket_mut(bucket)?.settings;
+        settings.remove(&setting);
+        settings.extend(value.map(|it| (setting, it)));
         Ok(())
     }
 
@@ -125,7 +147,7 @@ impl Names {
                         && (it.0 != "content-type" || !it.1.ends_with("/octet-stream"))
                 }) =>
             {
-                refused("an append cannot change the metadata or content headers")
+                refused("an append cannot change the metadata, tags or content headers")
             }
             (Some(_), Some(old)) => {
                 let object = appended(Object::clone(old), self.list_chunks(shift, written)?);
@@ -145,19 +167,29 @@ impl Names {
         self.set(name, object)
     }
 
+    /// The ETag and the time stay. The new index fails a `Touch` that has read the old tags.
+    pub(super) fn tag(&mut self, name: Name, tags: Option<String>) -> Result<Answer> {
+        let mut object = Object::clone(self.object(&name)?.ok_or(Error::NoSuchKey)?);
+        object.headers.retain(|it| it.0 != TAGS);
+        object.headers.extend(tags.map(|it| (TAGS.to_owned(), it)));
+        object.content.index = self.view.index;
+        self.set(name, object)
+    }
+
     pub(super) fn delete(
         &mut self,
         bucket: &str,
-        keys: Vec<(String, Condition)>,
+        keys: Vec<(String, Condition, Expected)>,
     ) -> Result<Answer> {
         self.bucket(bucket)?;
-        let delete = |(key, condition)| {
+        let delete = |(key, condition, expected): (_, Condition, Expected)| {
             let name = Name {
                 bucket: bucket.to_owned(),
                 key,
             };
-            if self.object(&name)?.is_some() {
-                self.check(&name, &condition)?;
+            if let Some(object) = self.object(&name)? {
+                condition.check(Some(&object.content))?;
+                expected.check(&object.content)?;
             }
             self.discard(&name)
         };

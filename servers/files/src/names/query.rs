@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{COPIES, Chunk, Map, Name, Names, Object, Summary, Upload, View};
+use super::{COPIES, Chunk, Map, Name, Names, Object, Setting, Summary, Upload, View};
 use crate::chunk::{ChunkId, File, FileId, ServerId};
 use crate::plan::live_copies;
 use crate::{Error, Result};
@@ -29,6 +29,8 @@ pub enum Query {
     Held(ServerId, ChunkId),
     /// Which of the files on a server are not needed.
     Sweep(ServerId, Vec<FileId>),
+    /// A setting of a bucket.
+    Setting(String, Setting),
 }
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
@@ -74,6 +76,7 @@ pub enum Found {
     /// With the chunk after which to go on.
     Held((Vec<File>, Option<ChunkId>)),
     Sweep(Sweep),
+    Setting(Option<String>),
 }
 
 /// How many chunks a reader locates at a time.
@@ -89,6 +92,9 @@ impl Names {
                     .map(|(name, it)| (name.clone(), it.created))
                     .collect(),
             ),
+            Query::Setting(bucket, setting) => {
+                Found::Setting(self.bucket(bucket)?.settings.get(setting).cloned())
+            }
             Query::Object(name) => {
                 let object = self.object(name)?.ok_or(Error::NoSuchKey)?;
                 let located = self.locate(object.content.chunks.iter().map(|it| it.0));

@@ -17,21 +17,23 @@ const PRESIGNED_SECONDS_MAX: u64 = 7 * 86_400;
 /// The names that a query may have, in lower case. `s3s` would ignore others, and take
 /// `PUT ?renameObject` for a put.
 const PARAMETERS: &str = "acl attributes \
-    awsaccesskeyid continuation-token delete delimiter encoding-type expires \
+    awsaccesskeyid continuation-token cors delete delimiter encoding-type expires \
     fetch-owner key-marker list-type location marker max-buckets max-keys max-parts max-uploads \
     part-number-marker partnumber prefix response-cache-control response-content-disposition \
     response-content-encoding response-content-language response-content-type response-expires \
-    signature start-after upload-id-marker uploadid uploads version-id-marker versioning versions \
+    signature start-after tagging upload-id-marker uploadid uploads version-id-marker versioning versions \
     x-amz-algorithm x-amz-checksum-mode x-amz-content-sha256 x-amz-credential x-amz-date \
     x-amz-expires x-amz-signature x-amz-signedheaders x-id";
 
 /// With one of these, a request is not about the plain object or bucket.
-const SUBRESOURCES: [&str; 9] = [
+const SUBRESOURCES: [&str; 11] = [
     "acl",
     "attributes",
+    "cors",
     "delete",
     "location",
     "partnumber",
+    "tagging",
     "uploadid",
     "uploads",
     "versioning",
@@ -200,6 +202,11 @@ fn is_supported(operation: &str, header: &str, value: &[u8]) -> bool {
         "storage-class" => value == b"STANDARD",
         "bucket-object-lock-enabled" => value.eq_ignore_ascii_case(b"false"),
         "metadata-directive" | "tagging-directive" => matches!(value, b"COPY" | b"REPLACE"),
+        "tagging" => matches!(
+            operation,
+            "PutObject" | "CopyObject" | "CreateMultipartUpload"
+        ),
+        "if-match-size" | "if-match-last-modified-time" => operation == "DeleteObject",
         "write-offset-bytes" => operation == "PutObject",
         "object-attributes" | "max-parts" | "part-number-marker" => {
             operation == "GetObjectAttributes"

@@ -7,6 +7,7 @@ use s3s::checksum::ChecksumHasher;
 use s3s::crypto::{Checksum as _, Md5};
 use s3s::{S3Request, S3Result, TrailingHeaders, s3_error};
 
+use super::gate::Intake;
 use super::headers::{set, text};
 use super::unsupported;
 use crate::client::hex;
@@ -111,6 +112,13 @@ pub(super) fn by_header(header: &str) -> Option<Algorithm> {
             .to_ascii_lowercase()
             .strip_prefix("x-amz-checksum-")?,
     )
+}
+
+/// The XML of a request, after comparing its checksums.
+pub(super) fn document<T>(request: &S3Request<T>) -> S3Result<Vec<u8>> {
+    let (claims, document) = (Claims::of(request)?, Intake::document(request)?);
+    claims.check(&Hashes::new(claims.algorithm).with(&document).finish())?;
+    Ok(document)
 }
 
 /// What a request says of its body.

@@ -15,7 +15,8 @@ use s3s::{Body, S3Error, S3Request, S3Result, StdError, s3_error};
 use tokio::sync::Notify;
 use tokio::time::{Sleep, sleep};
 
-use super::headers::text;
+use super::cors::{self, CrossOrigin};
+use super::headers::{parameters, text};
 use super::{Api, unsupported};
 use crate::lock;
 use crate::server::Node;
@@ -60,7 +61,7 @@ struct Held {
     permit: Option<Permit>,
     /// What the permit of the write covers.
     credit: usize,
-    /// The body of a POST, for its checksum.
+    /// The XML of a request, for its checksum.
     document: Option<Vec<Bytes>>,
     /// `s3s` would report it as an internal error.
     failure: Option<S3Error>,
@@ -87,7 +88,7 @@ impl Intake {
         lock(&self.0).credit = bytes;
     }
 
-    /// The XML of a POST. `s3s` drops CDATA, and would delete `a` in place of `a<![CDATA[b]]>`.
+    /// The XML of a request. `s3s` drops CDATA, and would delete `a` in place of `a<![CDATA[b]]>`.
     pub(super) fn document<T>(request: &S3Request<T>) -> S3Result<Vec<u8>> {
         let pieces = request
             .extensions
@@ -209,15 +210,20 @@ impl Gate {
             request.uri().clone(),
         );
         lock(&intake.0).has_ended = request.body().is_end_stream();
-        let mut response = self
-            .call(request, &intake)
-            .await
+        let bucket = uri.path().split('/').nth(1).unwrap_or_default();
+        let mut asked = CrossOrigin::of(&request, bucket);
+        let response = match method {
+            Method::OPTIONS => cors::preflight(&self.node, asked.take()).await,
+            _ => self.call(request, &intake).await,
+        };
+        let mut response = response
             .or_else(S3Error::to_http_response)
             .unwrap_or_else(|_| {
                 let mut response = Response::default();
                 *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
                 response
             });
+        cors::expose(&self.node, asked, response.headers_mut()).await;
         if response.status() == StatusCode::OK && response.headers().contains_key(CONTENT_RANGE) {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
@@ -253,6 +259,9 @@ impl Gate {
             if request.headers().get_all(CONTENT_TYPE).iter().any(is_form) {
                 return Err(unsupported("an upload from an HTML form"));
             }
+        }
+        let is_setting = |it: &(String, String)| it.0 == "cors" || it.0 == "tagging";
+        if method == Method::POST || parameters(request.uri()).iter().any(is_setting) {
             lock(&intake.0).document = Some(Vec::new());
         }
         check_names(request.uri().path())?;

@@ -5,8 +5,8 @@ use hyper::{HeaderMap, Uri};
 use s3s::dto::{Timestamp, TimestampFormat};
 use s3s::{S3Result, s3_error};
 
-use super::timestamp;
-use crate::names::{Condition, Content, Headers};
+use super::{tags, timestamp};
+use crate::names::{Condition, Content, Headers, TAGS};
 
 const CONTENT: [&str; 6] = [
     "cache-control",
@@ -26,17 +26,17 @@ pub(super) fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 }
 
 pub(super) fn parameters(uri: &Uri) -> Vec<(String, String)> {
+    pairs(uri.query().unwrap_or_default())
+}
+
+pub(super) fn pairs(query: &str) -> Vec<(String, String)> {
     let decode = |text: &str| {
         String::from_utf8_lossy(&urlencoding::decode_binary(
             text.replace('+', " ").as_bytes(),
         ))
         .into_owned()
     };
-    let pairs = uri
-        .query()
-        .unwrap_or_default()
-        .split('&')
-        .filter(|it| !it.is_empty());
+    let pairs = query.split('&').filter(|it| !it.is_empty());
     let pairs = pairs.map(|it| it.split_once('=').unwrap_or((it, "")));
     pairs
         .map(|(name, value)| (decode(name), decode(value)))
@@ -82,6 +82,7 @@ pub(super) fn kept(headers: &HeaderMap) -> S3Result<Headers> {
             kept.push((name.to_owned(), codings.join(",").trim().to_owned()));
         }
     }
+    kept.extend(tags::sent(headers)?);
     match user_bytes.max(content_bytes) <= METADATA_BYTES_MAX {
         true => Ok(kept),
         false => Err(s3_error!(
@@ -108,7 +109,14 @@ pub(super) fn of_object(content: &Content, kept: &Headers, uri: &Uri) -> S3Resul
     set(&mut headers, "etag", &format!("\"{}\"", content.etag))?;
     set(&mut headers, "last-modified", &http_date(content.modified))?;
     for (name, value) in kept {
-        set(&mut headers, name, value)?;
+        match name.as_str() {
+            TAGS => set(
+                &mut headers,
+                "x-amz-tagging-count",
+                &value.split('&').count().to_string(),
+            )?,
+            _ => set(&mut headers, name, value)?,
+        }
     }
     for (name, value) in parameters(uri) {
         if let Some(name) = name

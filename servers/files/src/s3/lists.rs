@@ -6,8 +6,9 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::uploads::{parse_id, show_id};
 use super::{Reply, access, etag, timestamp, unsupported};
+use crate::Error;
 use crate::client::encode_path;
-use crate::names::{Change, Found, Listing, PAGE_MAX, Page, Query, Summary};
+use crate::names::{Change, Found, Listing, PAGE_MAX, Page, Query, Setting, Summary};
 use crate::server::Node;
 use crate::wire::take;
 
@@ -38,16 +39,42 @@ pub(super) async fn check_bucket(node: &Node, bucket: &str) -> Reply<()> {
     Ok(S3Response::new(()))
 }
 
+pub(super) async fn setting(
+    node: &Node,
+    bucket: &str,
+    setting: Setting,
+) -> crate::Result<Option<String>> {
+    let query = Query::Setting(bucket.to_owned(), setting);
+    Ok(take!(Found::Setting, node.agent.query(query).await?))
+}
+
+pub(super) async fn configure<T: Default>(
+    node: &Node,
+    bucket: String,
+    setting: Setting,
+    value: Option<String>,
+) -> Reply<T> {
+    let change = Change::Configure(bucket, setting, value);
+    node.agent.change(change).await?;
+    Ok(S3Response::new(T::default()))
+}
+
+/// The location that a new bucket keeps. Clients sign with it, so it must be a region's name.
+/// S3 shows us-east-1 as no location.
+fn region(constraint: dto::BucketLocationConstraint) -> Option<String> {
+    let name = constraint.as_str();
+    let is_region = name.len() < 64 && name.parse::<s3s::region::Region>().is_ok();
+    (is_region && name != "us-east-1").then(|| name.to_owned())
+}
+
 /// As in the region us-east-1, creating a bucket again succeeds. Every region means this cluster.
 pub(super) async fn create_bucket(
     node: &Node,
     request: S3Request<dto::CreateBucketInput>,
 ) -> Reply<dto::CreateBucketOutput> {
     let input = request.input;
-    if input
-        .create_bucket_configuration
-        .is_some_and(|it| it.bucket.is_some() || it.location.is_some())
-    {
+    let configuration = input.create_bucket_configuration.unwrap_or_default();
+    if configuration.bucket.is_some() || configuration.location.is_some() {
         return Err(unsupported("a directory bucket"));
     }
     if input.bucket.contains(".-") || input.bucket.contains("-.") {
@@ -57,9 +84,19 @@ pub(super) async fn create_bucket(
         ));
     }
     let location = Some(format!("/{}", input.bucket));
-    node.agent
-        .change(Change::CreateBucket(input.bucket))
-        .await?;
+    let plain = Change::CreateBucket(input.bucket.clone());
+    match configuration.location_constraint.and_then(region) {
+        None => node.agent.change(plain).await?,
+        Some(region) => match node
+            .agent
+            .change(Change::CreateBucketIn(input.bucket, region))
+            .await
+        {
+            // During an upgrade the location is dropped, as the older servers do.
+            Err(Error::Refused(_)) => node.agent.change(plain).await?,
+            answer => answer?,
+        },
+    };
     Ok(S3Response::new(dto::CreateBucketOutput { location }))
 }
 
@@ -86,9 +123,10 @@ pub(super) async fn get_bucket_location(
     node: &Node,
     request: S3Request<dto::GetBucketLocationInput>,
 ) -> Reply<dto::GetBucketLocationOutput> {
-    Ok(check_bucket(node, &request.input.bucket)
-        .await?
-        .map_output(|()| Default::default()))
+    let location = setting(node, &request.input.bucket, Setting::Location).await?;
+    Ok(S3Response::new(dto::GetBucketLocationOutput {
+        location_constraint: location.map(Into::into),
+    }))
 }
 
 pub(super) async fn get_bucket_versioning(

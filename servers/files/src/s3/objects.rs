@@ -1,20 +1,24 @@
 //! Put, append, get, head, copy and delete.
+//!
+//! A write stores its chunks first, and holds the lease of their shift until one command has
+//! checked its conditions and published them. Until then no reader sees them, repair ignores them,
+//! and garbage collection spares them. A read or a copy uses the chunks of the one version that it
+//! found. If that version leaves the trash meanwhile, the request fails, and never mixes versions.
 
 use std::sync::Arc;
 
 use hyper::HeaderMap;
-use s3s::dto::{self, CopySource, Range};
+use s3s::dto::{self, CopySource, Range, TimestampFormat};
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::bodies::{self, SMALL_BYTES, Source};
-use super::checksums::{Claims, Hashes, fields, fill};
-use super::gate::Intake;
+use super::checksums::{self, Claims, fields, fill};
 use super::headers::{self, condition, http_date, is_wanted, set, text};
-use super::{Reply, access, etag, lists, name, timestamp, unsupported};
+use super::{Reply, access, etag, lists, name, tags, timestamp, unsupported};
 use crate::Error;
 use crate::agent::Reader;
 use crate::names::{
-    Answer, Change, Checksum, Condition, Found, Located, Name, Object, Query, Scope,
+    Answer, Change, Checksum, Condition, Expected, Found, Located, Name, Object, Query, Scope, TAGS,
 };
 use crate::server::Node;
 use crate::wire::take;
@@ -214,11 +218,16 @@ pub(super) async fn copy_object(
         condition(&request.headers, ""),
     );
     let replaces = text(&request.headers, "x-amz-metadata-directive") == Some("REPLACE");
-    let headers = if replaces {
+    let mut headers = if replaces {
         headers::kept(&request.headers)?
     } else {
         object.headers.clone()
     };
+    headers.retain(|it| it.0 != TAGS);
+    headers.extend(match text(&request.headers, "x-amz-tagging-directive") {
+        Some("REPLACE") => tags::sent(&request.headers)?,
+        _ => tags::stored(&object.headers).cloned(),
+    });
     let (algorithm, mut result) = (
         Claims::of(&request)?.algorithm,
         dto::CopyObjectResult::default(),
@@ -274,20 +283,42 @@ pub(super) async fn copy_object(
     }))
 }
 
+fn expected(size: Option<i64>, modified: Option<dto::Timestamp>) -> S3Result<Expected> {
+    let seconds = |time: dto::Timestamp| {
+        let mut text = Vec::new();
+        time.format(TimestampFormat::EpochSeconds, &mut text).ok()?;
+        str::from_utf8(&text).ok()?.parse().ok()
+    };
+    let wrong = || s3_error!(InvalidArgument, "give the time as in Last-Modified");
+    let modified = modified
+        .map(|it| seconds(it).ok_or_else(wrong))
+        .transpose()?;
+    Ok(Expected { size, modified })
+}
+
+/// Without a size or a time, it sends the command that servers of every version know.
+async fn delete(
+    node: &Node,
+    bucket: String,
+    keys: Vec<(String, Condition, Expected)>,
+) -> S3Result<Vec<crate::Result<()>>> {
+    let change = if keys.iter().all(|it| it.2 == Expected::default()) {
+        let keys = keys.into_iter().map(|it| (it.0, it.1)).collect();
+        Change::Delete { bucket, keys }
+    } else {
+        Change::DeleteExpected { bucket, keys }
+    };
+    Ok(take!(Answer::Deleted, node.agent.change(change).await?))
+}
+
 pub(super) async fn delete_object(
     node: &Node,
     request: S3Request<dto::DeleteObjectInput>,
 ) -> Reply<dto::DeleteObjectOutput> {
-    let (bucket, keys) = (
-        request.input.bucket,
-        vec![(request.input.key, condition(&request.headers, ""))],
-    );
-    take!(
-        Answer::Deleted,
-        node.agent.change(Change::Delete { bucket, keys }).await?
-    )
-    .pop()
-    .transpose()?;
+    let input = request.input;
+    let expected = expected(input.if_match_size, input.if_match_last_modified_time)?;
+    let keys = vec![(input.key, condition(&request.headers, ""), expected)];
+    delete(node, input.bucket, keys).await?.pop().transpose()?;
     Ok(S3Response::new(Default::default()))
 }
 
@@ -295,8 +326,7 @@ pub(super) async fn delete_objects(
     node: &Node,
     request: S3Request<dto::DeleteObjectsInput>,
 ) -> Reply<dto::DeleteObjectsOutput> {
-    let (claims, document) = (Claims::of(&request)?, Intake::document(&request)?);
-    claims.check(&Hashes::new(claims.algorithm).with(&document).finish())?;
+    checksums::document(&request)?;
     let dto::Delete { objects, quiet } = request.input.delete;
     if !(1..=DELETED_MAX).contains(&objects.len()) || objects.iter().any(|it| it.key.is_empty()) {
         return Err(s3_error!(
@@ -305,11 +335,8 @@ pub(super) async fn delete_objects(
         ));
     }
     for object in &objects {
-        if object.version_id.as_ref().is_some_and(|it| it != "null")
-            || object.size.is_some()
-            || object.last_modified_time.is_some()
-        {
-            return Err(unsupported("a delete by version, size or time"));
+        if object.version_id.as_ref().is_some_and(|it| it != "null") {
+            return Err(unsupported("a delete by version"));
         }
         if !s3s::path::check_key(&object.key) {
             return Err(s3_error!(KeyTooLongError, "a key has at most 1,024 bytes"));
@@ -319,22 +346,16 @@ pub(super) async fn delete_objects(
     for batch in objects.chunks(DELETED_PER_COMMAND) {
         let keys = batch.iter().map(|it| {
             let matches = it.e_tag.as_ref().map(|it| it.value().to_owned());
-            (
-                it.key.clone(),
-                Condition {
-                    matches,
-                    none_matches: None,
-                },
-            )
+            let condition = Condition {
+                matches,
+                none_matches: None,
+            };
+            let expected = expected(it.size, it.last_modified_time.clone())?;
+            Ok((it.key.clone(), condition, expected))
         });
-        let delete = Change::Delete {
-            bucket: request.input.bucket.clone(),
-            keys: keys.collect(),
-        };
-        for (object, result) in batch
-            .iter()
-            .zip(take!(Answer::Deleted, node.agent.change(delete).await?))
-        {
+        let keys = keys.collect::<S3Result<_>>()?;
+        let results = delete(node, request.input.bucket.clone(), keys).await?;
+        for (object, result) in batch.iter().zip(results) {
             let (key, version_id) = (
                 super::uploads::in_xml(object.key.clone()),
                 object.version_id.clone(),

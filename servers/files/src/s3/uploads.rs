@@ -1,4 +1,8 @@
 //! Uploads in parts.
+//!
+//! A part's chunks are listed as soon as it is stored, so they are repaired like an object's and
+//! outlive their shift. A completion moves them into the object without copying. It names the
+//! newest part that it has compared, so a part that is replaced meanwhile is never published.
 
 use std::sync::Arc;
 
