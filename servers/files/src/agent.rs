@@ -15,7 +15,7 @@ use futures::future::{BoxFuture, Either, select};
 use crate::chunk::{ChunkId, File, FileId, ServerId};
 use crate::names::{Answer, Change, Command, Found, Query, View};
 use crate::wire::{Reply, Request, take};
-use crate::{Result, lock};
+use crate::{Error, Result, lock};
 pub use read::{Reader, SEGMENT_BYTES};
 pub use shift::Lease;
 
@@ -112,20 +112,30 @@ impl Agent {
     }
 
     /// Returns those of this server's files that are to be deleted. One whose chunk lacks copies
-    /// is stored and listed again instead.
+    /// is listed instead: in place after a restore, and otherwise as a new file of an open shift.
+    ///
+    /// After a restore it fails if an intact file may be left unlisted, so the sweep does not count.
     pub async fn sweep(&self, files: Vec<FileId>) -> Result<Vec<FileId>> {
         let sweep = take!(
             Found::Sweep,
             self.query(Query::Sweep(self.id, files)).await?
         );
+        let is_restored = !sweep.strays.is_empty() && self.refresh().await?.is_restored;
+        let (mut intact, mut result) = (Vec::new(), Ok(sweep.garbage));
         for file in sweep.strays {
             let read = Request::Read(file, 0..file.len as usize);
-            if let Ok((_, data)) = self.host.call(self.id, read, Bytes::new()).await {
+            match self.host.call(self.id, read, Bytes::new()).await {
+                Ok(_) if is_restored => intact.push(file.id),
                 // The file stays for the next sweep. On a full disk the garbage has to go first.
-                let _ = self.keep(file, data).await;
+                Ok((_, data)) => drop(self.keep(file, data).await),
+                Err(error) if is_restored && error != Error::Damaged => result = Err(error),
+                Err(_) => {}
             }
         }
-        Ok(sweep.garbage)
+        if !intact.is_empty() {
+            self.change(Change::Adopt(intact)).await?;
+        }
+        result
     }
 
     async fn unless_slow<T>(&self, work: impl Future<Output = T>) -> Option<T> {

@@ -10,7 +10,9 @@ macro_rules! say {
 
 mod bench;
 mod demo;
+mod keys;
 mod operate;
+mod recover;
 mod setup;
 
 use std::io::{self, IsTerminal as _};
@@ -44,7 +46,7 @@ enum Command {
     /// Show the servers, and how many chunks lack copies.
     Status(Remote<operate::Show>),
     /// Add, list and remove access keys.
-    Key(Remote<operate::Keys>),
+    Key(Remote<keys::Keys>),
     /// Move all copies away from a running or lost server, and remove it.
     Drain(Remote<operate::Drain>),
     /// Read every copy now, wait for the repairs, and fail if a chunk still lacks copies.
@@ -53,12 +55,16 @@ enum Command {
     Trash(Remote<operate::Trash>),
     /// Take an object out of the trash.
     Undelete(Remote<operate::Undelete>),
-    /// Empty the trash, for good.
+    /// Empty the trash, or erase one object from it, for good.
     Purge(Remote<operate::Purge>),
     /// Save the names and the access keys, but not the chunks, to a file.
     Backup(Remote<operate::Backup>),
-    /// Put a backup of the names into a stopped server.
-    Restore(setup::Restore),
+    /// After a majority is lost: start the cluster anew at one survivor, and print a new key.
+    Recover(recover::Recover),
+    /// Replace the names of a stopped server: by those of the others, or by a backup.
+    Restore(recover::Restore),
+    /// List all objects whose data is lost.
+    Lost(Endpoint),
     /// Store a folder in a local cluster, break the cluster, and compare every byte.
     Demo(demo::Demo),
     /// Measure one kind of request at any S3 server.
@@ -90,7 +96,7 @@ impl Endpoint {
         let variable =
             |name| Some(std::env::var(name).ok()?.trim().to_owned()).filter(|it| !it.is_empty());
         let key = variable("AWS_ACCESS_KEY_ID").zip(variable("AWS_SECRET_ACCESS_KEY"));
-        let (id, secret) = key.context("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to the key that `files init` has printed")?;
+        let (id, secret) = key.context("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to the key that `files init` has printed; if it is lost, run `files key add --admin --dir DIRECTORY` at a server")?;
         let endpoint = self.endpoint.or(variable("AWS_ENDPOINT_URL"));
         let authority = self.tls_ca.or(variable("AWS_CA_BUNDLE").map(PathBuf::from));
         Client::new(
@@ -107,13 +113,15 @@ async fn run(command: Command) -> Result<()> {
         Command::Join(it) => it.what.join(&it.at.client()?).await,
         Command::Serve(options) => server::serve(*options).await,
         Command::Status(it) => it.what.run(&it.at.client()?).await,
-        Command::Key(it) => it.what.run(&it.at.client()?).await,
+        Command::Key(it) => it.what.run(it.at).await,
         Command::Drain(it) => it.what.run(&it.at.client()?).await,
         Command::Check(at) => operate::check(&at.client()?).await,
         Command::Trash(it) => it.what.run(&it.at.client()?).await,
         Command::Undelete(it) => it.what.run(&it.at.client()?).await,
         Command::Purge(it) => it.what.run(&it.at.client()?).await,
         Command::Backup(it) => unless_interrupted(it.what.run(&it.at.client()?)).await,
+        Command::Recover(recover) => recover.run().await,
+        Command::Lost(at) => recover::lost(&at.client()?).await,
         Command::Restore(restore) => restore.run().await,
         Command::Demo(demo) => demo.run().await,
         Command::Bench(it) => it.what.run(&it.at.client()?).await,

@@ -144,13 +144,17 @@ impl Cluster {
     }
 
     pub fn serve(&mut self, id: ServerId) -> Result<()> {
+        self.serve_with(id, "")
+    }
+
+    pub fn serve_with(&mut self, id: ServerId, flags: &str) -> Result<()> {
         let server = self.servers.get_mut(&id).context("no such server")?;
         let log = fs::File::options()
             .create(true)
             .append(true)
             .open(server.directory.with_extension("log"))?;
         let line = format!(
-            "serve --exit-with-stdin --dir {id} --listen {} --metrics {} {}",
+            "serve --exit-with-stdin --dir {id} --listen {} --metrics {} {} {flags}",
             server.listen, server.metrics, self.flags
         );
         let mut command = Command::new(&self.program);

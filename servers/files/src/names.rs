@@ -11,6 +11,7 @@ mod copies;
 mod model;
 mod objects;
 mod query;
+mod recovery;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,6 +24,7 @@ use crate::{Error, Result};
 pub use command::*;
 pub use model::*;
 pub use query::*;
+pub use recovery::Recovery;
 
 pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
 
@@ -49,6 +51,12 @@ pub struct Names {
     /// How many copies were ever found missing or damaged.
     #[serde(default)]
     pub bad_copies: u64,
+    /// The id in the servers' directories. It is stored before a backup, and by a recovery.
+    #[serde(default)]
+    pub cluster: Option<u64>,
+    /// From a recovery until deletion is allowed: the servers that have not joined since.
+    #[serde(default)]
+    unheard: Option<BTreeSet<ServerId>>,
     /// The two times of the last command.
     time: u64,
     elapsed: Duration,
@@ -87,12 +95,8 @@ impl InMemory for Names {
             } => {
                 return self.change_once(shift, number, settled, change);
             }
-            Command::Restored { seen, gap } => {
-                self.shifts.clear();
-                self.last_shift = self.last_shift.max(seen).saturating_add(gap);
-                self.view.is_restored = true;
-                self.view.unswept = self.view.servers.keys().copied().collect();
-            }
+            Command::Restored { seen, gap } => self.note_restore(seen, gap),
+            Command::Recovered(recovery) => self.recover(recovery),
         }
         Ok(Answer::Done)
     }
@@ -216,6 +220,10 @@ impl Names {
             Change::Scrubbed(order) => self.server(sender)?.scrubbed = order,
             Change::AllowDeletion => self.allow_deletion()?,
             Change::Key(id, key) => self.set_key(id, key)?,
+            Change::Identify(cluster) => _ = self.cluster.get_or_insert(cluster),
+            Change::Adopt(files) => self.adopt(sender, &files)?,
+            Change::CancelDrain(server) => self.cancel_drain(server)?,
+            Change::PurgeKey(name) => return self.purge_key(name),
         }
         Ok(Answer::Done)
     }

@@ -77,7 +77,15 @@ pub fn plan(names: &Names) -> (Vec<Step>, Census) {
         census.by_copies[live] += 1;
         if let Some(step) = step(&names.view.servers, *id, chunk, live) {
             census.pending += 1;
-            if steps[live].len() < STEPS_MAX {
+            // After a restore, a server that still sweeps may have the chunk, or lack a listed copy.
+            let is_early = match step {
+                Step::Copy { to, .. } => names.view.is_sweeping(to),
+                Step::Unlist(..) => chunk
+                    .copies
+                    .iter()
+                    .any(|it| names.view.is_sweeping(it.server)),
+            };
+            if !is_early && steps[live].len() < STEPS_MAX {
                 steps[live].push(step);
             }
         }

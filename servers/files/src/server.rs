@@ -14,6 +14,7 @@ mod leader;
 mod metrics;
 mod network;
 pub(crate) mod options;
+mod rescue;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -33,7 +34,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::agent::{Agent, SEGMENT_BYTES};
 use crate::chunk::CHUNK_BYTES_MAX;
-use crate::names::{Names, View};
+use crate::names::{Names, Profile, View};
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
 use buffers::{Buffers, charged};
@@ -148,7 +149,7 @@ impl Node {
             if let Some(stop) = self.io.network.peers.stop() {
                 return stop.into();
             }
-            match self.io.raft.as_ref().and_then(|it| it.status().stop) {
+            match self.io.raft().and_then(|it| it.status().stop) {
                 None | Some(Stop::Removed) => sleep(TICK / 5).await,
                 Some(stop) => return stop.into(),
             }
@@ -180,7 +181,7 @@ fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<H
     }
     ensure!(
         path.join("identity").exists(),
-        "{} was lost, and no other server holds the names; run `files restore`",
+        "{} was lost, and no other server holds the names; run `files recover` with a backup",
         path.display()
     );
     Ok(Some(builder.bootstrap(&[(id, address)], Names::default())?))
@@ -193,6 +194,16 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         cluster,
         mut contacts,
     } = Directory::open(&options.dir)?;
+    if let Some((id, address)) = &options.contact {
+        match contacts.all.iter_mut().find(|it| it.id == *id) {
+            Some(known) => known.peer.clone_from(address),
+            None => contacts.all.push(Profile {
+                id: *id,
+                peer: address.clone(),
+                ..Profile::default()
+            }),
+        }
+    }
     let own = &mut contacts.own;
     ensure!(
         options.raft.is_none() || own.raft.is_some(),
@@ -231,7 +242,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     let buffers = Buffers::new();
     let io = Arc::new(Io {
         id,
-        raft: start_raft(&options, &contacts)?,
+        raft: Mutex::new(start_raft(&options, &contacts)?),
         disk: Disk::open(&options.dir, cluster)?,
         network: Network::new(peers, buffers.peers.clone())?,
         holders: Mutex::default(),
@@ -313,6 +324,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         ended = chores::run(&node, contacts) => ended,
         stop = node.serve_peers(listener) => Err(stop.into()),
         failure = node.failure() => Err(failure),
+        failure = rescue::run(&node) => Err(failure),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     };
@@ -320,12 +332,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
     if ended.is_ok() {
         let _ = timeout(DRAIN_TIMEOUT, front.closing.closed()).await;
     }
-    if let Some(raft) = node
-        .io
-        .raft
-        .as_ref()
-        .filter(|it| it.status().stop.is_none())
-    {
+    if let Some(raft) = node.io.raft().filter(|it| it.status().stop.is_none()) {
         node.attempt(
             "stop cleanly",
             raft.shutdown().await.map_err(Error::unavailable),

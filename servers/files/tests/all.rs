@@ -1,12 +1,15 @@
 //! All tests of files, in one program.
 
 mod clients;
+mod directories;
 mod faults;
 mod limits;
 mod model;
 mod names;
 mod operations;
 mod protocol;
+mod recovered_names;
+mod recovery;
 mod settings;
 mod simulation;
 mod support;

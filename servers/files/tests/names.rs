@@ -105,7 +105,7 @@ fn written(names: &Names, numbers: &[u64]) -> Written {
     }
 }
 
-fn put(names: &mut Names, key: &str, chunks: &[u64]) -> Result<Answer> {
+pub(crate) fn put(names: &mut Names, key: &str, chunks: &[u64]) -> Result<Answer> {
     let (written, condition) = (written(names, chunks), Condition::default());
     change(
         names,

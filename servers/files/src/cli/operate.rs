@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, ensure};
-use clap::{ArgGroup, Args, Subcommand};
+use clap::Args;
 use http_body_util::BodyExt as _;
 use indicatif::HumanBytes;
 use node_io::{Directory as _, Folder};
 use tokio::time::sleep;
 
 use super::progress;
-use crate::client::{Client, Key, iso_time};
-use crate::names::{AccessKey, COPIES, Condition, Name, Rights, Summary};
+use crate::client::{Client, iso_time};
+use crate::names::{COPIES, Condition, Name, Summary};
 use crate::{Order, Status};
 
 /// `check` stops waiting for repairs that make no progress for this long.
@@ -71,17 +71,7 @@ pub(super) fn show(status: &Status) -> Result<()> {
     say!(
         "chunks: {three} with three copies, {two} with two, {one} with one, {none} with none; {pending} to repair or move"
     );
-    for name in &status.unreadable {
-        say!("no good copy of a part of {} {:?}", name.bucket, name.key);
-    }
-    if none > 0 {
-        say!(
-            "Chunks without a copy may also belong to the trash or to uploads, and keep a drain from ending."
-        );
-        say!(
-            "If no server with them returns: delete those objects, abort the uploads, and run `files purge`."
-        );
-    }
+    super::recover::show_losses(status)?;
     let holders = status
         .servers
         .values()
@@ -169,11 +159,17 @@ pub(super) struct Drain {
     /// Wait until it is removed, and show the progress. Use the endpoint of another server.
     #[arg(long)]
     wait: bool,
+    /// Keep the server after all. If it has held the names, it gets them again.
+    #[arg(long, conflicts_with = "wait")]
+    cancel: bool,
 }
 
 impl Drain {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
         let id = self.server;
+        if self.cancel {
+            return client.order(&Order::CancelDrain(id)).await;
+        }
         client.order::<()>(&Order::Drain(id)).await?;
         say!("Server {id} is removed once three other servers have each of its chunks.");
         if self.wait {
@@ -188,84 +184,10 @@ impl Drain {
     }
 }
 
-#[derive(Args)]
-pub(super) struct Keys {
-    #[command(subcommand)]
-    action: KeyAction,
-}
-
-#[derive(Subcommand)]
-enum KeyAction {
-    /// Make a key, and print it. Its secret is not shown again.
-    #[command(group = ArgGroup::new("rights").required(true).multiple(true))]
-    Add {
-        /// It may read these buckets. `logs-*` names all that begin so.
-        #[arg(long, group = "rights", value_name = "BUCKET,...", value_delimiter = ',', value_parser = pattern)]
-        read: Vec<String>,
-        /// It may create, read, write and delete these buckets.
-        #[arg(long, group = "rights", value_name = "BUCKET,...", value_delimiter = ',', value_parser = pattern)]
-        write: Vec<String>,
-        /// It may do everything, and run the commands of `files`.
-        #[arg(long, group = "rights")]
-        admin: bool,
-    },
-    /// List the keys and their rights.
-    List,
-    /// Remove a key. All servers refuse it within two seconds.
-    Remove {
-        /// Its AWS_ACCESS_KEY_ID.
-        id: String,
-    },
-}
-
 fn bucket(text: &str) -> Result<String, &'static str> {
     s3s::path::check_bucket_name(text)
         .then(|| text.to_owned())
         .ok_or("give only the name of a bucket")
-}
-
-fn pattern(text: &str) -> Result<String, &'static str> {
-    let example = text
-        .strip_suffix('*')
-        .map_or(text.to_owned(), |it| format!("{it}aaa"));
-    s3s::path::check_bucket_name(&example)
-        .then(|| text.to_owned())
-        .ok_or("give the name of a bucket, or its beginning and *")
-}
-
-impl Keys {
-    pub(super) async fn run(self, client: &Client) -> Result<()> {
-        match self.action {
-            KeyAction::Add { read, write, admin } => {
-                let (key, rights) = (
-                    Key::random()?,
-                    Rights {
-                        is_admin: admin,
-                        reads: read,
-                        writes: write,
-                    },
-                );
-                let secret = key.secret.clone();
-                client
-                    .order::<()>(&Order::Key(
-                        key.id.clone(),
-                        Some(AccessKey { secret, rights }),
-                    ))
-                    .await?;
-                say!("{}", key.exports());
-            }
-            KeyAction::List => {
-                for (id, rights) in client.order::<Vec<(String, Rights)>>(&Order::Keys).await? {
-                    match rights.is_admin {
-                        true => say!("{id}  administers"),
-                        false => say!("{id}  reads {:?}  writes {:?}", rights.reads, rights.writes),
-                    }
-                }
-            }
-            KeyAction::Remove { id } => client.order(&Order::Key(id, None)).await?,
-        }
-        Ok(())
-    }
 }
 
 #[derive(Args)]
@@ -342,6 +264,11 @@ impl Undelete {
 
 #[derive(Args)]
 pub(super) struct Purge {
+    /// The bucket of one object [default: the whole trash].
+    #[arg(value_parser = bucket, requires = "key", conflicts_with = "after_restore")]
+    bucket: Option<String>,
+    /// Its key. All its deleted and replaced versions go; a current one stays.
+    key: Option<String>,
     /// Keep the trash, and let servers delete the files that the restored names do not list.
     #[arg(long)]
     after_restore: bool,
@@ -349,13 +276,12 @@ pub(super) struct Purge {
 
 impl Purge {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
-        client
-            .order(if self.after_restore {
-                &Order::AllowDeletion
-            } else {
-                &Order::Purge
-            })
-            .await
+        let order = match self.bucket.zip(self.key) {
+            Some((bucket, key)) => Order::PurgeKey(Name { bucket, key }),
+            None if self.after_restore => Order::AllowDeletion,
+            None => Order::Purge,
+        };
+        client.order(&order).await
     }
 }
 

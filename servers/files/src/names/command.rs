@@ -9,8 +9,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AccessKey, Algorithm, Checksum, Chunk, Content, Headers, Health, Name, Profile, Scope, Setting,
-    TAGS,
+    AccessKey, Algorithm, Checksum, Chunk, Content, Headers, Health, Name, Profile, Recovery,
+    Scope, Setting, TAGS,
 };
 use crate::chunk::{ChunkId, FileId, ServerId, ShiftId};
 use crate::{Error, Result};
@@ -36,6 +36,8 @@ pub enum Command {
     },
     /// The names come from a backup. Shifts go on `gap` above the backup's and above `seen`.
     Restored { seen: ShiftId, gap: u64 },
+    /// As `Restored`, with all that the first survivor knows.
+    Recovered(Recovery),
 }
 
 impl Command {
@@ -43,6 +45,7 @@ impl Command {
     pub fn version(&self) -> u8 {
         match self {
             Self::Join(_) | Self::Open(_) | Self::Renew { .. } | Self::Restored { .. } => 0,
+            Self::Recovered(_) => 1,
             Self::Change { change, .. } => change.version(),
         }
     }
@@ -130,6 +133,13 @@ pub enum Change {
         bucket: String,
         keys: Vec<(String, Condition, Expected)>,
     },
+    /// Stores the id of the cluster, so that a backup says whose it is.
+    Identify(u64),
+    /// After a restore, lists intact files of the shift's server under the names that they have.
+    Adopt(Vec<FileId>),
+    CancelDrain(ServerId),
+    /// Drops some of the trash of one name, and answers whether more is left.
+    PurgeKey(Name),
 }
 
 impl Change {

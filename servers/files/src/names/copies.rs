@@ -1,4 +1,8 @@
 //! Commands about servers, and about the copies that they hold.
+//!
+//! The invariants: a write lists at least two copies of each chunk, all of its own shift. A copy is
+//! unlisted only with its chunk, or while three other good ones are on servers that answer. A server
+//! leaves only when it is drained and no copy on it is listed, and its id is not given out again.
 
 use std::time::Duration;
 
@@ -31,6 +35,9 @@ impl Names {
         match known {
             Some(known) if known.profile.incarnation == profile.incarnation => {
                 known.profile = profile;
+                if let Some(unheard) = &mut self.unheard {
+                    unheard.remove(&id);
+                }
                 return Ok(());
             }
             Some(_) => {
@@ -46,7 +53,36 @@ impl Names {
             }
             None => {}
         }
-        let others = || self.staying_besides(id).map(|it| &it.profile);
+        self.ensure_room(&profile)?;
+        // It may have been a member since the backup, and have files.
+        if self.unheard.is_some() {
+            self.view.unswept.push(id);
+        }
+        self.view
+            .servers
+            .insert(id, Server::new(profile, self.elapsed));
+        Ok(())
+    }
+
+    pub(super) fn cancel_drain(&mut self, id: ServerId) -> Result<()> {
+        if self.retired.contains(&id) {
+            return refused(format!(
+                "server {id} has left already; join with an empty directory and a new --id"
+            ));
+        }
+        let server = self.server(id)?.clone();
+        if server.is_draining {
+            self.ensure_room(&server.profile)?;
+            self.server(id)?.is_draining = false;
+        }
+        Ok(())
+    }
+
+    /// A server that has not been heard since a recovery keeps neither its addresses nor its seat.
+    fn ensure_room(&self, profile: &Profile) -> Result<()> {
+        let is_heard = |id| self.unheard.as_ref().is_none_or(|it| !it.contains(&id));
+        let staying = || self.staying_besides(profile.id).map(|it| &it.profile);
+        let others = || staying().filter(|it| is_heard(it.id));
         let is_ours = |it: &String| *it == profile.peer || Some(it) == profile.raft.as_ref();
         if let Some(other) = others().find(|it| it.raft.iter().chain([&it.peer]).any(is_ours)) {
             return refused(format!(
@@ -62,18 +98,6 @@ impl Names {
         if others().count() >= SERVERS_MAX {
             return refused(format!("a cluster has at most {SERVERS_MAX} servers"));
         }
-        // It is not running yet.
-        let (health, since) = (Health::Suspect, self.elapsed);
-        let server = Server {
-            profile,
-            health,
-            since,
-            is_draining: false,
-            scrubbed: 0,
-            copies: 0,
-            bytes: 0,
-        };
-        self.view.servers.insert(id, server);
         Ok(())
     }
 
@@ -91,24 +115,6 @@ impl Names {
             return refused("no other running server holds the names; let one join first");
         }
         self.server(id)?.is_draining = true;
-        Ok(())
-    }
-
-    /// Until every server has said what it lacks, a stray copy may be the last without seeming so.
-    pub(super) fn allow_deletion(&mut self) -> Result<()> {
-        let counts = |id: &&ServerId| {
-            self.view
-                .servers
-                .get(id)
-                .is_some_and(|it| it.answers() || !it.is_draining)
-        };
-        if let Some(id) = self.view.unswept.iter().find(counts) {
-            return refused(format!(
-                "server {id} has not compared its files with the restored names yet; wait for it, \
-                 start it, or drain it if it is lost"
-            ));
-        }
-        self.view.is_restored = false;
         Ok(())
     }
 

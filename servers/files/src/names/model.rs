@@ -53,7 +53,7 @@ pub struct Object {
     pub upload: Option<u64>,
 }
 
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct Name {
     pub bucket: String,
     pub key: String,
@@ -166,6 +166,19 @@ pub struct Server {
 }
 
 impl Server {
+    /// One that has not answered yet.
+    pub(super) fn new(profile: Profile, since: Duration) -> Self {
+        Self {
+            profile,
+            health: Health::Suspect,
+            since,
+            is_draining: false,
+            scrubbed: 0,
+            copies: 0,
+            bytes: 0,
+        }
+    }
+
     pub fn answers(&self) -> bool {
         matches!(self.health, Health::Up | Health::ReadOnly)
     }

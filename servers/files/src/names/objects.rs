@@ -357,6 +357,25 @@ impl Names {
         self.set(name, Arc::unwrap_or_clone(object))
     }
 
+    pub(super) fn purge_key(&mut self, name: Name) -> Result<Answer> {
+        let (trash, mut work) = (self.trash_by_name.clone(), 0);
+        for (_, entry) in trash.range((name.clone(), 0)..=(name, u64::MAX)) {
+            if work >= EXPIRED_MAX {
+                return Ok(Answer::HasMore(true));
+            }
+            let object = self.take_from_trash(*entry).unwrap_or_default();
+            work += 1 + object.content.chunks.len();
+            self.unlist_chunks(&object.content);
+            self.view.purged = self.view.index;
+        }
+        match work {
+            0 => {
+                refused("the trash does not have it; delete the object first, or see `files trash`")
+            }
+            _ => Ok(Answer::HasMore(false)),
+        }
+    }
+
     /// Says whether more of this age is left.
     pub(super) fn expire_trash(&mut self, age: Duration) -> bool {
         let mut work = 0;

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{COPIES, Chunk, Map, Name, Names, Object, Setting, Summary, Upload, View};
 use crate::chunk::{ChunkId, File, FileId, ServerId};
-use crate::plan::live_copies;
 use crate::{Error, Result};
 
 pub const PAGE_MAX: usize = 1000;
@@ -163,7 +162,7 @@ impl Names {
             if copy.is_some_and(|it| it.shift == shift) || self.shifts.contains_key(&shift) {
                 continue;
             }
-            let needed = chunk.filter(|it| live_copies(&self.view.servers, it) < COPIES);
+            let needed = chunk.filter(|it| self.view.confirmed_copies(it) < COPIES);
             if let Some(chunk) = needed.filter(|_| copy.is_none_or(|it| !it.is_good)) {
                 sweep.strays.push(chunk.file(id, shift));
             } else if shift <= self.last_shift && !self.view.is_restored {

@@ -13,7 +13,7 @@ use crate::names::{
     AccessKey, Answer, Change, Command, Condition, Found, Name, Names, PAGE_MAX, Profile, Query,
     Servers,
 };
-use crate::plan::{Census, live_copies, plan};
+use crate::plan::{Census, plan};
 use crate::wire::take;
 use crate::{Error, Result};
 
@@ -31,6 +31,10 @@ pub enum Order {
     Purge,
     AllowDeletion,
     Backup,
+    CancelDrain(ServerId),
+    PurgeKey(Name),
+    /// Answers with a page of the lost objects after this one.
+    Lost(Name),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -46,11 +50,15 @@ pub struct Status {
     pub chunks: Census,
     /// How many copies were ever found missing or damaged.
     pub bad_copies: u64,
-    /// Up to 1,000 objects with a chunk that has no good copy on a server that answers.
+    /// Up to 1,000 objects with a chunk that has no good copy on a server that answers. None
+    /// are listed while a running server still compares its files with restored names.
     pub unreadable: Vec<Name>,
     /// The servers that answer, and have not finished the scrub that was ordered.
     pub scrubbing: Vec<ServerId>,
     pub is_restored: bool,
+    /// The servers that may have copies which the restored names do not list yet.
+    #[serde(default)]
+    pub awaited: Vec<ServerId>,
 }
 
 fn json(value: &impl Serialize) -> Result<Body> {
@@ -97,9 +105,17 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
                 agent.query(Query::Trash(name, entry)).await?
             ));
         }
+        Order::Lost(after) => {
+            let names = node.io.names().await?;
+            names.view.ensure_all_counted()?;
+            let page = move || names.unreadable(&after).take(PAGE_MAX).collect::<Vec<_>>();
+            return json(&blocking(page).await);
+        }
         Order::Backup => return backup(node).await.map_err(Error::unavailable),
         Order::Key(id, key) => Change::Key(id, key),
         Order::Drain(server) => Change::Drain(server),
+        Order::CancelDrain(server) => Change::CancelDrain(server),
+        Order::PurgeKey(name) => Change::PurgeKey(name),
         Order::Scrub => Change::Scrub,
         Order::Undelete(name, entry, condition) => Change::Undelete {
             name,
@@ -123,23 +139,10 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
 
 fn status(cluster: u64, names: &Names, raft: &raft_driver::server::Status) -> Status {
     let (view, chunks) = (&names.view, plan(names).1);
-    let is_lost = |id| {
-        names
-            .chunks
-            .get(id)
-            .is_none_or(|it| live_copies(&view.servers, it) == 0)
+    let unreadable = match chunks.by_copies[0] == 0 || view.awaited().any(|it| it.answers()) {
+        true => Vec::new(),
+        false => names.unreadable(&Name::default()).take(PAGE_MAX).collect(),
     };
-    let buckets = names.buckets.iter().filter(|_| chunks.by_copies[0] > 0);
-    let unreadable = buckets.flat_map(|(bucket, it)| {
-        let lost = it
-            .objects
-            .iter()
-            .filter(|it| it.1.content.chunks.iter().any(|it| is_lost(&it.0)));
-        lost.map(|(key, _)| Name {
-            bucket: bucket.clone(),
-            key: key.clone(),
-        })
-    });
     let scrubbing = view.servers.values().filter(|it| {
         it.answers() && (it.scrubbed < view.scrub_ordered || view.unswept.contains(&it.profile.id))
     });
@@ -159,13 +162,18 @@ fn status(cluster: u64, names: &Names, raft: &raft_driver::server::Status) -> St
         trash: names.trash.size(),
         chunks,
         bad_copies: names.bad_copies,
-        unreadable: unreadable.take(PAGE_MAX).collect(),
+        unreadable,
         scrubbing: scrubbing.map(|it| it.profile.id).collect(),
         is_restored: view.is_restored,
+        awaited: view.awaited().map(|it| it.profile.id).collect(),
     }
 }
 
 async fn backup(node: &Node) -> anyhow::Result<Body> {
+    if node.io.names().await?.cluster.is_none() {
+        // During a rolling update this is refused, and the backup is one of the old kind.
+        let _ = node.agent.change(Change::Identify(node.cluster)).await;
+    }
     let folder = tempfile::Builder::new()
         .prefix("backup-")
         .tempdir_in(&node.options.dir)?;

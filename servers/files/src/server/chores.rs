@@ -147,19 +147,18 @@ async fn sweep(node: &Node) -> Result<u64> {
         }
         after = last;
     }
-    let (mut files, mut seen) = (Vec::new(), 0);
+    let (mut files, mut seen, mut is_whole) = (Vec::new(), 0, true);
     for folder in 1..=FOLDERS {
-        files.extend(
-            node.attempt("list a folder of chunks", disk.list(folder).await)
-                .unwrap_or_default(),
-        );
+        let listed = node.attempt("list a folder of chunks", disk.list(folder).await);
+        is_whole &= listed.is_some();
+        files.extend(listed.unwrap_or_default());
         while files.len() >= PAGE_MAX || (folder == FOLDERS && !files.is_empty()) {
             let page = files.split_off(files.len().saturating_sub(PAGE_MAX));
             seen += page.len() as u64;
             disk.delete(node.agent.sweep(page).await?).await?;
         }
     }
-    if node.agent.view().unswept.contains(&node.agent.id) {
+    if is_whole && node.agent.view().unswept.contains(&node.agent.id) {
         node.agent.change(Change::Swept).await?;
     }
     Ok(seen)

@@ -1,7 +1,11 @@
 //! A server's directory: `identity`, `servers`, `peers`, `scrub`, and the folders `names` and `chunks`.
+//!
+//! The invariants: one process at a time has it, and one that has an identity is complete. Other
+//! users cannot read the names or the chunks.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
+use std::io::ErrorKind;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -19,6 +23,8 @@ use crate::names::Profile;
 const PROGRAM: &str = "cluster-files";
 pub(crate) const NAMES: &str = "names";
 pub(crate) const SERVERS: &str = "servers";
+/// With a key's id, the name of a file that has a key which the server is to add to the names.
+pub(crate) const KEY_PREFIX: &str = "key-";
 
 /// The file `servers`: what a server needs to find its cluster.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -49,6 +55,12 @@ pub(crate) fn store(folder: &mut Folder, name: &str, value: &impl Serialize) -> 
     )?)
 }
 
+/// Only its owner can close a directory to others. In one of another owner, such as a Kubernetes
+/// volume with `fsGroup`, each file and folder that this process creates is closed instead.
+fn create_private_files() {
+    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
+}
+
 pub(crate) struct Directory {
     pub(crate) folder: Folder,
     pub(crate) identity: Identity,
@@ -66,7 +78,10 @@ impl Directory {
             "{shown} is not empty; run `files serve` if it is a server's, or choose an empty directory"
         );
         let folder = Folder::open(path).with_context(|| format!("cannot use {shown}"))?;
-        fs::set_permissions(path, fs::Permissions::from_mode(0o700))?;
+        match fs::set_permissions(path, fs::Permissions::from_mode(0o700)) {
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => create_private_files(),
+            changed => changed.with_context(|| format!("cannot make {shown} private"))?,
+        }
         Ok(folder)
     }
 
@@ -86,6 +101,9 @@ impl Directory {
                     "it holds no node; run `files init` for a new cluster, or `files join` with a \
                      new --id if its disk was lost"
                 );
+            }
+            if path.metadata()?.uid() != rustix::process::geteuid().as_raw() {
+                create_private_files();
             }
             let mut folder = Folder::open(path)?;
             let identity = Identity::load(&mut folder)?.context("its identity is gone")?;

@@ -1,4 +1,7 @@
 //! The real [`Host`]: this server's Raft node, its disk, and the network.
+//!
+//! The invariant: only a member of the Raft group answers for the names, and always linearizably.
+//! So it is safe to ask any server, and to ask the next after a failure.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -21,7 +24,8 @@ pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Io {
     pub(crate) id: ServerId,
-    pub(crate) raft: Option<Handle<Names>>,
+    /// It is replaced when a drain is cancelled.
+    pub(crate) raft: Mutex<Option<Handle<Names>>>,
     pub(crate) disk: Arc<Disk>,
     pub(crate) network: Arc<Network>,
     /// The other servers that hold the names, beginning with the one that answered last.
@@ -48,9 +52,13 @@ impl Io {
             .collect();
     }
 
+    pub(crate) fn raft(&self) -> Option<Handle<Names>> {
+        lock(&self.raft).clone()
+    }
+
     /// The Raft node, unless it has yet to join or was removed.
-    pub(crate) fn member(&self) -> Result<&Handle<Names>> {
-        let member = self.raft.as_ref().filter(|raft| {
+    pub(crate) fn member(&self) -> Result<Handle<Names>> {
+        let member = self.raft().filter(|raft| {
             use Waiting::{Admission, AdmissionBlocked, Discovery, NotAdded, Removed};
             let status = raft.status();
             let is_outside = matches!(
@@ -125,15 +133,21 @@ impl Io {
         Ok((reply, Bytes::new()))
     }
 
-    /// Every command may be sent twice, so the next holder is asked after any failure.
+    /// Every command may be sent twice, so the next holder is asked after any failure. The other
+    /// servers come last: after a recovery, one of them may hold the names.
     async fn ask_holders(&self, request: Request) -> Result<Reply> {
         let (holders, mut reasons) = (lock(&self.holders).clone(), String::new());
-        for holder in holders {
+        let mut others = self.network.reachable();
+        others.retain(|it| !holders.contains(it));
+        for holder in holders.iter().copied().chain(others) {
             let call = self.network.call(holder, request.clone(), Bytes::new());
             match within(NAMES_TIMEOUT + Duration::from_secs(1), call).await {
+                Err(Error::Unavailable(_)) if !holders.contains(&holder) => {}
                 Err(Error::Unavailable(why)) => reasons += &format!("; server {holder}: {why}"),
                 answer => {
-                    lock(&self.holders).sort_by_key(|it| *it != holder);
+                    let mut holders = lock(&self.holders);
+                    holders.retain(|it| *it != holder);
+                    holders.insert(0, holder);
                     return Ok(answer?.0);
                 }
             }

@@ -32,7 +32,8 @@ const LARGE_STEPS_IN_FLIGHT: usize = 8;
 const PLAN_TIME: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(node: &Node) {
-    if let Some(raft) = &node.io.raft {
+    // A server whose drain is cancelled gets a new Raft node.
+    while let Some(raft) = &node.io.raft() {
         let leads = |status: &Status| status.leader == Some(status.id);
         while until(raft, leads).await {
             tokio::select! {
@@ -40,6 +41,7 @@ pub(super) async fn run(node: &Node) {
                 _ = until(raft, |it| !leads(it)) => lock(&node.counters).census = None,
             }
         }
+        sleep(TICK).await;
     }
     std::future::pending().await
 }

@@ -45,7 +45,7 @@ pub(super) fn answer(node: &Node, path: &str) -> Response<Body> {
 }
 
 fn unready(node: &Node) -> Option<String> {
-    if let Some(waiting) = node.io.raft.as_ref().and_then(|it| it.status().waiting) {
+    if let Some(waiting) = node.io.raft().and_then(|it| it.status().waiting) {
         return Some(waiting.to_string());
     }
     let Some(view) = node.recent_view() else {
@@ -66,7 +66,7 @@ fn unready(node: &Node) -> Option<String> {
 }
 
 fn metrics(node: &Node) -> String {
-    let status = node.io.raft.as_ref().map(|it| it.status());
+    let status = node.io.raft().map(|it| it.status());
     let mut text = status
         .as_ref()
         .map(|it| it.to_prometheus())

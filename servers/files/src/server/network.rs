@@ -122,6 +122,13 @@ impl Network {
             .retain(|id, route| route.failure.is_none() || is_member(*id));
     }
 
+    /// The members, and the servers that have dialled this one, unless the last dial has failed.
+    pub(crate) fn reachable(&self) -> Vec<ServerId> {
+        let routes = &lock(&self.state).routes;
+        let reachable = routes.iter().filter(|it| it.1.failure.is_none());
+        reachable.map(|it| *it.0).collect()
+    }
+
     pub(crate) fn is_reachable(&self, to: ServerId) -> bool {
         lock(&self.state)
             .routes

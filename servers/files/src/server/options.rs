@@ -23,6 +23,9 @@ pub(crate) struct Options {
     /// A new address for Raft, if the server has moved.
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub(crate) raft: Option<String>,
+    /// The id and the new --peer of another server, if all that this one knows have moved or are lost.
+    #[arg(long, value_name = "ID=HOST:PORT", value_parser = contact)]
+    pub(crate) contact: Option<(u64, String)>,
     #[command(flatten)]
     pub(crate) peering: Peering,
     /// How long deleted and replaced objects are kept. The leader's value counts.
@@ -63,6 +66,12 @@ fn time(text: &str) -> Result<Duration, &'static str> {
         .filter(|it| *it > 0)
         .map(|it| Duration::from_secs(it.into()));
     time.ok_or("a time is at least a second, and is written as 30s, 10m, 2h or 14d")
+}
+
+fn contact(text: &str) -> Result<(u64, String), &'static str> {
+    let parts = text.split_once('=');
+    let parts = parts.and_then(|(id, peer)| Some((id.parse().ok()?, address(peer).ok()?)));
+    parts.ok_or("give the id and the --peer of a running server, as 3=10.0.0.7:9101")
 }
 
 pub(crate) fn address(text: &str) -> Result<String, &'static str> {

@@ -1,0 +1,136 @@
+//! `files key`. An operator who has lost all keys leaves a new one in a server's directory, and
+//! that server adds it to the names.
+
+use std::io::ErrorKind;
+use std::os::unix::fs::{MetadataExt as _, chown};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use clap::{ArgGroup, Args, Subcommand};
+use node_io::Folder;
+
+use super::Endpoint;
+use crate::Order;
+use crate::client::Key;
+use crate::names::{AccessKey, Rights};
+use crate::server::directory::{self, KEY_PREFIX, SERVERS};
+
+/// How long `key add --dir` waits for a running server.
+const WAIT_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Args)]
+pub(super) struct Keys {
+    #[command(subcommand)]
+    action: KeyAction,
+}
+
+#[derive(Subcommand)]
+enum KeyAction {
+    /// Make a key, and print it. Its secret is not shown again.
+    #[command(group = ArgGroup::new("rights").required(true).multiple(true))]
+    Add {
+        /// It may read these buckets. `logs-*` names all that begin so.
+        #[arg(long, group = "rights", value_name = "BUCKET,...", value_delimiter = ',', value_parser = pattern)]
+        read: Vec<String>,
+        /// It may create, read, write and delete these buckets.
+        #[arg(long, group = "rights", value_name = "BUCKET,...", value_delimiter = ',', value_parser = pattern)]
+        write: Vec<String>,
+        /// It may do everything, and run the commands of `files`.
+        #[arg(long, group = "rights")]
+        admin: bool,
+        /// Without a key: let the server with this directory add it. It may be running.
+        #[arg(long, value_name = "DIRECTORY")]
+        dir: Option<PathBuf>,
+    },
+    /// List the keys and their rights.
+    List,
+    /// Remove a key. All servers refuse it within two seconds.
+    Remove {
+        /// Its AWS_ACCESS_KEY_ID.
+        id: String,
+    },
+}
+
+fn pattern(text: &str) -> Result<String, &'static str> {
+    let example = text
+        .strip_suffix('*')
+        .map_or(text.to_owned(), |it| format!("{it}aaa"));
+    s3s::path::check_bucket_name(&example)
+        .then(|| text.to_owned())
+        .ok_or("give the name of a bucket, or its beginning and *")
+}
+
+impl Keys {
+    pub(super) async fn run(self, at: Endpoint) -> Result<()> {
+        match self.action {
+            KeyAction::Add {
+                read,
+                write,
+                admin,
+                dir,
+            } => {
+                let rights = Rights {
+                    is_admin: admin,
+                    reads: read,
+                    writes: write,
+                };
+                if let Some(dir) = dir {
+                    return add_at(&dir, rights).await;
+                }
+                let key = Key::random()?;
+                let secret = key.secret.clone();
+                let order = Order::Key(key.id.clone(), Some(AccessKey { secret, rights }));
+                at.client()?.order::<()>(&order).await?;
+                say!("{}", key.exports());
+            }
+            KeyAction::List => {
+                let keys: Vec<(String, Rights)> = at.client()?.order(&Order::Keys).await?;
+                for (id, rights) in keys {
+                    match rights.is_admin {
+                        true => say!("{id}  administers"),
+                        false => say!("{id}  reads {:?}  writes {:?}", rights.reads, rights.writes),
+                    }
+                }
+            }
+            KeyAction::Remove { id } => at.client()?.order(&Order::Key(id, None)).await?,
+        }
+        Ok(())
+    }
+}
+
+/// Returns the new key and its file. This takes no lock, so the server may be running.
+pub(super) fn leave_key(dir: &Path, rights: Rights) -> Result<(Key, PathBuf)> {
+    let unusable = || format!("cannot leave a key in {}", dir.display());
+    ensure!(
+        dir.join(SERVERS).try_exists().with_context(unusable)?,
+        "{} is not the directory of a server",
+        dir.display()
+    );
+    let key = Key::random()?;
+    let (name, secret) = (format!("{KEY_PREFIX}{}", key.id), key.secret.clone());
+    let mut folder = Folder::unlocked(dir).private();
+    directory::store(&mut folder, &name, &AccessKey { secret, rights }).with_context(unusable)?;
+    let (file, owner) = (dir.join(name), dir.join(SERVERS).metadata()?.uid());
+    // After `sudo`, the server could not read the file. Any other user may fail here.
+    let _ = chown(&file, Some(owner), None);
+    Ok((key, file))
+}
+
+async fn add_at(dir: &Path, rights: Rights) -> Result<()> {
+    let (key, file) = leave_key(dir, rights)?;
+    say!("{}", key.exports());
+    let is_running = Folder::open(dir).is_err_and(|it| it.kind() == ErrorKind::ResourceBusy);
+    let began = Instant::now();
+    while is_running && file.exists() && began.elapsed() < WAIT_MAX {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    if file.exists() {
+        eprintln!(
+            "The key is not valid yet. The server adds it once it runs and reaches a majority, and \
+             then removes {}. Its log says why if it cannot.",
+            file.display()
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,334 @@
+//! The commands that replace the names of a stopped server: `recover` and `restore`.
+//!
+//! The invariants: new names are made in a folder of their own and renamed last, so a refusal
+//! changes nothing. Old names are set aside, and never deleted. No names are made while a server of
+//! the cluster answers, or from those of another cluster.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use clap::Args;
+use futures::future::try_join_all;
+use node_io::peer::tokio::dial;
+use node_io::peer::{self, Closed, Dialer, History, Peers, Refusal};
+use node_io::{ClusterId, Directory as _, Folder, Identity};
+use raft_driver::server::{Handle, InMemory as _, Survivor, inspect};
+use tempfile::TempDir;
+use tracing::instrument::WithSubscriber as _;
+use tracing::subscriber::NoSubscriber;
+
+use super::keys::leave_key;
+use super::setup::{TIMEOUT, alone};
+use crate::chunk::{FileId, ShiftId};
+use crate::client::Client;
+use crate::names::{Command, Name, Names, Profile, Recovery, Rights};
+use crate::server::directory::{self, Directory, NAMES, SERVERS};
+use crate::server::disk::{Disk, FOLDERS};
+use crate::server::options::address;
+use crate::{Order, Status};
+
+const NEXT_STEPS: &str = "\
+Run `files restore --follow` at every other server that holds the names, then start all.
+Drain the servers that are lost, and only those. Then `files lost` lists the objects that are gone.
+No file is deleted until you run `files purge --after-restore`.";
+
+#[derive(Args)]
+pub(super) struct Recover {
+    /// The directory of one survivor. Stop all servers first, and recover at one only.
+    #[arg(long, value_name = "DIRECTORY")]
+    dir: PathBuf,
+    /// Take the names from this backup [default: the survivor's own names, which are newer].
+    #[arg(long, value_name = "FILE")]
+    from: Option<PathBuf>,
+    /// Its address for Raft, if it has held no names so far, or has moved.
+    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
+    raft: Option<String>,
+    /// Only show how new the names are, to compare survivors.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+impl Recover {
+    pub(super) async fn run(self) -> Result<()> {
+        let mut directory = Directory::open(&self.dir)?;
+        let own = &mut directory.contacts.own;
+        own.raft = self.raft.or(own.raft.take());
+        ensure!(
+            own.raft.as_ref() != Some(&own.peer),
+            "--raft needs another port than the one for chunks"
+        );
+        let new = prepare(&directory, self.from.as_deref()).await?;
+        if self.dry_run {
+            eprintln!(
+                "Nothing was changed. Recover where the term, and then the index, is highest."
+            );
+            return Ok(());
+        }
+        if let Some(note) = install(&mut directory, new)? {
+            eprintln!("{note}");
+        }
+        directory::store(&mut directory.folder, SERVERS, &directory.contacts)?;
+        let rights = Rights {
+            is_admin: true,
+            ..Rights::default()
+        };
+        say!("{}", leave_key(&self.dir, rights)?.0.exports());
+        eprintln!("This key administers, beside the keys in the names.\n{NEXT_STEPS}");
+        Ok(())
+    }
+}
+
+#[derive(Args)]
+#[command(group = clap::ArgGroup::new("source").required(true))]
+pub(super) struct Restore {
+    /// The directory of a stopped server that holds the names.
+    #[arg(long, value_name = "DIRECTORY")]
+    dir: PathBuf,
+    /// The backup. As `recover --from`, but without a new key.
+    #[arg(long, value_name = "FILE", group = "source")]
+    from: Option<PathBuf>,
+    /// Set this server's names aside, so that it gets those of the others when it starts.
+    #[arg(long, group = "source")]
+    follow: bool,
+}
+
+impl Restore {
+    pub(super) async fn run(self) -> Result<()> {
+        let mut directory = Directory::open(&self.dir)?;
+        let new = match &self.from {
+            Some(backup) => prepare(&directory, Some(backup)).await?,
+            None => scratch(&directory)?,
+        };
+        if let Some(note) = install(&mut directory, new)? {
+            say!("{note}");
+        }
+        if !self.follow {
+            say!("{NEXT_STEPS}");
+        }
+        Ok(())
+    }
+}
+
+/// The part of a status that is about chunks without a copy.
+pub(super) fn show_losses(status: &Status) -> Result<()> {
+    if !status.awaited.is_empty() {
+        say!(
+            "The servers {:?} have not compared their files with the restored names, so the counts \
+             are not final. Delete nothing yet. Start them (after `files restore --follow`, if they \
+             have old names), or drain those that are lost.",
+            status.awaited
+        );
+    } else if status.chunks.by_copies[0] > 0 {
+        for name in &status.unreadable {
+            say!("no good copy of a part of {} {:?}", name.bucket, name.key);
+        }
+        say!(
+            "Chunks without a copy may also belong to the trash or to uploads, and keep a drain \
+             from ending.\nIf no server with them returns: delete the objects that `files lost` \
+             lists, abort the uploads, and run `files purge`."
+        );
+    }
+    Ok(())
+}
+
+pub(super) async fn lost(client: &Client) -> Result<()> {
+    let (mut next, mut count) = (Some(Name::default()), 0);
+    while let Some(after) = next.take() {
+        for name in client.order::<Vec<Name>>(&Order::Lost(after)).await? {
+            say!("{} {:?}", name.bucket, name.key);
+            (next, count) = (Some(name), count + 1);
+        }
+    }
+    eprintln!("Objects with a part of which no server has a good copy: {count}.");
+    Ok(())
+}
+
+fn scratch(directory: &Directory) -> Result<TempDir> {
+    let mut folder = tempfile::Builder::new();
+    let folder = folder.prefix("restore-");
+    Ok(folder.tempdir_in(directory.folder.path())?)
+}
+
+/// Puts new names in place, and says where the old ones are.
+fn install(directory: &mut Directory, new: TempDir) -> Result<Option<String>> {
+    let (names, mut note) = (directory.folder.path().join(NAMES), None);
+    if names.exists() {
+        let aside = (1..u32::MAX)
+            .map(|it| names.with_extension(format!("old-{it}")))
+            .find(|it| !it.exists());
+        let aside = aside.context("there are too many folders of old names")?;
+        fs::rename(&names, &aside)?;
+        note = Some(format!(
+            "The old names are in {}; delete them when all is well.",
+            aside.display()
+        ));
+    }
+    fs::rename(new.keep(), names)?;
+    directory.folder.sync_names()?;
+    Ok(note)
+}
+
+/// Makes the names of a Raft group whose only member is this server.
+async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir> {
+    let (own, old) = (&directory.contacts.own, directory.folder.path().join(NAMES));
+    ensure!(
+        backup.is_some() || old.exists(),
+        "server {} has no folder `names`; recover at a server that has one, or give a backup with \
+         --from",
+        own.id
+    );
+    ensure!(
+        own.raft.is_some(),
+        "server {} has held no names so far; run `files recover` with an address in --raft",
+        own.id
+    );
+    ensure_stopped(directory, &directory.contacts.all).await?;
+    let new = scratch(directory)?;
+    let builder = alone(own, new.path())?.0;
+    let raft = match backup {
+        Some(backup) => {
+            ensure!(backup.is_file(), "{} is no file", backup.display());
+            let cure = "A backup is binary: copy it again, or take another";
+            let restored = builder.restore(backup, Names::default());
+            restored.map_err(|error| explain(&error, cure))?
+        }
+        None => {
+            let cure = "Recover at another server, or give a backup with --from";
+            let survivor = copy_names(&old, new.path()).map_err(|error| explain(&error, cure))?;
+            let (term, index) = (survivor.last.term, survivor.last.index);
+            eprintln!(
+                "The names of server {} end at term {term}, index {index}.",
+                own.id
+            );
+            let recovered = builder.recover(survivor.group, Names::default());
+            recovered.map_err(|error| explain(&error, cure))?
+        }
+    };
+    let raft = raft.with_timeout(TIMEOUT);
+    let result = take_over(directory, &raft).await;
+    let stopped = raft.shutdown().await;
+    let index = result?;
+    stopped?;
+    if backup.is_some() {
+        eprintln!("The backup ends at index {index}.");
+        if let Some(own) = inspect(&old)
+            .ok()
+            .filter(|it| it.last.index.value() > index)
+        {
+            eprintln!(
+                "warning: it is older than this server's own names, which end at index {}. \
+                 `files recover` without --from keeps the later objects; if the names were set \
+                 aside, rename their folder to `names` first.",
+                own.last.index
+            );
+        }
+    }
+    Ok(new)
+}
+
+/// The driver's cure is an empty directory, which would lose the chunks here.
+fn explain(error: &std::io::Error, cure: &str) -> anyhow::Error {
+    let why = error.to_string();
+    let cause = why.split(';').next().unwrap_or_default();
+    anyhow!("{cause}; nothing was changed. {cure}")
+}
+
+fn copy_names(from: &Path, to: &Path) -> std::io::Result<Survivor> {
+    for name in Folder::unlocked(from).names()? {
+        fs::copy(from.join(&name), to.join(&name))?;
+        fs::File::open(to.join(&name))?.sync_all()?;
+    }
+    Folder::unlocked(to).sync_names()?;
+    inspect(to)
+}
+
+/// Checks the names, and tells them that they were recovered. Returns the index that they had.
+async fn take_over(directory: &Directory, raft: &Handle<Names>) -> Result<u64> {
+    let (names, contacts) = (raft.read(Names::clone).await?, &directory.contacts);
+    let saved = names.view.servers.values().map(|it| it.profile.clone());
+    let mut saved: Vec<_> = saved.collect();
+    let (seen, has_chunk) = survey(directory, &names).await?;
+    match names.cluster {
+        Some(cluster) => ensure!(
+            cluster == directory.cluster,
+            "these are the names of another cluster, {cluster:016x}, and this server is of {:016x}; \
+             nothing was changed",
+            directory.cluster
+        ),
+        None => ensure!(
+            has_chunk || saved.iter().any(|it| contacts.knows(it)),
+            "these names know none of this cluster's servers, and none of this server's chunks; \
+             are they of another cluster? If not, recover at another server"
+        ),
+    }
+    // This server may have been off while others joined or moved.
+    saved.retain(|it| !contacts.all.contains(it));
+    ensure_stopped(directory, &saved).await?;
+
+    // From this entry on, an earlier release refuses the log instead of misreading it.
+    let mut status = raft.status();
+    while status.common_version < Names::VERSION {
+        status = raft.changed(&status).await?;
+    }
+    let recovery = Recovery {
+        cluster: directory.cluster,
+        own: contacts.own.clone(),
+        others: contacts.all.clone(),
+        seen,
+        // No cluster opens 2^32 shifts, so this is above those on the other disks too. The random
+        // part keeps two recoveries from the same names apart.
+        gap: (1 << 32) + (node_io::random()? >> 16),
+    };
+    raft.execute(&Command::Recovered(recovery)).await??;
+    Ok(names.view.index)
+}
+
+/// The highest shift on this disk, and whether a file there is an intact chunk of these names.
+/// That tells whose they are if they were saved by a release that stored no cluster id.
+async fn survey(directory: &Directory, names: &Names) -> Result<(ShiftId, bool)> {
+    let disk = Disk::open(directory.folder.path(), directory.cluster)?;
+    let (mut seen, mut has_chunk) = (0, false);
+    for folder in 0..FOLDERS {
+        let files = disk.list(folder).await?;
+        seen = files.iter().fold(seen, |seen, it| it.1.max(seen));
+        let listed = |&FileId(id, shift): &FileId| Some(names.chunks.get(&id)?.file(id, shift));
+        if let Some(file) = files.iter().find_map(listed).filter(|_| !has_chunk) {
+            has_chunk = disk.verify(file).await.is_ok();
+        }
+    }
+    Ok((seen, has_chunk))
+}
+
+/// Fails if one of these servers is running: new names would be a second Raft group beside its
+/// own. That holds for a server without names too, because it may have been recovered since.
+///
+/// It dials as a node of another cluster. That changes nothing at a server, whose refusal names its
+/// cluster. One that speaks TLS or hangs does not say whose it is, and counts as running.
+async fn ensure_stopped(directory: &Directory, servers: &[Profile]) -> Result<()> {
+    let stranger = Identity {
+        cluster: Some(ClusterId::new(!directory.cluster)),
+        ..directory.identity.clone()
+    };
+    let settings = peer::Settings::new(&directory.contacts.own.peer);
+    let peers = Peers::new(stranger, settings, History::default(), node_io::random()?)?;
+    let cluster = ClusterId::new(directory.cluster).to_string();
+    let ask = async |server: &Profile| {
+        let mut dialer = Dialer::new(&peers, None);
+        // The refusal is expected, so it is not logged.
+        let dialled = dial(&mut dialer, &server.peer, &[]).with_subscriber(NoSubscriber::new());
+        let state = match dialled.await {
+            Err(Closed::RefusedByPeer(why)) if why.contains(&cluster) => "is still running",
+            Err(Closed::Refused(Refusal::UnexpectedTls) | Closed::Silent) => "seems to be running",
+            _ => return Ok(()),
+        };
+        bail!(
+            "server {} {state} at {}, and new names beside it would split the cluster; nothing was \
+             changed. Stop all servers first. To replace only this server's names while a majority \
+             runs, use `files restore --follow`",
+            server.id,
+            server.peer
+        )
+    };
+    try_join_all(servers.iter().map(ask)).await.map(drop)
+}

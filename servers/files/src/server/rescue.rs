@@ -1,0 +1,83 @@
+//! What a server does to undo an operator's mishap: it takes up keys that were left in its
+//! directory, and holds the names again after its drain was cancelled.
+//!
+//! The invariants: a key's file is removed only after the key is in the names. The folder `names`
+//! is deleted only after the Raft group has removed this server, and has then answered a read.
+
+use std::fs;
+
+use anyhow::Context as _;
+use node_io::Directory as _;
+use raft_driver::server::Stop;
+use tokio::time::sleep;
+
+use super::directory::{self, Contacts, KEY_PREFIX, NAMES};
+use super::{Node, TICK, blocking, start_raft};
+use crate::names::Change;
+
+/// Ends only with a failure.
+pub(super) async fn run(node: &Node) -> anyhow::Error {
+    loop {
+        node.attempt("add the key in its directory", add_keys(node).await);
+        if let Err(failure) = rejoin(node).await {
+            return failure.context("cannot join the Raft group again");
+        }
+        sleep(TICK).await;
+    }
+}
+
+async fn add_keys(node: &Node) -> anyhow::Result<()> {
+    if node.recent_view().is_none() {
+        return Ok(());
+    }
+    let mut folder = node.folder.clone();
+    let mut result = Ok(());
+    for name in blocking(move || folder.names()).await? {
+        // A file that is being written has an extension.
+        if let Some(id) = name.strip_prefix(KEY_PREFIX).filter(|it| !it.contains('.')) {
+            result = result.and(add_key(node, id).await);
+        }
+    }
+    result
+}
+
+async fn add_key(node: &Node, id: &str) -> anyhow::Result<()> {
+    let (mut folder, name) = (node.folder.clone(), format!("{KEY_PREFIX}{id}"));
+    let load = move || (directory::load(&mut folder, &name), folder, name);
+    let (key, mut folder, name) = blocking(load).await;
+    let key = key?.context("its file is gone")?;
+    node.agent.change(Change::Key(id.into(), Some(key))).await?;
+    tracing::warn!("added the key {id:?}, which was left in this server's directory");
+    let _ = node.refresh().await;
+    Ok(blocking(move || folder.remove(&name).and_then(|()| folder.sync_names())).await?)
+}
+
+/// A Raft node that was removed can come back only with an empty directory.
+async fn rejoin(node: &Node) -> anyhow::Result<()> {
+    let is_removed = |raft: &super::Handle<_>| matches!(raft.status().stop, Some(Stop::Removed));
+    let Some(removed) = node.io.raft().filter(is_removed) else {
+        return Ok(());
+    };
+    let Ok(view) = node.refresh().await else {
+        return Ok(());
+    };
+    let staying = || view.servers.values().filter(|it| !it.is_draining);
+    let Some(own) = staying().find(|it| it.profile.id == node.agent.id) else {
+        return Ok(());
+    };
+    let contacts = Contacts {
+        own: own.profile.clone(),
+        all: staying().map(|it| it.profile.clone()).collect(),
+    };
+    tracing::info!("the drain of this server was cancelled, so it gets the names again");
+    removed.shutdown().await?;
+    let directory = node.options.dir.clone();
+    // A crash leaves either all of the old names, or none.
+    let discard = move || {
+        let aside = tempfile::tempdir_in(&directory)?;
+        fs::rename(directory.join(NAMES), aside.path().join(NAMES))
+    };
+    blocking(discard).await?;
+    *crate::lock(&node.io.raft) = start_raft(&node.options, &contacts)?;
+    Ok(())
+}

@@ -1,0 +1,174 @@
+//! The rules for recovered names, without processes.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use files::agent::{Agent, Host};
+use files::chunk::{ChunkId, FileId};
+use files::names::*;
+use files::plan::{Step, plan};
+use files::wire::{Reply, Request};
+use files::{Error, Result};
+use futures::future::{BoxFuture, ready};
+
+use crate::names::{apply, change, founded, name, put};
+
+const CHUNK: ChunkId = ChunkId(1, 1);
+/// A copy that was made after the backup.
+const MOVED: FileId = FileId(CHUNK, 5);
+
+fn profile(id: u64) -> Profile {
+    let peer = format!("peer:{id}");
+    Profile {
+        id,
+        peer,
+        ..Profile::default()
+    }
+}
+
+/// The servers 1 to 3 are listed with a chunk. Server 1 recovers, and also knows of server 4.
+fn recovered() -> Names {
+    let mut names = founded(3);
+    put(&mut names, "a", &[1]).unwrap();
+    let recovery = Recovery {
+        cluster: 7,
+        own: names.view.servers[&1].profile.clone(),
+        others: vec![profile(4)],
+        seen: MOVED.1,
+        gap: 100,
+    };
+    apply(&mut names, Command::Recovered(recovery)).unwrap();
+    names
+}
+
+fn send(names: &mut Names, server: u64, change: Change) -> Result<Answer> {
+    let Answer::Id(shift) = apply(names, Command::Open(server))? else {
+        panic!()
+    };
+    let command = Command::Change {
+        shift,
+        number: 1,
+        settled: 1,
+        change,
+    };
+    apply(names, command)
+}
+
+fn start(names: &mut Names, servers: &[u64]) {
+    for &id in servers {
+        let profile = names.view.servers[&id].profile.clone();
+        apply(names, Command::Join(profile)).unwrap();
+        send(names, 1, Change::Health(id, Health::Up)).unwrap();
+    }
+}
+
+/// Every read gives the same answer, and nothing may be stored.
+struct Survivor(Mutex<Names>, Result<()>);
+
+impl Host for Survivor {
+    fn ask_names(&self, request: Request) -> BoxFuture<'_, Result<Reply>> {
+        let names = &mut self.0.lock().unwrap();
+        Box::pin(ready(match request {
+            Request::Execute(command) => apply(names, *command).map(Reply::Answer),
+            Request::Query(query) => names.query(&query).map(Reply::Found),
+            other => panic!("{other:?}"),
+        }))
+    }
+
+    fn call(&self, _: u64, request: Request, data: Bytes) -> BoxFuture<'_, Result<(Reply, Bytes)>> {
+        assert!(matches!(request, Request::Read(..)), "{request:?}");
+        Box::pin(ready(self.1.clone().map(|()| (Reply::Done, data))))
+    }
+
+    fn sleep(&self, _: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(ready(()))
+    }
+}
+
+#[tokio::test]
+async fn a_sweep_lists_a_copy_in_place_beside_three_unconfirmed_ones_or_fails() {
+    let busy = Err(Error::unavailable("too many open files"));
+    for (read, counts) in [(Ok(()), true), (Err(Error::Damaged), true), (busy, false)] {
+        let mut names = recovered();
+        start(&mut names, &[2, 3, 4]);
+        let host = Arc::new(Survivor(Mutex::new(names), read.clone()));
+        let swept = Agent::new(4, host.clone()).sweep(vec![MOVED]).await;
+        assert_eq!(swept.ok(), counts.then(Vec::new));
+        let listed = host.0.lock().unwrap().chunks[&CHUNK].copy_on(4).copied();
+        assert_eq!(listed.map(|it| it.shift), read.ok().map(|()| MOVED.1));
+    }
+}
+
+#[test]
+fn no_copy_is_made_or_unlisted_on_the_word_of_a_server_that_has_not_swept() {
+    let mut names = recovered();
+    start(&mut names, &[4]);
+    assert_eq!(plan(&names).0, []);
+    send(&mut names, 4, Change::Swept).unwrap();
+    assert!(matches!(plan(&names).0[..], [Step::Copy { to: 4, .. }]));
+
+    send(&mut names, 4, Change::Adopt(vec![MOVED])).unwrap();
+    start(&mut names, &[2, 3]);
+    for server in 1..=3 {
+        assert_eq!(plan(&names).0, []);
+        send(&mut names, server, Change::Swept).unwrap();
+    }
+    assert!(matches!(plan(&names).0[..], [Step::Unlist(..)]));
+}
+
+#[test]
+fn servers_that_the_backup_does_not_know_are_awaited_too() {
+    let mut names = recovered();
+    apply(&mut names, Command::Join(profile(5))).unwrap();
+    start(&mut names, &[4, 5]);
+    for lost in [2, 3] {
+        send(&mut names, 1, Change::Drain(lost)).unwrap();
+    }
+    for server in [1, 4, 5] {
+        assert!(names.view.ensure_all_counted().is_err());
+        assert!(send(&mut names, 1, Change::AllowDeletion).is_err());
+        send(&mut names, server, Change::Swept).unwrap();
+    }
+    assert_eq!(names.view.ensure_all_counted(), Ok(()));
+    send(&mut names, 1, Change::AllowDeletion).unwrap();
+    // By now a sweep may have been told to delete the file.
+    assert!(send(&mut names, 4, Change::Adopt(vec![MOVED])).is_err());
+}
+
+#[test]
+fn an_address_is_free_until_its_server_is_heard_or_its_drain_is_cancelled() {
+    let mut names = recovered();
+    start(&mut names, &[3]);
+    let at = |id, other| {
+        Command::Join(Profile {
+            id,
+            ..profile(other)
+        })
+    };
+    assert!(apply(&mut names, at(5, 2)).is_ok());
+    assert!(apply(&mut names, at(6, 3)).is_err());
+    send(&mut names, 1, Change::Drain(3)).unwrap();
+    assert!(apply(&mut names, at(6, 3)).is_ok());
+    assert!(send(&mut names, 1, Change::CancelDrain(3)).is_err());
+}
+
+#[test]
+fn lost_objects_are_listed_beyond_a_page_and_a_long_trash_is_purged_in_steps() {
+    let mut names = founded(3);
+    for number in 1..=2100 {
+        put(&mut names, &format!("{number:04}"), &[2 * number]).unwrap();
+        put(&mut names, "busy", &[2 * number + 1]).unwrap();
+    }
+    for more in [true, false] {
+        let purged = change(&mut names, Change::PurgeKey(name("busy")));
+        assert_eq!(purged, Ok(Answer::HasMore(more)));
+    }
+    assert_eq!((names.trash.size(), names.chunks.size()), (0, 2101));
+    for server in 1..=3 {
+        change(&mut names, Change::Health(server, Health::Down)).unwrap();
+    }
+    assert_eq!(names.unreadable(&Name::default()).count(), 2101);
+    let rest: Vec<_> = names.unreadable(&name("2099")).collect();
+    assert_eq!(rest, [name("2100"), name("busy")]);
+}
