@@ -17,6 +17,8 @@ const MAJORITY: &str = "A majority of the servers with the names is lost.";
 const ALL_NAMES: &str = "The names are lost on every server.";
 const CHUNK_SERVERS: &str = "Only chunk servers are left.";
 const OBJECTS: usize = 10;
+/// The id of the throwaway key in `specimens/key-1`.
+const FIXTURE_KEY: &str = "BBD8457D2ED10D419FAE";
 
 /// The first two cells of each row.
 fn table() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -154,12 +156,14 @@ async fn a_directory_suffices_for_a_new_key(row: &str) -> Result<()> {
     stop_all(&mut cluster).await?;
     let exports = cluster.run(&command(row, 1)?).await?;
     use_key(&mut cluster, &exports)?;
-    let fixture = cluster.servers[&1].directory.join("key-FIXTURE");
-    fs::write(&fixture, include_bytes!("specimens/key-FIXTURE"))?;
+    let fixture = cluster.servers[&1]
+        .directory
+        .join(format!("key-{FIXTURE_KEY}"));
+    fs::write(&fixture, include_bytes!("specimens/key-1"))?;
     cluster.serve(1)?;
     cluster.until(async || holds(!fixture.exists())).await?;
     let keys = run(&cluster, "key list").await?;
-    holds(keys.lines().count() == 4 && keys.contains("FIXTURE  administers"))
+    holds(keys.lines().count() == 4 && keys.contains(&format!("{FIXTURE_KEY}  administers")))
 }
 
 /// While the chunk servers are off, the copies have nowhere to go.
