@@ -23,6 +23,7 @@ use tokio_rustls::rustls::ClientConfig;
 
 use crate::{Order, lock};
 
+pub(crate) const REGION: &str = "us-east-1";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -62,6 +63,55 @@ impl Key {
             id: hex(&bytes[..10]).to_uppercase(),
             secret: hex(&bytes[10..]),
         })
+    }
+
+    /// The signature of version 4 of a text, in a scope such as `20260131/us-east-1/s3/aws4_request`.
+    pub fn signature(&self, scope: &str, text: &str) -> String {
+        let mac = |key: Vec<u8>, text: &str| {
+            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), text.as_bytes())
+                .as_ref()
+                .to_vec()
+        };
+        let secret = format!("AWS4{}", self.secret).into();
+        hex(&mac(scope.split('/').fold(secret, mac), text))
+    }
+
+    /// The `Authorization` header that signs a request line and all these headers.
+    pub fn authorization(
+        &self,
+        line: &str,
+        headers: &BTreeMap<String, String>,
+        region: &str,
+    ) -> Result<String> {
+        let (method, target) = line
+            .split_once(' ')
+            .context("a request has a method and a target")?;
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let pairs: BTreeMap<_, _> = query
+            .split_terminator('&')
+            .map(|it| it.split_once('=').unwrap_or((it, "")))
+            .collect();
+        let query = pairs
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect::<Vec<_>>()
+            .join("&");
+        let (time, payload) = (headers.get("x-amz-date"))
+            .zip(headers.get("x-amz-content-sha256"))
+            .context("a signature covers a date and the body's hash")?;
+        let lines: String = headers
+            .iter()
+            .map(|(name, value)| format!("{name}:{value}\n"))
+            .collect();
+        let names = headers.keys().cloned().collect::<Vec<_>>().join(";");
+        let request = [method, path, &query, &lines, &names, payload].join("\n");
+        let (request, id) = (sha256(request.as_bytes()), &self.id);
+        let scope = format!("{time:.8}/{region}/s3/aws4_request");
+        let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{request}");
+        let signature = self.signature(&scope, &text);
+        Ok(format!(
+            "AWS4-HMAC-SHA256 Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}"
+        ))
     }
 
     /// Lines for a shell.
@@ -134,59 +184,16 @@ impl Client {
         headers: &[(&str, &str)],
         body: &[u8],
     ) -> Result<BTreeMap<String, String>> {
-        let (method, target) = line
-            .split_once(' ')
-            .context("a request has a method and a target")?;
-        let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let pairs: BTreeMap<_, _> = query
-            .split_terminator('&')
-            .map(|it| it.split_once('=').unwrap_or((it, "")))
-            .collect();
-        let query = pairs
-            .iter()
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect::<Vec<_>>()
-            .join("&");
         let time = iso_time(SystemTime::now())?.replace(['-', ':'], "");
         let mut headers: BTreeMap<_, _> = headers
             .iter()
             .map(|it| (it.0.to_owned(), it.1.to_owned()))
             .collect();
-        headers.insert("host".into(), format!("{}:{}", self.host, self.port));
-        headers.insert("x-amz-date".into(), time.clone());
-        let payload = headers
-            .entry("x-amz-content-sha256".into())
-            .or_insert_with(|| sha256(body))
-            .clone();
-
-        let lines: String = headers
-            .iter()
-            .map(|(name, value)| format!("{name}:{value}\n"))
-            .collect();
-        let names = headers.keys().cloned().collect::<Vec<_>>().join(";");
-        let request = sha256(
-            [method, path, &query, &lines, &names, &payload]
-                .join("\n")
-                .as_bytes(),
-        );
-        let scope = format!("{time:.8}/us-east-1/s3/aws4_request");
-        let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{request}");
-        let mac = |key: Vec<u8>, text: &str| {
-            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), text.as_bytes())
-                .as_ref()
-                .to_vec()
-        };
-        let signature = hex(&mac(
-            scope
-                .split('/')
-                .fold(format!("AWS4{}", self.key.secret).into(), mac),
-            &text,
-        ));
-        let id = &self.key.id;
-        let header = format!(
-            "AWS4-HMAC-SHA256 Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}"
-        );
-        headers.insert("authorization".into(), header);
+        (headers.entry("host".into())).or_insert_with(|| format!("{}:{}", self.host, self.port));
+        headers.insert("x-amz-date".into(), time);
+        (headers.entry("x-amz-content-sha256".into())).or_insert_with(|| sha256(body));
+        let authorization = self.key.authorization(line, &headers, REGION)?;
+        headers.insert("authorization".into(), authorization);
         Ok(headers)
     }
 

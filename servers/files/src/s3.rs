@@ -4,11 +4,15 @@ mod access;
 mod attributes;
 mod bodies;
 mod checksums;
+mod chunked;
 mod cors;
 mod gate;
 mod headers;
+mod hosts;
 mod lists;
 mod objects;
+mod rewrite;
+mod support;
 mod tags;
 mod uploads;
 
@@ -22,6 +26,7 @@ use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 use crate::Error;
 use crate::server::Node;
 pub(crate) use gate::{Gate, Signed, Stall};
+pub(crate) use hosts::Absences;
 
 type Reply<T> = S3Result<S3Response<T>>;
 

@@ -10,6 +10,7 @@ mod operations;
 mod protocol;
 mod recovered_names;
 mod recovery;
+mod requests;
 mod settings;
 mod simulation;
 mod support;

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use futures::future::try_join_all;
 use rustix::process::{Resource, Rlimit, prlimit};
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::support::*;
 
@@ -33,7 +33,7 @@ async fn more_uploads_than_memory_wait_for_buffers_under_a_cap() -> Result<()> {
     });
     let others = async {
         cluster
-            .until(async || holds(metric(server, FREE).await? <= 160 * MIB))
+            .until(async || holds(metric(server, FREE).await? <= 184 * MIB))
             .await?;
         put(server, "small", "passes").await?;
         assert_eq!(get(server, "small").await?, "passes");
@@ -53,16 +53,45 @@ async fn more_uploads_than_memory_wait_for_buffers_under_a_cap() -> Result<()> {
 async fn slow_clients_do_not_hold_whole_buffers_while_others_wait() -> Result<()> {
     let cluster = start(2, "--client-timeout 1h").await?;
     let (server, bytes, mut slow) = (&cluster.servers[&1], random(8 * MIB), Vec::new());
-    for _ in 0..20 {
-        slow.push(begin(server, "PUT /bucket/cut", bytes.len(), "").await?);
+    // Each kind alone could fill all buffers for its size. They stall before and after they get one.
+    for (len, sent) in [
+        (8 * MIB, 100_000),
+        (8 * MIB, 1),
+        (250_000, 100_000),
+        (250_000, 1),
+    ] {
+        for _ in 0..if len > MIB { 20 } else { 70 } {
+            let mut upload = begin(server, "PUT /bucket/cut", len, "").await?;
+            upload.write_all(&bytes[..sent]).await?;
+            slow.push(upload);
+        }
     }
+    put(server, "a", bytes.slice(..250_000)).await?;
     put(server, "a", bytes.clone()).await?;
     for _ in 0..70 {
         slow.push(begin(server, "GET /bucket/a", 0, "").await?);
     }
-    slow[0].write_all(&bytes).await?;
+    slow[0].write_all(&bytes[100_000..]).await?;
     assert!(response(slow.remove(0)).await.starts_with("HTTP/1.1 200"));
     assert!(get(server, "cut").await? == bytes);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_steady_download_is_not_cut_while_linux_reports_no_room() -> Result<()> {
+    let cluster = start(2, "--client-timeout 3s").await?;
+    let (server, bytes) = (&cluster.servers[&1], vec![b'x'; 12 * MIB]);
+    cluster
+        .until(async || put(server, "a", bytes.clone()).await)
+        .await?;
+    let (mut download, mut piece) = (begin(server, "GET /bucket/a", 0, "").await?, [0; 25_000]);
+    // It makes up for late ticks, so that a loaded machine does not slow it further.
+    let mut ticks = tokio::time::interval(std::time::Duration::from_millis(100));
+    for _ in 0..50 {
+        download.read_exact(&mut piece).await?;
+        ticks.tick().await;
+    }
+    assert!(50 * piece.len() + response(download).await.len() > bytes.len());
     Ok(())
 }
 
@@ -129,21 +158,6 @@ async fn idle_connections_make_room_and_oversized_requests_are_refused() -> Resu
         )
         .await,
         "MaxMessageLengthExceeded",
-    );
-    let headers = [
-        (UNSIGNED.0, "STREAMING-UNSIGNED-PAYLOAD-TRAILER"),
-        ("x-amz-decoded-content-length", "1073741824"),
-        ("x-amz-trailer", "x-amz-checksum-crc32"),
-    ];
-    refused(
-        call(
-            &server.client,
-            "PUT /bucket/a",
-            &headers,
-            [&b"40000000\r\n"[..], &vec![0; 17 * MIB]].concat(),
-        )
-        .await,
-        "at most 16 MiB",
     );
     Ok(())
 }

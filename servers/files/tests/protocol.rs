@@ -150,6 +150,12 @@ async fn what_is_not_implemented_is_refused_and_changes_nothing() -> Result<()> 
         ("x-amz-acl", "public-read"),
         ("x-amz-server-side-encryption", "AES256"),
         ("x-amz-object-lock-mode", "COMPLIANCE"),
+        ("x-amz-grant-read", "id=1"),
+        ("x-amz-if-match-size", "4"),
+        ("x-amz-rename-source", "bucket/b"),
+        ("x-amz-expected-bucket-owner", "123456789012"),
+        ("x-amz-website-redirect-location", "/b"),
+        ("x-amz-next-years-encryption", "on"),
         ("x-amz-storage-class", "GLACIER"),
         ("x-amz-checksum-sha512", "AAAA"),
         ("content-range", "bytes 0-2/4"),
@@ -161,6 +167,7 @@ async fn what_is_not_implemented_is_refused_and_changes_nothing() -> Result<()> 
     }
     for line in [
         "PUT /bucket/a?renameObject",
+        "PUT /bucket/a?X-Amz-Server-Side-Encryption=AES256",
         "PUT /bucket/a?partNumber=1",
         "DELETE /bucket/a?versionId=7",
         "DELETE /bucket/a?cors",

@@ -1,4 +1,9 @@
-//! Which requests are let in: signed by a key with the right, and asking only for what is implemented.
+//! Which requests are accepted: those that a key with the right to their bucket has signed.
+//!
+//! Every `x-amz-` header that has an effect is signed, as a header or as a query parameter. A
+//! removed key works until the server's view is refreshed, which takes two seconds at most.
+
+use std::collections::BTreeSet;
 
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Method, Uri};
@@ -8,37 +13,12 @@ use s3s::route::S3Route;
 use s3s::{Body, S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::headers::{parameters, text};
-use super::{Api, Reply, Signed, checksums, unsupported};
+use super::rewrite::{field, query_headers};
+use super::{Api, Reply, Signed, hosts, support, unsupported};
 use crate::names::Rights;
 use crate::server::{Node, admin};
 
 const PRESIGNED_SECONDS_MAX: u64 = 7 * 86_400;
-
-/// The names that a query may have, in lower case. `s3s` would ignore others, and take
-/// `PUT ?renameObject` for a put.
-const PARAMETERS: &str = "acl attributes \
-    awsaccesskeyid continuation-token cors delete delimiter encoding-type expires \
-    fetch-owner key-marker list-type location marker max-buckets max-keys max-parts max-uploads \
-    part-number-marker partnumber prefix response-cache-control response-content-disposition \
-    response-content-encoding response-content-language response-content-type response-expires \
-    signature start-after tagging upload-id-marker uploadid uploads version-id-marker versioning versions \
-    x-amz-algorithm x-amz-checksum-mode x-amz-content-sha256 x-amz-credential x-amz-date \
-    x-amz-expires x-amz-signature x-amz-signedheaders x-id";
-
-/// With one of these, a request is not about the plain object or bucket.
-const SUBRESOURCES: [&str; 11] = [
-    "acl",
-    "attributes",
-    "cors",
-    "delete",
-    "location",
-    "partnumber",
-    "tagging",
-    "uploadid",
-    "uploads",
-    "versioning",
-    "versions",
-];
 
 pub(super) fn rights(node: &Node, credentials: Option<&Credentials>) -> S3Result<Rights> {
     let credentials =
@@ -89,6 +69,7 @@ impl S3Access for Api {
         keep_connection(request.extensions_mut());
         let (headers, query) = (request.headers(), parameters(request.uri()));
         check_signature(headers, &query)?;
+        hosts::check(&self.0, request, &rights).await?;
         if let Some(bucket) = request.s3_path().get_bucket_name() {
             let (is_allowed, verb) = match *request.method() {
                 Method::GET | Method::HEAD => (rights.can_read(bucket), "read"),
@@ -101,7 +82,7 @@ impl S3Access for Api {
                 ));
             }
         }
-        check_support(request.s3_op().name(), headers, &query)
+        support::check(request.s3_op().name(), headers, &query)
     }
 }
 
@@ -126,9 +107,9 @@ fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result 
             }
             parameter("X-Amz-SignedHeaders")
         }
-        (Some(header), None, None) if header.starts_with("AWS4-") => header
-            .split_once("SignedHeaders=")
-            .and_then(|it| it.1.split(',').next()),
+        (Some(header), None, None) if header.starts_with("AWS4-") => {
+            field(header, "SignedHeaders=")
+        }
         // `s3s` does not check its date, so it could be replayed for ever.
         (Some(_), None, None) => return Err(unsupported("signature version 2 in a header")),
         _ => {
@@ -138,93 +119,16 @@ fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result 
             ));
         }
     };
-    let is_signed = |name: &str| signed.unwrap_or_default().split(';').any(|it| it == name);
+    let in_query = query_headers(query);
+    let in_query = in_query.iter().map(|it| it.0.as_str());
+    let signed: BTreeSet<_> = in_query.chain(signed.unwrap_or("").split(';')).collect();
     let mut names = headers
         .keys()
         .map(|it| it.as_str())
         .filter(|it| *it != "x-amz-content-sha256");
-    match names.find(|it| it.starts_with("x-amz-") && !is_signed(it)) {
+    match names.find(|it| it.starts_with("x-amz-") && !signed.contains(it)) {
         Some(name) => Err(s3_error!(AccessDenied, "the header {name} is not signed")),
         None => Ok(()),
-    }
-}
-
-fn check_support(operation: &str, headers: &HeaderMap, query: &[(String, String)]) -> S3Result {
-    let is_plain_write = matches!(
-        operation,
-        "PutObject" | "CopyObject" | "DeleteObject" | "DeleteBucket" | "CreateBucket"
-    );
-    for (name, value) in query {
-        let lower = name.to_ascii_lowercase();
-        let is_known = match lower.as_str() {
-            "versionid" => value == "null",
-            name if is_plain_write && SUBRESOURCES.contains(&name) => false,
-            // boto3 repeats the signed headers in a presigned URL of version 2.
-            name => {
-                PARAMETERS.split(' ').any(|it| it == name) || text(headers, name) == Some(value)
-            }
-        };
-        if !is_known {
-            return Err(unsupported(format_args!(
-                "the parameter {name:?} of {operation}"
-            )));
-        }
-    }
-    match headers
-        .iter()
-        .find(|(name, value)| !is_supported(operation, name.as_str(), value.as_bytes()))
-    {
-        Some((name, _)) => Err(unsupported(format_args!(
-            "this use of {name} in {operation}"
-        ))),
-        None => Ok(()),
-    }
-}
-
-fn is_supported(operation: &str, header: &str, value: &[u8]) -> bool {
-    let is_read = matches!(operation, "GetObject" | "HeadObject");
-    let Some(name) = header.strip_prefix("x-amz-") else {
-        return match header {
-            "if-match" | "if-none-match" => {
-                is_read
-                    || matches!(
-                        operation,
-                        "PutObject" | "CopyObject" | "CompleteMultipartUpload" | "DeleteObject"
-                    )
-            }
-            "if-modified-since" | "if-unmodified-since" => is_read,
-            "content-range" => false,
-            _ => true,
-        };
-    };
-    match name {
-        "acl" => value == b"private",
-        "storage-class" => value == b"STANDARD",
-        "bucket-object-lock-enabled" => value.eq_ignore_ascii_case(b"false"),
-        "metadata-directive" | "tagging-directive" => matches!(value, b"COPY" | b"REPLACE"),
-        "tagging" => matches!(
-            operation,
-            "PutObject" | "CopyObject" | "CreateMultipartUpload"
-        ),
-        "if-match-size" | "if-match-last-modified-time" => operation == "DeleteObject",
-        "write-offset-bytes" => operation == "PutObject",
-        "object-attributes" | "max-parts" | "part-number-marker" => {
-            operation == "GetObjectAttributes"
-        }
-        "copy-source-range" => operation == "UploadPartCopy",
-        "copy-source"
-        | "copy-source-if-match"
-        | "copy-source-if-none-match"
-        | "copy-source-if-modified-since"
-        | "copy-source-if-unmodified-since" => operation.contains("Copy"),
-        "checksum-algorithm" | "checksum-mode" | "checksum-type" | "sdk-checksum-algorithm" => true,
-        "content-sha256" | "date" | "decoded-content-length" | "mp-object-size" | "trailer" => true,
-        // They ask for nothing that would be missing: there are no locks, and `te` is an offer.
-        "api-version" | "user-agent" | "bypass-governance-retention" | "te" => true,
-        _ if checksums::by_header(header).is_some() => {
-            !operation.contains("Copy") && operation != "CreateMultipartUpload"
-        }
-        _ => name.starts_with("meta-"),
     }
 }
 

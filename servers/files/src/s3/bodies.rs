@@ -1,4 +1,10 @@
 //! Streams bodies into chunks and out of them, within the server's buffers.
+//!
+//! - A write yields its chunks only after the whole body has arrived and matched its checksums.
+//!   Until they are listed its lease keeps them from garbage collection, however slow it is.
+//! - A request waits for a buffer only while the chunk that it fills has none, so none deadlock.
+//! - A slow client keeps no buffer for which a fast one waits. It stores what has arrived as a
+//!   short chunk, and then uses buffers that are spare, or those for slow clients.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,6 +15,7 @@ use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use s3s::dto::StreamingBlob;
 use s3s::{S3Error, S3Request, S3Result, StdError, s3_error};
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use super::bad_request;
 use super::checksums::{Claims, Hashes};
@@ -17,20 +24,24 @@ use super::headers::text;
 use crate::agent::{Lease, Reader, SEGMENT_BYTES};
 use crate::chunk::{BLOCK_BYTES, CHUNK_BYTES_MAX};
 use crate::names::{COPIES, Written};
-use crate::server::buffers::charged;
+use crate::server::buffers::{Pool, charged};
 use crate::server::{Node, blocking};
 use crate::{Result, lock};
 
 const PUT_BYTES_MAX: u64 = 5 << 30;
 /// Writes up to this size have buffers of their own, and do not wait behind large ones.
 pub(super) const SMALL_BYTES: u64 = 256 << 10;
-/// A client that has not filled its chunk in this time gives the rest up if others wait for it.
-const FILL_TIME: Duration = Duration::from_secs(1);
-/// The pieces of an `aws-chunked` body from boto3.
-const PIECE_BYTES: usize = 1 << 20;
-/// A chunk that is cut short has a multiple of this, and at least an eighth of all before it. So a
-/// request has about 30 such chunks at most.
-const CUT_BYTES: usize = 512 << 10;
+/// So much of a chunk arrives before it needs a buffer.
+const FIRST_BYTES: usize = 64 << 10;
+/// A client is slow if it needs this long for those. Its pace is then judged at this interval.
+const PACE_TIME: Duration = Duration::from_millis(250);
+/// A client is also slow if at its pace it would not fill its buffer in this time.
+const FILL_TIME: Duration = Duration::from_secs(2);
+/// How many chunks of a request may be cut short because others wait for their buffers.
+const CUTS_MAX: u32 = 4;
+/// A chunk in the buffers for slow clients has this size, or an eighth of all before it. So a
+/// request has about 30 short ones at most.
+const SLOW_BYTES_MIN: usize = 512 << 10;
 /// With less free than this, reads go block by block, so that slow clients hold little.
 const SCARCE_BYTES: usize = 32 << 20;
 
@@ -41,11 +52,12 @@ pub(super) struct Source {
     rest: Bytes,
     pub(super) len: Option<u64>,
     taken: u64,
-    /// What `s3s` may hold beside the chunk.
-    credit: usize,
+    /// How much of a chunk is read without a buffer.
+    first_bytes: usize,
+    cuts: u32,
 }
 
-/// The error types of `s3s` for bodies are private.
+/// The error types of `s3s` for bodies are private. A test provokes each of these texts.
 fn explain(error: StdError) -> S3Error {
     match error.to_string() {
         why if why.contains("Sha256Mismatch") => bad_request(
@@ -64,8 +76,6 @@ impl Source {
             .get::<Intake>()
             .cloned()
             .unwrap_or_default();
-        let credit = request.trailing_headers.as_ref().map_or(0, |_| PIECE_BYTES);
-        intake.set_credit(credit);
         let pieces = stream::iter(body)
             .flatten()
             .inspect_ok(move |it| intake.release(it.len()));
@@ -77,7 +87,8 @@ impl Source {
             rest: Bytes::new(),
             len,
             taken: 0,
-            credit,
+            first_bytes: FIRST_BYTES,
+            cuts: 0,
         }
     }
 
@@ -94,7 +105,8 @@ impl Source {
             rest: Bytes::new(),
             len: Some(len),
             taken: 0,
-            credit: 0,
+            first_bytes: 0,
+            cuts: 0,
         }
     }
 
@@ -120,36 +132,73 @@ impl Source {
         if left > PUT_BYTES_MAX {
             return Err(too_large());
         }
-        let pool = if left <= SMALL_BYTES {
-            &node.buffers.small_writes
-        } else {
-            &node.buffers.large_writes
-        };
-        let mut room = left.min(CHUNK_BYTES_MAX as u64) as usize;
-        let credit = self.credit.min(room);
-        let (mut permit, mut data) = (pool.take(room + credit).await, Vec::with_capacity(room));
-        let began = Instant::now();
-        while data.len() < room
-            && tokio::time::timeout(FILL_TIME, self.has_more())
-                .await
-                .unwrap_or(Ok(true))?
-        {
-            if began.elapsed() >= FILL_TIME && pool.free_bytes() == 0 {
-                let least = (data.len() + 1).max((self.taken / 8) as usize);
-                room = room.min(least.next_multiple_of(CUT_BYTES));
-                data.shrink_to(room);
-                drop(permit.split(permit.num_permits() - room - credit));
-            }
-            data.extend_from_slice(&self.rest.split_to(self.rest.len().min(room - data.len())));
+        let whole = left.min(CHUNK_BYTES_MAX as u64) as usize;
+        let (first, began) = (whole.min(self.first_bytes), Instant::now());
+        let (mut data, mut permit, mut is_open) = (Vec::with_capacity(first), None, true);
+        while is_open && data.len() < first {
+            is_open = self.pour(&mut data, first).await?;
+        }
+        if is_open && first < whole {
+            let pool = match left {
+                ..=SMALL_BYTES => &node.buffers.small_writes,
+                _ => &node.buffers.large_writes,
+            };
+            let is_fast = self.cuts == 0 && began.elapsed() < PACE_TIME;
+            let is_spare = self.cuts < CUTS_MAX && pool.free_bytes() >= 3 * whole;
+            let shared = (is_fast || is_spare).then_some(pool);
+            let least = SLOW_BYTES_MIN.max((self.taken / 8) as usize);
+            let taken = permit.insert(match shared {
+                Some(pool) => pool.take(whole).await,
+                None => node.buffers.slow_writes.take(whole.min(least)).await,
+            });
+            is_open = self.fill(&mut data, taken.num_permits(), shared).await?;
+            data.shrink_to_fit();
+            drop(taken.split(taken.num_permits() - data.len()));
         }
         self.taken += data.len() as u64;
-        if room == 0 && self.has_more().await? {
+        if whole == 0 && self.has_more().await? {
             return Err(self.len.map_or_else(too_large, |_| wrong_length()));
         }
-        if data.len() < room && self.len.is_some() {
+        if !is_open && self.len.is_some() {
             return Err(wrong_length());
         }
-        Ok((!data.is_empty()).then(|| charged(data, permit)))
+        Ok((!data.is_empty()).then(|| match permit {
+            Some(permit) => charged(data, permit),
+            None => data.into(),
+        }))
+    }
+
+    /// Adds the next piece, up to a length of `room`. False means that the body has ended.
+    async fn pour(&mut self, data: &mut Vec<u8>, room: usize) -> S3Result<bool> {
+        let has_more = self.has_more().await?;
+        data.extend_from_slice(&self.rest.split_to(self.rest.len().min(room - data.len())));
+        Ok(has_more)
+    }
+
+    /// Pours until the buffer is full, or the client is slow and others wait at the `shared` pool.
+    async fn fill(
+        &mut self,
+        data: &mut Vec<u8>,
+        room: usize,
+        shared: Option<&Pool>,
+    ) -> S3Result<bool> {
+        data.reserve_exact(room - data.len());
+        let began = Instant::now();
+        while data.len() < room {
+            if !timeout(PACE_TIME, self.pour(data, room))
+                .await
+                .unwrap_or(Ok(true))?
+            {
+                return Ok(false);
+            }
+            let (time, share) = (began.elapsed(), data.len() as f64 / room as f64);
+            let is_slow = time >= PACE_TIME && time > FILL_TIME.mul_f64(share);
+            if is_slow && !data.is_empty() && shared.is_some_and(|it| it.free_bytes() == 0) {
+                self.cuts += 1;
+                break;
+            }
+        }
+        Ok(true)
     }
 }
 

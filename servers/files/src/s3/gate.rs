@@ -1,4 +1,7 @@
 //! What surrounds `s3s`: bounds on the bodies that it holds, and corrections of its responses.
+//!
+//! What `s3s` holds of a body beyond `FREE_BYTES` has a permit. A connection is used again only if
+//! the client and the server agree on where the next request and its response begin.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -7,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::{Body as _, Frame, Incoming, SizeHint};
-use hyper::header::{CONNECTION, CONTENT_RANGE, CONTENT_TYPE, HeaderValue};
+use hyper::header::{CONNECTION, CONTENT_RANGE, CONTENT_TYPE, EXPECT, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::{S3Service, S3ServiceBuilder};
@@ -15,18 +18,19 @@ use s3s::{Body, S3Error, S3Request, S3Result, StdError, s3_error};
 use tokio::sync::Notify;
 use tokio::time::{Sleep, sleep};
 
+use super::chunked::Cutter;
 use super::cors::{self, CrossOrigin};
 use super::headers::{parameters, text};
-use super::{Api, unsupported};
+use super::{Api, hosts, rewrite, unsupported};
 use crate::lock;
 use crate::server::Node;
 use crate::server::buffers::{Permit, Pool, charged};
 
 const XML_BYTES_MAX: usize = 4 << 20;
-/// `s3s` holds each piece of an `aws-chunked` body as a whole. Clients send 64 KiB to 1 MiB.
+/// `s3s` holds a signed chunk of an `aws-chunked` body until it has checked it.
 const HELD_BYTES_MAX: usize = 17 << 20;
-/// A request may hold this much without a permit.
-const FREE_BYTES: usize = 64 << 10;
+/// A request may hold this much without a permit. SDKs sign chunks of up to this size.
+const FREE_BYTES: usize = 128 << 10;
 
 /// Tells a connection that it has sent a valid signature, so that newcomers no longer displace it.
 #[derive(Clone, Default)]
@@ -47,7 +51,9 @@ impl Stall {
             return poll.map(Some);
         }
         let timer = self.1.get_or_insert_with(|| Box::pin(sleep(self.0)));
-        timer.as_mut().poll(context).map(|()| None)
+        ready!(timer.as_mut().poll(context));
+        self.1 = None;
+        Poll::Ready(None)
     }
 }
 
@@ -59,8 +65,6 @@ pub(super) struct Intake(Arc<Mutex<Held>>);
 struct Held {
     bytes: usize,
     permit: Option<Permit>,
-    /// What the permit of the write covers.
-    credit: usize,
     /// The XML of a request, for its checksum.
     document: Option<Vec<Bytes>>,
     /// `s3s` would report it as an internal error.
@@ -84,10 +88,6 @@ impl Intake {
         }
     }
 
-    pub(super) fn set_credit(&self, bytes: usize) {
-        lock(&self.0).credit = bytes;
-    }
-
     /// The XML of a request. `s3s` drops CDATA, and would delete `a` in place of `a<![CDATA[b]]>`.
     pub(super) fn document<T>(request: &S3Request<T>) -> S3Result<Vec<u8>> {
         let pieces = request
@@ -108,7 +108,7 @@ impl Held {
         if self.bytes > HELD_BYTES_MAX {
             return Err(s3_error!(
                 EntityTooLarge,
-                "a chunk of an aws-chunked body has at most 16 MiB"
+                "a signed chunk has at most 16 MiB; send smaller or unsigned chunks"
             ));
         }
         if let Some(document) = &mut self.document {
@@ -122,12 +122,7 @@ impl Held {
         }
         // The newest frame is still in the connection's own buffer.
         self.permit = None;
-        self.permit = Some(
-            pool.try_take(
-                self.bytes
-                    .saturating_sub(FREE_BYTES + self.credit + data.len()),
-            )?,
-        );
+        self.permit = Some(pool.try_take(self.bytes.saturating_sub(FREE_BYTES + data.len()))?);
         Ok(())
     }
 }
@@ -137,6 +132,31 @@ struct Bounded {
     stall: Stall,
     intake: Intake,
     pool: Pool,
+    cutter: Option<Cutter>,
+}
+
+impl Bounded {
+    fn poll_piece(&mut self, context: &mut Context<'_>) -> Poll<S3Result<Option<Bytes>>> {
+        loop {
+            if let Some(cutter) = &mut self.cutter
+                && let Some(piece) = cutter.next_piece()?
+            {
+                return Poll::Ready(Ok(Some(piece)));
+            }
+            let polled = Pin::new(&mut self.body).poll_frame(context);
+            let frame = ready!(self.stall.watch(context, polled))
+                .ok_or_else(|| {
+                    s3_error!(RequestTimeout, "the client has stopped sending the body")
+                })?
+                .transpose()
+                .map_err(|error| s3_error!(IncompleteBody, "{error}"))?;
+            let piece = frame.map(|it| it.into_data().unwrap_or_default());
+            match (piece, &mut self.cutter) {
+                (Some(piece), Some(cutter)) => cutter.input = piece,
+                (piece, _) => return Poll::Ready(Ok(piece)),
+            }
+        }
+    }
 }
 
 impl hyper::body::Body for Bounded {
@@ -147,38 +167,26 @@ impl hyper::body::Body for Bounded {
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
-        let Self {
-            body,
-            stall,
-            intake,
-            pool,
-        } = self.get_mut();
-        let polled = Pin::new(&mut *body).poll_frame(context);
-        let (polled, mut held) = (ready!(stall.watch(context, polled)), lock(&intake.0));
-        held.has_ended = body.is_end_stream() || matches!(polled, Some(None));
-        let frame = match polled {
-            Some(None) => return Poll::Ready(None),
-            Some(Some(Ok(frame))) => frame
-                .data_ref()
-                .map_or(Ok(()), |it| held.add(it, pool))
-                .map(|()| frame),
-            Some(Some(Err(error))) => Err(s3_error!(IncompleteBody, "{error}")),
-            None => Err(s3_error!(
-                RequestTimeout,
-                "the client has stopped sending the body"
-            )),
-        };
-        Poll::Ready(Some(
-            frame.map_err(|it| held.failure.insert(it).to_string().into()),
-        ))
+        let this = self.get_mut();
+        let polled = ready!(this.poll_piece(context));
+        let mut held = lock(&this.intake.0);
+        held.has_ended = this.body.is_end_stream() || matches!(polled, Ok(None));
+        Poll::Ready(polled.transpose().map(|piece| {
+            piece
+                .and_then(|it| held.add(&it, &this.pool).map(|()| Frame::data(it)))
+                .map_err(|it| held.failure.insert(it).to_string().into())
+        }))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.cutter.is_none() && self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        match self.cutter {
+            Some(_) => SizeHint::default(),
+            None => self.body.size_hint(),
+        }
     }
 }
 
@@ -196,6 +204,7 @@ impl Gate {
         builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
         builder.set_auth(api.clone());
         builder.set_access(api.clone());
+        builder.set_host(api.clone());
         builder.set_route(api);
         Self {
             node: Arc::clone(node),
@@ -210,11 +219,16 @@ impl Gate {
             request.uri().clone(),
         );
         lock(&intake.0).has_ended = request.body().is_end_stream();
-        let bucket = uri.path().split('/').nth(1).unwrap_or_default();
-        let mut asked = CrossOrigin::of(&request, bucket);
-        let response = match method {
-            Method::OPTIONS => cors::preflight(&self.node, asked.take()).await,
-            _ => self.call(request, &intake).await,
+        // hyper sends no 100 for an empty body, and botocore then misreads its next response.
+        let lacks_continue =
+            request.body().is_end_stream() && request.headers().contains_key(EXPECT);
+        let path = hosts::path(&self.node, request.headers(), &uri);
+        let bucket = path.as_ref().ok().and_then(|it| it.get_bucket_name());
+        let mut asked = CrossOrigin::of(&request, bucket.unwrap_or_default());
+        let response = match path {
+            Err(error) => Err(error),
+            Ok(_) if method == Method::OPTIONS => cors::preflight(&self.node, asked.take()).await,
+            Ok(_) => self.call(request, &intake).await,
         };
         let mut response = response
             .or_else(S3Error::to_http_response)
@@ -227,7 +241,7 @@ impl Gate {
         if response.status() == StatusCode::OK && response.headers().contains_key(CONTENT_RANGE) {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
-        if !lock(&intake.0).has_ended {
+        if lacks_continue || !lock(&intake.0).has_ended {
             response
                 .headers_mut()
                 .insert(CONNECTION, HeaderValue::from_static("close"));
@@ -243,11 +257,7 @@ impl Gate {
         response
     }
 
-    async fn call(
-        &self,
-        mut request: Request<Incoming>,
-        intake: &Intake,
-    ) -> S3Result<Response<Body>> {
+    async fn call(&self, request: Request<Incoming>, intake: &Intake) -> S3Result<Response<Body>> {
         let (method, pool) = (request.method().clone(), &self.node.buffers.documents);
         if method == Method::POST {
             // `s3s` would read a whole form into memory before it looks for a signature.
@@ -264,7 +274,12 @@ impl Gate {
         if method == Method::POST || parameters(request.uri()).iter().any(is_setting) {
             lock(&intake.0).document = Some(Vec::new());
         }
-        check_names(request.uri().path())?;
+        let (mut head, body) = request.into_parts();
+        rewrite::head(&Api(Arc::clone(&self.node)), &mut head).await?;
+        let mut request = Request::from_parts(head, body);
+        let has_unsigned_chunks = request.headers().contains_key("authorization")
+            && text(request.headers(), "x-amz-content-sha256")
+                == Some("STREAMING-UNSIGNED-PAYLOAD-TRAILER");
         let wants_attributes = request.headers().contains_key("x-amz-object-attributes");
         request.extensions_mut().insert(intake.clone());
         let stall = Stall::new(self.node.options.client_timeout);
@@ -274,6 +289,7 @@ impl Gate {
                 stall,
                 intake: intake.clone(),
                 pool: pool.clone(),
+                cutter: has_unsigned_chunks.then(Cutter::default),
             })
         });
         let response = self.service.call(request).await;
@@ -297,21 +313,6 @@ impl Gate {
             };
         }
         Ok(response)
-    }
-}
-
-/// `s3s` refuses these without saying why.
-fn check_names(path: &str) -> S3Result {
-    use s3s::path::{ParseS3PathError, parse_path_style};
-    match parse_path_style(&urlencoding::decode(path).unwrap_or_default()) {
-        Err(ParseS3PathError::InvalidBucketName) => Err(s3_error!(
-            InvalidBucketName,
-            "a bucket's name has 3 to 63 lower-case letters, digits, and inner hyphens or dots"
-        )),
-        Err(ParseS3PathError::KeyTooLong) => {
-            Err(s3_error!(KeyTooLongError, "a key has at most 1,024 bytes"))
-        }
-        _ => Ok(()),
     }
 }
 

@@ -1,14 +1,17 @@
 //! The headers that an object keeps, and those that state conditions.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{HeaderMap, Uri};
-use s3s::dto::{Timestamp, TimestampFormat};
 use s3s::{S3Result, s3_error};
 
-use super::{tags, timestamp};
+use super::tags;
 use crate::names::{Condition, Content, Headers, TAGS};
 
-const CONTENT: [&str; 6] = [
+/// Begins the name of a header that `s3s` would refuse to parse.
+pub(super) const HIDDEN: &str = "x-files-hidden-";
+pub(super) const CONTENT: [&str; 6] = [
     "cache-control",
     "content-disposition",
     "content-encoding",
@@ -23,6 +26,11 @@ pub(super) fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers
         .get(name)
         .map(|it| str::from_utf8(it.as_bytes()).unwrap_or("\u{fffd}"))
+}
+
+/// A header, also if it is hidden from `s3s`.
+fn either<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    text(headers, name).or_else(|| text(headers, &format!("{HIDDEN}{name}")))
 }
 
 pub(super) fn parameters(uri: &Uri) -> Vec<(String, String)> {
@@ -64,6 +72,7 @@ pub(super) fn kept(headers: &HeaderMap) -> S3Result<Headers> {
     let (mut kept, mut user_bytes, mut content_bytes) = (Headers::new(), 0, 0);
     for name in headers.keys().map(HeaderName::as_str) {
         let value = text(headers, name).unwrap_or_default();
+        let name = (name.strip_prefix(HIDDEN)).unwrap_or(name);
         match name.strip_prefix("x-amz-meta-") {
             Some(key) => user_bytes += key.len() + value.len(),
             None if CONTENT.contains(&name) => content_bytes += value.len(),
@@ -93,12 +102,7 @@ pub(super) fn kept(headers: &HeaderMap) -> S3Result<Headers> {
 }
 
 pub(super) fn http_date(millis: u64) -> String {
-    let mut date = Vec::new();
-    // Writing to a vector does not fail.
-    let _ = timestamp(millis)
-        .unwrap_or_default()
-        .format(TimestampFormat::HttpDate, &mut date);
-    String::from_utf8_lossy(&date).into_owned()
+    httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(millis))
 }
 
 /// The headers of the response to a read.
@@ -141,11 +145,9 @@ pub(super) fn condition(headers: &HeaderMap, prefix: &str) -> Condition {
 /// Evaluates the conditions of a read in the order of RFC 9110 §13.2.2. False means "not modified".
 pub(super) fn is_wanted(headers: &HeaderMap, prefix: &str, content: &Content) -> S3Result<bool> {
     let is_modified = |name| {
-        let since = Timestamp::parse(
-            TimestampFormat::HttpDate,
-            text(headers, &format!("{prefix}{name}"))?,
-        );
-        Some(timestamp(content.modified)? > since.ok()?)
+        // It reads all three formats of HTTP. Any other date is ignored (§13.1.3).
+        let since = httpdate::parse_http_date(either(headers, &format!("{prefix}{name}"))?);
+        Some(UNIX_EPOCH + Duration::from_secs(content.modified / 1000) > since.ok()?)
     };
     let Condition {
         matches,

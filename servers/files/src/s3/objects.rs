@@ -134,11 +134,7 @@ async fn open<T>(
             &object.parts.len().to_string(),
         )?;
     }
-    let mode = "x-amz-checksum-mode";
-    let is_asked = request.headers.contains_key(mode)
-        || headers::parameters(&request.uri)
-            .iter()
-            .any(|it| it.0.eq_ignore_ascii_case(mode));
+    let is_asked = request.headers.contains_key("x-amz-checksum-mode");
     if let Some(checksum) = checksum.filter(|_| is_asked) {
         checksum.show(
             &mut headers,

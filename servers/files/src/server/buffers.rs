@@ -24,6 +24,7 @@ impl Pool {
         permit.expect("a pool is never closed")
     }
 
+    /// It is zero while a request waits.
     pub(crate) fn free_bytes(&self) -> usize {
         self.0.available_permits()
     }
@@ -40,19 +41,22 @@ impl Pool {
 pub(crate) struct Buffers {
     pub(crate) large_writes: Pool,
     pub(crate) small_writes: Pool,
+    /// For uploads that would keep the other two waiting.
+    pub(crate) slow_writes: Pool,
     pub(crate) reads: Pool,
     pub(crate) repairs: Pool,
     /// Chunks that other servers store or read here.
     pub(crate) peers: Pool,
-    /// What `s3s` holds as a whole: XML, and the pieces of an `aws-chunked` body.
+    /// What `s3s` holds as a whole: XML, and the signed chunks of an `aws-chunked` body.
     pub(crate) documents: Pool,
 }
 
 impl Buffers {
     pub(crate) fn new() -> Self {
         Self {
-            large_writes: Pool::with_mib(96),
-            small_writes: Pool::with_mib(16),
+            large_writes: Pool::with_mib(72),
+            small_writes: Pool::with_mib(8),
+            slow_writes: Pool::with_mib(32),
             reads: Pool::with_mib(48),
             repairs: Pool::with_mib(16),
             peers: Pool::with_mib(48),
@@ -64,6 +68,7 @@ impl Buffers {
         let pools = [
             &self.large_writes,
             &self.small_writes,
+            &self.slow_writes,
             &self.reads,
             &self.repairs,
             &self.peers,

@@ -27,6 +27,8 @@ pub(super) const TOO_MANY: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\nretry-after: 1\r\ncontent-length: 0\r\n\r\n";
 /// For each connection. It also bounds the head of a request.
 const BUFFER_BYTES: usize = 128 << 10;
+/// 2 KiB of metadata may be hundreds of headers.
+const HEADERS_MAX: usize = 1024;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const LINGER_TIME: Duration = Duration::from_secs(2);
 
@@ -91,6 +93,7 @@ impl Front {
             .timer(TokioTimer::new())
             .header_read_timeout(self.silence)
             .max_buf_size(BUFFER_BYTES)
+            .max_headers(HEADERS_MAX)
             .writev(true);
         let mut connection = pin!(builder.serve_connection(TokioIo::new(socket), service));
         loop {
@@ -131,9 +134,14 @@ impl AsyncWrite for Impatient<'_> {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.0).poll_write_vectored(context, slices);
-        self.1
-            .watch(context, written)
-            .map(|it| it.unwrap_or(Err(io::ErrorKind::TimedOut.into())))
+        // Linux reports room only once a third of the send buffer is free, which may take a slow
+        // client longer than the timeout. Only a write shows whether it has taken anything.
+        self.1.watch(context, written).map(|written| {
+            written.unwrap_or_else(|| match rustix::io::writev(&*self.0, slices) {
+                Err(rustix::io::Errno::AGAIN) => Err(io::ErrorKind::TimedOut.into()),
+                written => Ok(written?),
+            })
+        })
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -14,6 +14,10 @@ pub(crate) struct Options {
     /// Where S3 clients and the other commands are served.
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:9001")]
     pub(crate) listen: SocketAddr,
+    /// A name of this S3 service. BUCKET.NAME then means a bucket, and at NAME itself the bucket is
+    /// in the path. It may be repeated.
+    #[arg(long, value_name = "NAME", value_parser = domain)]
+    pub(crate) domain: Vec<String>,
     /// Where /metrics, /livez and /readyz are served.
     #[arg(long, value_name = "IP:PORT")]
     pub(crate) metrics: Option<SocketAddr>,
@@ -74,13 +78,19 @@ fn contact(text: &str) -> Result<(u64, String), &'static str> {
     parts.ok_or("give the id and the --peer of a running server, as 3=10.0.0.7:9101")
 }
 
+fn is_name(host: &str) -> bool {
+    let is_allowed = |it: u8| it.is_ascii_alphanumeric() || b"-._".contains(&it);
+    (1..250).contains(&host.len()) && host.bytes().all(is_allowed)
+}
+
+fn domain(text: &str) -> Result<String, &'static str> {
+    let is_address = text.parse::<std::net::IpAddr>().is_ok();
+    (is_name(text) && !is_address && !text.split('.').any(str::is_empty))
+        .then(|| text.to_ascii_lowercase())
+        .ok_or("give a DNS name such as s3.example.com, without a scheme, a wildcard or a port")
+}
+
 pub(crate) fn address(text: &str) -> Result<String, &'static str> {
-    let is_name = |host: &str| {
-        (1..250).contains(&host.len())
-            && host
-                .bytes()
-                .all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it))
-    };
     let is_valid = match text.parse::<SocketAddr>() {
         Ok(address) => !address.ip().is_unspecified() && address.port() > 0,
         Err(_) => text.split_once(':').is_some_and(|(host, port)| {
