@@ -1,7 +1,7 @@
 //! Rolling upgrades from each release to today's programs, under writes.
 //!
 //! Each release is built once from the repository's history. The tests that run it beside today's
-//! programs are the ignored ones in the `upgrade` modules of kv, raft-driver and mesh.
+//! programs are the ignored ones in the `upgrade` modules of kv, raft-driver, mesh and files.
 
 use std::fs;
 use std::ops::Range;
@@ -88,9 +88,22 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
         "orders are those of three nodes: {ALL}"
     );
     match arguments {
-        [] => run(context, ALL, 0),
-        orders => run(context, &orders.join(" "), 0),
+        [] => run(context, ALL, 0)?,
+        orders => run(context, &orders.join(" "), 0)?,
     }
+    files(context)
+}
+
+/// `files` is built apart from the other programs, and its tests have orders of their own.
+fn files(context: &Context) -> Result<()> {
+    let files = program("files", NODE_IO..LATEST, &["upgrade::"]);
+    for release in &RELEASES[files.releases.clone()] {
+        println!("   files from {}:", short(release));
+        let released = build(context, release, &[&files])?.join(files.name);
+        let mut cargo = context.cargo(&["test", "-p", "files", "--test", "store"]);
+        run_ignored(context, cargo.env("FILES_RELEASED", released), files.tests)?;
+    }
+    Ok(())
 }
 
 fn run(context: &Context, orders: &str, since: usize) -> Result<()> {
@@ -169,6 +182,10 @@ fn build(context: &Context, release: &str, programs: &[&Program]) -> Result<Path
     }
     let mut cargo = context.cargo(&["build"]);
     cargo.args(programs.iter().flat_map(|it| ["--bin", it.name]));
+    // It is not a default member of the workspace.
+    if programs.iter().any(|it| it.name == "files") {
+        cargo.args(["-p", "files"]);
+    }
     // Optimising the released crates takes longer than the tests run.
     for package in packages(&fs::read_to_string(source.join("Cargo.toml"))?)? {
         cargo.arg(format!(

@@ -45,7 +45,8 @@ pub struct Cluster {
     pub servers: BTreeMap<ServerId, Server>,
     pub key: Key,
     pub root: TempDir,
-    program: PathBuf,
+    /// Runs the next command, or the next server that starts.
+    pub program: PathBuf,
     /// For `serve`.
     flags: String,
 }

@@ -14,6 +14,7 @@ mod requests;
 mod settings;
 mod simulation;
 mod support;
+mod upgrade;
 
 #[test]
 fn command_line_is_as_promised() {
