@@ -20,6 +20,7 @@
 
 mod loaded;
 mod pem;
+mod server;
 mod session;
 mod watcher;
 
@@ -37,6 +38,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use loaded::{Contents, Loaded};
 use pem::Pem;
+pub use server::ServerCertificate;
 pub(crate) use session::Session;
 pub use session::explain;
 
@@ -73,6 +75,10 @@ impl Tls {
     ///
     /// One line that says which file is wrong, and how. It never quotes a file.
     pub fn load(files: Files<'_>, program: &str, node: NodeId) -> Result<Self> {
+        Self::watch(files, program, Some(node))
+    }
+
+    fn watch(files: Files<'_>, program: &str, node: Option<NodeId>) -> Result<Self> {
         let source = Source {
             certificate: files.certificate.to_owned(),
             key: files.key.to_owned(),
@@ -133,7 +139,8 @@ struct Source {
     key: PathBuf,
     authority: PathBuf,
     program: String,
-    node: NodeId,
+    /// `None` for a [`ServerCertificate`], which only clients verify.
+    node: Option<NodeId>,
 }
 
 impl Source {

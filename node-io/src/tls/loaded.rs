@@ -4,6 +4,7 @@ use std::io::{Error, Result};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use quorum::NodeId;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -66,10 +67,13 @@ impl Loaded {
             WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone());
         let as_client = as_client.build().map_err(Error::other)?;
         let as_server = as_server.build().map_err(Error::other)?;
-        let (name, now) = (name(&source.program, source.node)?, UnixTime::now());
-        (as_server.verify_server_cert(&chain[0], &chain[1..], &name, &[], now))
-            .and_then(|_| as_client.verify_client_cert(&chain[0], &chain[1..], now))
-            .map_err(|error| unusable(source, &error))?;
+        let now = UnixTime::now();
+        if let Some(node) = source.node {
+            let name = name(&source.program, node)?;
+            (as_server.verify_server_cert(&chain[0], &chain[1..], &name, &[], now))
+                .and_then(|_| as_client.verify_client_cert(&chain[0], &chain[1..], now))
+                .map_err(|error| unusable(source, node, &error))?;
+        }
 
         let chain_expiry = chain.iter().filter_map(expiry).min();
         let chain_expiry =
@@ -118,9 +122,9 @@ impl Loaded {
 }
 
 /// Why peers would refuse the node's certificate, in words that do not change with the time.
-fn unusable(source: &Source, error: &rustls::Error) -> Error {
+fn unusable(source: &Source, node: NodeId, error: &rustls::Error) -> Error {
     use CertificateError as Cause;
-    let (node, program, authority) = (source.node, &source.program, source.authority.display());
+    let (program, authority) = (&source.program, source.authority.display());
     let cause = match error {
         rustls::Error::InvalidCertificate(cause) => Some(cause),
         _ => None,
