@@ -9,6 +9,7 @@ mod cors;
 mod gate;
 mod headers;
 mod hosts;
+mod intake;
 mod lists;
 mod objects;
 mod rewrite;

@@ -24,6 +24,7 @@ use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use node_io::peer::tokio::Listener;
 use node_io::peer::{self, Peers, Security};
+use node_io::tls::ServerCertificate;
 use node_io::{Complaints, Folder};
 use raft_driver::server::{Handle, Settings, Stop};
 use server_kit::port::Port;
@@ -58,6 +59,8 @@ pub(crate) struct Node {
     pub(crate) agent: Agent,
     pub(crate) buffers: Buffers,
     pub(crate) options: Options,
+    /// What the S3 port shows.
+    pub(crate) certificate: Option<ServerCertificate>,
     pub(crate) absences: crate::s3::Absences,
     pub(crate) counters: Mutex<metrics::Counters>,
     io: Arc<Io>,
@@ -188,6 +191,26 @@ fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<H
     Ok(Some(builder.bootstrap(&[(id, address)], Names::default())?))
 }
 
+fn s3_certificate(
+    options: &Options,
+    security: &Security,
+) -> anyhow::Result<Option<ServerCertificate>> {
+    if let Some((chain, key)) = options.s3_cert.as_ref().zip(options.s3_key.as_ref()) {
+        let own = ServerCertificate::load(chain, key).context("--s3-cert and --s3-key")?;
+        let reloaded = own.clone();
+        server_kit::process::on_hangup(move || reloaded.reload())?;
+        return Ok(Some(own));
+    }
+    match security {
+        Security::Tls(tls) => Ok(Some(tls.clone().into())),
+        Security::Loopback if !options.listen.ip().is_loopback() => bail!(
+            "--listen outside loopback would carry data and keys in the clear; give --tls-cert or \
+             --insecure, or --s3-cert for this port alone"
+        ),
+        _ => Ok(None),
+    }
+}
+
 async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contacts)> {
     let Directory {
         folder,
@@ -220,10 +243,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     // The Raft port has read the same files for itself, and notices a change within two seconds.
     let reloaded = settings.security.clone();
     server_kit::process::on_hangup(move || reloaded.reload_certificates())?;
-    ensure!(
-        options.listen.ip().is_loopback() || !matches!(settings.security, Security::Loopback),
-        "--listen outside loopback would carry data and keys in the clear; give --tls-cert or --insecure"
-    );
+    let certificate = s3_certificate(&options, &settings.security)?;
     ensure!(
         options.metrics.is_none_or(|it| it.ip().is_loopback())
             || !matches!(settings.security, Security::Loopback),
@@ -253,6 +273,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         agent: Agent::new(id, io.clone()),
         buffers,
         options,
+        certificate,
         absences: Default::default(),
         counters: Mutex::default(),
         io,
@@ -299,10 +320,8 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         None => None,
     };
     let (node, listener, contacts) = start(options).await?;
-    let (tls, scheme) = match &node.io.network.peers.settings().security {
-        Security::Tls(tls) => (Some(tls.for_clients().into()), "https"),
-        _ => (None, "http"),
-    };
+    let tls = node.certificate.as_ref().map(|it| it.for_clients().into());
+    let scheme = if tls.is_some() { "https" } else { "http" };
     tracing::info!(
         "server {} answers S3 at {scheme}://{}",
         node.agent.id,
@@ -314,8 +333,12 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         closing: watch::Sender::new(()),
     };
     if let Some(port) = monitors {
-        let node = Arc::clone(&node);
-        tokio::task::spawn_local(front.clone().serve(port, move |request| {
+        let (node, mut front) = (Arc::clone(&node), front.clone());
+        front.tls = match &node.io.network.peers.settings().security {
+            Security::Tls(tls) => Some(tls.for_clients().into()),
+            _ => None,
+        };
+        tokio::task::spawn_local(front.serve(port, move |request| {
             std::future::ready(metrics::answer(&node, request.uri().path()))
         }));
     }

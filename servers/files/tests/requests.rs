@@ -1,16 +1,20 @@
-//! The forms in which today's clients send hosts, headers, signatures and bodies.
+//! The forms in which today's clients send hosts, headers and signatures.
 
 use std::collections::BTreeMap;
+use std::fs;
 
 use anyhow::Result;
-use files::client::sha256;
+use files::client::{Client, sha256};
 use files::local::{Cluster, Server};
+use harness::secrets::assert_hidden;
+use rcgen::{CertificateParams, KeyPair};
+use rustix::process::{Signal, kill_process};
 use tokio::io::AsyncWriteExt as _;
 
 use crate::support::*;
 
 /// The response to a request with exactly these headers.
-async fn exchange(
+pub(crate) async fn exchange(
     server: &Server,
     line: &str,
     headers: &BTreeMap<String, String>,
@@ -34,7 +38,7 @@ async fn ask(server: &Server, line: &str, headers: &[(&str, &str)]) -> Result<St
 }
 
 #[track_caller]
-fn has(response: &str, words: &str) {
+pub(crate) fn has(response: &str, words: &str) {
     assert!(response.contains(words), "{words:?} is not in: {response}");
 }
 
@@ -143,8 +147,12 @@ async fn a_bucket_in_the_host_name_is_served_below_a_domain_and_never_means_anot
         "PUT /archive/x",
         "PUT /empty.txt",
         "GET /",
+        "GET /?list-type=2",
     ] {
         refused(at("bucket.s3.name", line, "").await, "--domain s3.name");
+    }
+    for line in ["GET /archive?list-type=2", "GET /?x-id=ListBuckets"] {
+        at("bucket.s3.name", line, "").await?;
     }
     // A write does not trust what a read has found.
     at("new.one.name", "GET /archive", "").await?;
@@ -248,103 +256,95 @@ async fn a_connection_ends_after_an_expect_that_got_no_100() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_unsigned_chunk_of_any_size_is_streamed_wherever_its_framing_is_split() -> Result<()> {
+async fn nothing_can_be_added_to_a_presigned_url_of_version_2() -> Result<()> {
+    use ring::hmac;
     let cluster = start(2, "").await?;
-    let (server, data) = (&cluster.servers[&1], random(18 * MIB));
-    let headers = |len| {
-        [
-            (UNSIGNED.0, "STREAMING-UNSIGNED-PAYLOAD-TRAILER"),
-            ("x-amz-trailer", "x-amz-checksum-crc32"),
-            ("x-amz-decoded-content-length", len),
-        ]
-    };
-    let crc = base64_simd::STANDARD.encode_to_string(crc32fast::hash(&data).to_be_bytes());
-    let end = format!("\r\n0\r\nx-amz-checksum-crc32:{crc}\r\n\r\n");
-    let body = [b"1200000\r\n", &data[..], end.as_bytes()].concat();
-    call(&server.client, "PUT /bucket/a", &headers("18874368"), body).await?;
-    assert!(get(server, "a").await? == data);
-
-    // Each byte is a chunk of HTTP, and so arrives alone.
-    let body = "2\r\nhe\r\n3\r\nllo\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n";
-    let bytes: String = body.chars().map(|it| format!("1\r\n{it}\r\n")).collect();
-    let signed = server.client.sign("PUT /bucket/a", &headers("5"), &[])?;
-    let lines: String = signed
-        .iter()
-        .map(|it| format!("{}: {}\r\n", it.0, it.1))
-        .collect();
-    let request = format!(
-        "PUT /bucket/a HTTP/1.1\r\n{lines}transfer-encoding: chunked\r\nconnection: close\r\n\r\n\
-         {bytes}0\r\n\r\n"
+    let (server, key) = (&cluster.servers[&1], &cluster.key);
+    let secret = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key.secret.as_bytes());
+    let signature = hmac::sign(&secret, b"PUT\n\n\n4000000000\n/bucket/a");
+    let signature = base64_simd::STANDARD.encode_to_string(signature);
+    let url = format!(
+        "/bucket/a?AWSAccessKeyId={}&Expires=4000000000&Signature={}",
+        key.id,
+        urlencoding::encode(&signature)
     );
-    has(
-        &response(send(server.listen, &request).await?).await,
-        "200 OK",
-    );
-    for (wrong, why) in [
-        (body.replace("2\r\n", "1\r\n"), "malformed"),
-        (body.replace("2\r\n", "z\r\n"), "malformed"),
-        ("0".repeat(2000), "malformed"),
-        ("5\r\nhel".into(), "IncompleteBody"),
-        ("6\r\nother".into(), "BadDigest"),
+    for (more, header, answer) in [
+        ("", &b"a: b"[..], "200 OK"),
+        ("&x-amz-meta-a=1", b"a: b", "SignatureDoesNotMatch"),
+        (
+            "&X-Amz-SignedHeaders=host",
+            "content-type: text/html; ü".as_bytes(),
+            "SignatureDoesNotMatch",
+        ),
+        ("&tagging&tagging", b"a: b", "is repeated"),
+        ("", b"x-amz-meta-a: \xff", "is not UTF-8"),
     ] {
-        refused(
-            call(&server.client, "PUT /bucket/a", &headers("5"), wrong).await,
-            why,
-        );
+        let head = format!("PUT {url}{more} HTTP/1.0\r\ncontent-length: 0\r\n");
+        let mut stream = send(server.listen, &head).await?;
+        stream.write_all(&[header, b"\r\n\r\n"].concat()).await?;
+        has(&response(stream).await, answer);
     }
-    assert_eq!(get(server, "a").await?, "hello");
     Ok(())
 }
 
-/// `s3s` keeps the types of these errors private, so `explain` reads their texts.
 #[tokio::test]
-async fn each_error_of_s3s_that_is_known_by_its_text_gets_its_code() -> Result<()> {
-    let cluster = start(2, "").await?;
-    let (server, line) = (&cluster.servers[&1], "PUT /bucket/a");
-    put(server, "a", "old").await?;
-    let wrong_hash = server.client.sign(line, &[], b"hello")?;
-    has(
-        &exchange(server, line, &wrong_hash, b"other").await?,
-        "XAmzContentSHA256Mismatch",
+async fn the_s3_port_has_a_certificate_of_its_own_that_is_renewed_and_names_its_host() -> Result<()>
+{
+    let mut cluster = start(2, "").await?;
+    let (root, client) = (cluster.root.path().to_owned(), &cluster.servers[&1].client);
+    call(client, "PUT /other", &[], "").await?;
+    let issue = |year, name: &str| {
+        let (key, names) = (KeyPair::generate()?, ["127.0.0.1".into(), name.to_owned()]);
+        let mut certificate = CertificateParams::new(names)?;
+        certificate.not_after = rcgen::date_time_ymd(year, 1, 1);
+        fs::write(root.join("s3.pem"), certificate.self_signed(&key)?.pem())?;
+        fs::write(root.join("s3.key"), key.serialize_pem())?;
+        anyhow::Ok(key)
+    };
+    let (flags, first) = (
+        "--s3-cert s3.pem --s3-key s3.key",
+        issue(2001, "expired.test")?,
     );
+    fs::write(root.join("s3.key"), KeyPair::generate()?.serialize_pem())?;
+    cluster.kill(2).await?;
+    let line = format!(
+        "serve --dir 2 --listen {} {flags}",
+        cluster.servers[&2].listen
+    );
+    refused(cluster.run(&line).await, "s3.key is not the key of s3.pem");
+    fs::write(root.join("s3.key"), first.serialize_pem())?;
+    cluster.serve_with(2, flags)?;
+    let server = &cluster.servers[&2];
+    let logged = async |line| {
+        cluster
+            .until(async || holds(server.log().contains(line)))
+            .await
+    };
+    logged("a certificate in s3.pem has expired").await?;
+    logged("answers S3 at https").await?;
+    kill_process(pid(server), Signal::HUP)?;
+    logged("read the certificates again").await?;
+    fs::write(
+        root.join("s3.key"),
+        first.serialize_pem().replace('\n', " "),
+    )?;
+    logged("its line breaks are missing").await?;
+    assert_hidden(&server.log(), &first.serialized_der()[36..68]);
 
-    let headers = [
-        (UNSIGNED.0, "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"),
-        ("x-amz-decoded-content-length", "5"),
-    ];
-    let headers = server.client.sign(line, &headers, &[])?;
-    let (time, mut body) = (&headers["x-amz-date"], String::new());
-    let scope = format!("{time:.8}/us-east-1/s3/aws4_request");
-    let mut signature = headers["authorization"]
-        .rsplit('=')
-        .next()
-        .unwrap()
-        .to_owned();
-    for chunk in ["hello", ""] {
-        let hashes = [sha256(b""), sha256(chunk.as_bytes())].join("\n");
-        let text = format!("AWS4-HMAC-SHA256-PAYLOAD\n{time}\n{scope}\n{signature}\n{hashes}");
-        signature = cluster.key.signature(&scope, &text);
-        body += &format!(
-            "{:x};chunk-signature={signature}\r\n{chunk}\r\n",
-            chunk.len()
-        );
-    }
-    let huge = format!("40000000;chunk-signature={signature}\r\n") + &"x".repeat(17 * MIB + 1);
-    for (body, code) in [
-        (body.replace("hello", "other"), "SignatureDoesNotMatch"),
-        (body.replace("hello", "hello!"), "IncompleteBody"),
-        (huge, "a signed chunk has at most 16 MiB"),
-    ] {
-        has(
-            &exchange(server, line, &headers, body.as_bytes()).await?,
-            code,
-        );
-    }
-    assert_eq!(get(server, "a").await?, "old");
-    has(
-        &exchange(server, line, &headers, body.as_bytes()).await?,
-        "200 OK",
+    let renew = async |year, name, expiry| {
+        issue(year, name)?;
+        let name = "files_s3_certificate_expiry_timestamp_seconds";
+        cluster
+            .until(async || holds(metric(server, name).await? == expiry))
+            .await?;
+        let (endpoint, key) = (format!("https://{}", server.listen), cluster.key.clone());
+        let client = Client::new(&endpoint, key, Some(&root.join("s3.pem")))?;
+        call(&client, "PUT /other/a", &[("host", "bucket.name.test")], "").await
+    };
+    renew(3000, "bucket.name.test", 32_503_680_000).await?;
+    refused(
+        renew(2100, "*.name.test", 4_102_444_800).await,
+        "--domain name.test",
     );
-    assert_eq!(get(server, "a").await?, "hello");
     Ok(())
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use hyper::header::HeaderValue;
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Method, Uri};
 use s3s::access::{S3Access, S3AccessContext};
@@ -89,14 +90,28 @@ impl S3Access for Api {
 /// What S3 demands of a signature, and `s3s` does not. With an unsigned `x-amz-copy-source`, a
 /// presigned upload could read any object.
 fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result {
+    // `s3s` leaves a value that is not UTF-8 out of the signature.
+    let is_binary = |it: &HeaderValue| str::from_utf8(it.as_bytes()).is_err();
+    let mut amazon = headers
+        .iter()
+        .filter(|it| it.0.as_str().starts_with("x-amz-"));
+    if let Some((name, _)) = amazon.find(|it| is_binary(it.1)) {
+        return Err(s3_error!(InvalidArgument, "the header {name} is not UTF-8"));
+    }
     let parameter = |name| query.iter().find(|it| it.0 == name).map(|it| it.1.as_str());
     let signed = match (
         text(headers, "authorization"),
         parameter("X-Amz-Signature"),
         parameter("Signature"),
     ) {
-        // Version 2 signs every `x-amz-` header.
-        (None, None, Some(_)) => return Ok(()),
+        // Version 2 signs every `x-amz-` header, but `s3s` leaves out a repeated `?tagging`.
+        (None, None, Some(_)) => {
+            let mut names = BTreeSet::new();
+            return match query.iter().find(|it| !names.insert(&it.0)) {
+                Some((name, _)) => Err(s3_error!(InvalidArgument, "{name:?} is repeated")),
+                None => Ok(()),
+            };
+        }
         (None, Some(_), None) => {
             let seconds = parameter("X-Amz-Expires").and_then(|it| it.parse::<u64>().ok());
             if seconds.is_none_or(|it| it > PRESIGNED_SECONDS_MAX) {

@@ -17,10 +17,10 @@ use s3s::{S3Error, S3Request, S3Result, StdError, s3_error};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::bad_request;
 use super::checksums::{Claims, Hashes};
-use super::gate::Intake;
 use super::headers::text;
+use super::intake::Intake;
+use super::{bad_request, chunked};
 use crate::agent::{Lease, Reader, SEGMENT_BYTES};
 use crate::chunk::{BLOCK_BYTES, CHUNK_BYTES_MAX};
 use crate::names::{COPIES, Written};
@@ -57,39 +57,37 @@ pub(super) struct Source {
     cuts: u32,
 }
 
-/// The error types of `s3s` for bodies are private. A test provokes each of these texts.
+/// The error types of `s3s` for bodies are private. A test provokes this text.
 fn explain(error: StdError) -> S3Error {
     match error.to_string() {
         why if why.contains("Sha256Mismatch") => bad_request(
             "XAmzContentSHA256Mismatch",
             "the body does not have this SHA-256",
         ),
-        why if why.contains("SignatureMismatch") => s3_error!(SignatureDoesNotMatch),
         why => s3_error!(IncompleteBody, "{why}"),
     }
 }
 
 impl Source {
-    pub(super) fn sent<T>(body: Option<StreamingBlob>, request: &S3Request<T>) -> Self {
-        let intake = request
-            .extensions
-            .get::<Intake>()
-            .cloned()
-            .unwrap_or_default();
-        let pieces = stream::iter(body)
-            .flatten()
-            .inspect_ok(move |it| intake.release(it.len()));
+    pub(super) fn sent<T>(body: Option<StreamingBlob>, request: &S3Request<T>) -> S3Result<Self> {
+        let intake = Intake::of(request)?;
+        intake.stream();
+        // `s3s` provides for trailers exactly if it has verified the head of an `aws-chunked` body.
+        let pieces = match request.trailing_headers {
+            Some(_) => chunked::decode(request, intake)?,
+            None => stream::iter(body).flatten().map_err(explain).fuse().boxed(),
+        };
         let len = ["x-amz-decoded-content-length", "content-length"]
             .iter()
             .find_map(|it| text(&request.headers, it)?.parse().ok());
-        Self {
-            pieces: pieces.map_err(explain).fuse().boxed(),
+        Ok(Self {
+            pieces,
             rest: Bytes::new(),
             len,
             taken: 0,
             first_bytes: FIRST_BYTES,
             cuts: 0,
-        }
+        })
     }
 
     /// It reads only while the writer has a buffer, so it takes none of those for reads.

@@ -1,14 +1,17 @@
 //! `Content-MD5` and the five `x-amz-checksum-*`, which `s3s` passes on without comparing them.
+//!
+//! Every checksum that a request states is compared before its write is published. A trailer that
+//! was announced and is missing counts as wrong.
 
 use base64_simd::STANDARD as BASE64;
 use crc_fast::CrcAlgorithm;
 use hyper::HeaderMap;
 use s3s::checksum::ChecksumHasher;
 use s3s::crypto::{Checksum as _, Md5};
-use s3s::{S3Request, S3Result, TrailingHeaders, s3_error};
+use s3s::{S3Request, S3Result, s3_error};
 
-use super::gate::Intake;
 use super::headers::{set, text};
+use super::intake::Intake;
 use super::unsupported;
 use crate::client::hex;
 use crate::names::{Algorithm, Checksum, Content, Scope};
@@ -126,7 +129,7 @@ pub(super) struct Claims {
     pub(super) algorithm: Option<Algorithm>,
     md5: Option<String>,
     value: Option<String>,
-    trailers: Option<TrailingHeaders>,
+    trailers: Option<Intake>,
 }
 
 impl Claims {
@@ -177,7 +180,7 @@ impl Claims {
                 "Content-MD5 is 16 bytes in base64"
             )),
         });
-        let trailers = request.trailing_headers.clone().filter(|_| has_trailer);
+        let trailers = has_trailer.then_some(Intake::of(request)?);
         Ok(Self {
             algorithm: named.pop(),
             md5: md5.transpose()?,
@@ -207,18 +210,8 @@ impl Claims {
         let Some(Checksum(algorithm, found)) = checksum else {
             return Ok(());
         };
-        let trailers = self
-            .trailers
-            .as_ref()
-            .map(|it| it.take().unwrap_or_default());
-        let trailer = trailers
-            .as_ref()
-            .map(|it| text(it, &algorithm.header()).unwrap_or_default());
-        match trailer
-            .into_iter()
-            .chain(self.value.as_deref())
-            .all(|it| it == found)
-        {
+        let trailer = (self.trailers.as_ref()).map(|it| it.trailer(&algorithm.header()));
+        match trailer.iter().chain(&self.value).all(|it| it == found) {
             true => Ok(()),
             false => Err(s3_error!(
                 BadDigest,

@@ -1,83 +1,191 @@
-//! Cuts the chunks of an unsigned `aws-chunked` body into the pieces in which they arrive.
+//! Decodes an `aws-chunked` body in constant memory, whatever the size of its chunks.
 //!
 //! `s3s` collects each chunk before it yields a byte, and the Go SDK sends a whole object as one.
-//! No signature covers this framing. The data and the trailer with its checksum pass unchanged.
-
-use std::collections::VecDeque;
+//! So `s3s` checks only the head of such a request, and the body is read here.
+//!
+//! The bytes of a signed chunk come out before its signature is checked. The stream ends without an
+//! error only if every byte was signed, and a write publishes nothing before that end. A body that
+//! lacks its last chunks does not have the length that the head has signed.
 
 use bytes::Bytes;
-use s3s::{S3Result, s3_error};
+use futures::stream::{self, BoxStream, StreamExt as _};
+use hyper::HeaderMap;
+use ring::digest::{Context, SHA256};
+use s3s::{S3Error, S3Request, S3Result, s3_error};
 
-/// The bound of `s3s`.
+use super::headers::{set, text};
+use super::intake::Intake;
+use super::rewrite::{field, signature};
+use crate::client::{Key, hex, sha256};
+
 const LINE_BYTES_MAX: usize = 1024;
+/// Clients send a checksum, a signature, and up to two empty lines.
+const TRAILER_LINES_MAX: usize = 16;
 
-#[derive(Clone, Copy, Default)]
-enum Expected {
-    #[default]
-    Size,
-    /// So many more bytes of a chunk.
-    Data(u64),
-    EndOfData,
-    Trailer,
+fn malformed() -> S3Error {
+    s3_error!(IncompleteBody, "the aws-chunked framing is malformed")
 }
 
-#[derive(Default)]
-pub(super) struct Cutter {
-    expected: Expected,
-    /// What has arrived and is not cut yet.
-    pub(super) input: Bytes,
-    line: Vec<u8>,
-    output: VecDeque<Bytes>,
+/// Each signature covers the one before it, and the first covers that of the head.
+struct Chain {
+    key: Key,
+    time: String,
+    scope: String,
+    previous: String,
 }
 
-impl Cutter {
-    /// The next piece for `s3s`, or `None` once the input is used up.
-    pub(super) fn next_piece(&mut self) -> S3Result<Option<Bytes>> {
-        while self.output.is_empty() && !self.input.is_empty() {
-            self.expected = self.step()?;
-        }
-        Ok(self.output.pop_front())
+impl Chain {
+    fn new<T>(request: &S3Request<T>, authorization: &str) -> Option<Self> {
+        let (id, scope) = field(authorization, "Credential=")?.split_once('/')?;
+        let secret = request.credentials.as_ref()?.secret_key.expose();
+        Some(Self {
+            key: Key {
+                id: id.to_owned(),
+                secret: secret.to_owned(),
+            },
+            time: text(&request.headers, "x-amz-date")?.to_owned(),
+            scope: scope.to_owned(),
+            previous: signature(authorization)?.to_owned(),
+        })
     }
 
-    fn step(&mut self) -> S3Result<Expected> {
-        let malformed = || s3_error!(IncompleteBody, "the aws-chunked framing is malformed");
-        match self.expected {
-            Expected::Trailer => {
-                self.output.push_back(std::mem::take(&mut self.input));
-                Ok(Expected::Trailer)
-            }
-            Expected::Data(left) => {
-                let len = left.min(self.input.len() as u64);
-                let (size, data) = (format!("{len:x}\r\n"), self.input.split_to(len as usize));
-                self.output.extend([size.into(), data, "\r\n".into()]);
-                Ok(match left - len {
-                    0 => Expected::EndOfData,
-                    left => Expected::Data(left),
-                })
-            }
-            Expected::Size | Expected::EndOfData => {
-                let end = self.input.iter().position(|it| *it == b'\n');
-                let len = end.map_or(self.input.len(), |it| it + 1);
-                if self.line.len() + len > LINE_BYTES_MAX {
-                    return Err(malformed());
-                }
-                self.line.extend_from_slice(&self.input.split_to(len));
-                if end.is_none() {
-                    return Ok(self.expected);
-                }
-                let line = String::from_utf8(std::mem::take(&mut self.line)).unwrap_or_default();
-                let line = line.strip_suffix("\r\n").ok_or_else(malformed)?;
-                let digits = line.split(';').next().unwrap_or_default();
-                match (self.expected, u64::from_str_radix(digits, 16)) {
-                    (Expected::EndOfData, _) if line.is_empty() => Ok(Expected::Size),
-                    (Expected::Size, Ok(0)) => {
-                        self.output.push_back("0\r\n".into());
-                        Ok(Expected::Trailer)
-                    }
-                    (Expected::Size, Ok(size)) => Ok(Expected::Data(size)),
-                    _ => Err(malformed()),
-                }
+    fn check(&mut self, kind: &str, hashes: &str, stated: &str) -> S3Result {
+        let (time, scope, previous) = (&self.time, &self.scope, &self.previous);
+        let signed = format!("AWS4-HMAC-SHA256-{kind}\n{time}\n{scope}\n{previous}\n{hashes}");
+        self.previous = self.key.signature(scope, &signed);
+        // The time that a comparison of hashes takes says nothing of the right signature.
+        match sha256(stated.as_bytes()) == sha256(self.previous.as_bytes()) {
+            true => Ok(()),
+            false => Err(s3_error!(SignatureDoesNotMatch)),
+        }
+    }
+}
+
+struct Decoder {
+    intake: Intake,
+    /// What has arrived and is not decoded yet.
+    input: Bytes,
+    /// The bytes that the current chunk still lacks.
+    left: u64,
+    chain: Option<Chain>,
+    /// The hash of a signed chunk so far, and the signature that it states.
+    pending: Option<(Context, String)>,
+}
+
+/// The data of a request whose head `s3s` has verified. At its end `intake` has the trailers.
+pub(super) fn decode<T>(
+    request: &S3Request<T>,
+    intake: Intake,
+) -> S3Result<BoxStream<'static, S3Result<Bytes>>> {
+    let chain = match text(&request.headers, "x-amz-content-sha256") {
+        Some("STREAMING-UNSIGNED-PAYLOAD-TRAILER") => None,
+        _ => Some(Chain::new(request, &intake.authorization()).ok_or_else(malformed)?),
+    };
+    let decoder = Decoder {
+        intake,
+        input: Bytes::new(),
+        left: 0,
+        chain,
+        pending: None,
+    };
+    let pieces = stream::try_unfold(decoder, |mut decoder| async {
+        Ok(decoder.next_piece().await?.map(|it| (it, decoder)))
+    });
+    Ok(pieces.fuse().boxed())
+}
+
+impl Decoder {
+    async fn has_more(&mut self) -> S3Result<bool> {
+        while self.input.is_empty() {
+            match self.intake.next_piece().await? {
+                Some(piece) => self.input = piece,
+                None => return Ok(false),
             }
         }
+        Ok(true)
+    }
+
+    /// Without its end, which some clients write as a bare line feed in the trailers.
+    async fn line(&mut self) -> S3Result<String> {
+        let mut line = Vec::new();
+        while !line.ends_with(b"\n") && self.has_more().await? {
+            let end = self.input.iter().position(|it| *it == b'\n');
+            let len = end.map_or(self.input.len(), |it| it + 1);
+            if line.len() + len > LINE_BYTES_MAX {
+                return Err(malformed());
+            }
+            line.extend_from_slice(&self.input.split_to(len));
+        }
+        let line = str::from_utf8(&line).map_err(|_| malformed())?;
+        Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+    }
+
+    async fn next_piece(&mut self) -> S3Result<Option<Bytes>> {
+        if self.left == 0 {
+            if !self.has_more().await? {
+                return Ok(None);
+            }
+            let line = self.line().await?;
+            let (size, stated) = line.split_once(";chunk-signature=").unwrap_or((&line, ""));
+            self.left = u64::from_str_radix(size, 16).map_err(|_| malformed())?;
+            self.pending = (self.chain.as_ref()).map(|_| (Context::new(&SHA256), stated.into()));
+            if self.left == 0 {
+                self.check_chunk()?;
+                return self.read_trailers().await.map(|()| None);
+            }
+        }
+        if !self.has_more().await? {
+            return Err(malformed());
+        }
+        let len = self.left.min(self.input.len() as u64);
+        let piece = self.input.split_to(len as usize);
+        self.left -= len;
+        if let Some((hash, _)) = &mut self.pending {
+            hash.update(&piece);
+        }
+        if self.left == 0 {
+            if !self.line().await?.is_empty() {
+                return Err(malformed());
+            }
+            self.check_chunk()?;
+        }
+        Ok(Some(piece))
+    }
+
+    fn check_chunk(&mut self) -> S3Result {
+        let Some((chain, (hash, stated))) = self.chain.as_mut().zip(self.pending.take()) else {
+            return Ok(());
+        };
+        let hashes = format!("{}\n{}", sha256(b""), hex(hash.finish().as_ref()));
+        chain.check("PAYLOAD", &hashes, &stated)
+    }
+
+    async fn read_trailers(&mut self) -> S3Result {
+        let (mut trailers, mut stated) = (HeaderMap::new(), String::new());
+        for _ in 0..TRAILER_LINES_MAX {
+            let line = self.line().await?;
+            match line.split_once(':') {
+                Some(("x-amz-trailer-signature", value)) => value.trim().clone_into(&mut stated),
+                Some((name, value)) => set(&mut trailers, name, value.trim())?,
+                None if line.is_empty() => {}
+                None => return Err(malformed()),
+            }
+        }
+        if self.has_more().await? {
+            return Err(malformed());
+        }
+        if let Some(chain) = self.chain.as_mut().filter(|_| !trailers.is_empty()) {
+            let mut names: Vec<_> = trailers.keys().map(|it| it.as_str()).collect();
+            names.sort_unstable();
+            let lines = (names.iter())
+                .flat_map(|it| [it, ":", text(&trailers, it).unwrap_or_default(), "\n"]);
+            chain.check(
+                "TRAILER",
+                &sha256(lines.collect::<String>().as_bytes()),
+                &stated,
+            )?;
+        }
+        self.intake.set_trailers(trailers);
+        Ok(())
     }
 }

@@ -1,36 +1,30 @@
-//! What surrounds `s3s`: bounds on the bodies that it holds, and corrections of its responses.
+//! What surrounds `s3s`: the steps before it sees a request, and corrections of its responses.
 //!
-//! What `s3s` holds of a body beyond `FREE_BYTES` has a permit. A connection is used again only if
-//! the client and the server agree on where the next request and its response begin.
+//! Only a preflight is answered without `s3s` and its check of the signature. A connection is used
+//! again only if the client and the server agree on where the next request and its response begin.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::body::{Body as _, Frame, Incoming, SizeHint};
+use hyper::body::Incoming;
 use hyper::header::{CONNECTION, CONTENT_RANGE, CONTENT_TYPE, EXPECT, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::{S3Service, S3ServiceBuilder};
-use s3s::{Body, S3Error, S3Request, S3Result, StdError, s3_error};
+use s3s::{Body, S3Error, S3Result, s3_error};
 use tokio::sync::Notify;
 use tokio::time::{Sleep, sleep};
 
-use super::chunked::Cutter;
 use super::cors::{self, CrossOrigin};
-use super::headers::{parameters, text};
+use super::headers::text;
+use super::intake::{FREE_BYTES, Intake, XML_BYTES_MAX};
 use super::{Api, hosts, rewrite, unsupported};
 use crate::lock;
 use crate::server::Node;
-use crate::server::buffers::{Permit, Pool, charged};
-
-const XML_BYTES_MAX: usize = 4 << 20;
-/// `s3s` holds a signed chunk of an `aws-chunked` body until it has checked it.
-const HELD_BYTES_MAX: usize = 17 << 20;
-/// A request may hold this much without a permit. SDKs sign chunks of up to this size.
-const FREE_BYTES: usize = 128 << 10;
+use crate::server::buffers::charged;
 
 /// Tells a connection that it has sent a valid signature, so that newcomers no longer displace it.
 #[derive(Clone, Default)]
@@ -57,139 +51,6 @@ impl Stall {
     }
 }
 
-/// What has arrived of a request's body, and has not come out of `s3s` yet.
-#[derive(Clone, Default)]
-pub(super) struct Intake(Arc<Mutex<Held>>);
-
-#[derive(Default)]
-struct Held {
-    bytes: usize,
-    permit: Option<Permit>,
-    /// The XML of a request, for its checksum.
-    document: Option<Vec<Bytes>>,
-    /// `s3s` would report it as an internal error.
-    failure: Option<S3Error>,
-    has_ended: bool,
-}
-
-impl Intake {
-    /// A piece has come out, and `s3s` has dropped its framing.
-    pub(super) fn release(&self, bytes: usize) {
-        let held = &mut *lock(&self.0);
-        held.bytes = held.bytes.saturating_sub(bytes + 128);
-        if let Some(permit) = &mut held.permit {
-            drop(
-                permit.split(
-                    permit
-                        .num_permits()
-                        .saturating_sub(held.bytes.saturating_sub(FREE_BYTES)),
-                ),
-            );
-        }
-    }
-
-    /// The XML of a request. `s3s` drops CDATA, and would delete `a` in place of `a<![CDATA[b]]>`.
-    pub(super) fn document<T>(request: &S3Request<T>) -> S3Result<Vec<u8>> {
-        let pieces = request
-            .extensions
-            .get()
-            .and_then(|it: &Self| lock(&it.0).document.take());
-        let document = pieces.unwrap_or_default().concat();
-        match document.windows(3).any(|it| it == b"<![") {
-            true => Err(unsupported("CDATA")),
-            false => Ok(document),
-        }
-    }
-}
-
-impl Held {
-    fn add(&mut self, data: &Bytes, pool: &Pool) -> S3Result {
-        self.bytes += data.len();
-        if self.bytes > HELD_BYTES_MAX {
-            return Err(s3_error!(
-                EntityTooLarge,
-                "a signed chunk has at most 16 MiB; send smaller or unsigned chunks"
-            ));
-        }
-        if let Some(document) = &mut self.document {
-            document.push(data.clone());
-            if self.bytes > XML_BYTES_MAX {
-                return Err(s3_error!(
-                    MaxMessageLengthExceeded,
-                    "a document has at most 4 MiB"
-                ));
-            }
-        }
-        // The newest frame is still in the connection's own buffer.
-        self.permit = None;
-        self.permit = Some(pool.try_take(self.bytes.saturating_sub(FREE_BYTES + data.len()))?);
-        Ok(())
-    }
-}
-
-struct Bounded {
-    body: Incoming,
-    stall: Stall,
-    intake: Intake,
-    pool: Pool,
-    cutter: Option<Cutter>,
-}
-
-impl Bounded {
-    fn poll_piece(&mut self, context: &mut Context<'_>) -> Poll<S3Result<Option<Bytes>>> {
-        loop {
-            if let Some(cutter) = &mut self.cutter
-                && let Some(piece) = cutter.next_piece()?
-            {
-                return Poll::Ready(Ok(Some(piece)));
-            }
-            let polled = Pin::new(&mut self.body).poll_frame(context);
-            let frame = ready!(self.stall.watch(context, polled))
-                .ok_or_else(|| {
-                    s3_error!(RequestTimeout, "the client has stopped sending the body")
-                })?
-                .transpose()
-                .map_err(|error| s3_error!(IncompleteBody, "{error}"))?;
-            let piece = frame.map(|it| it.into_data().unwrap_or_default());
-            match (piece, &mut self.cutter) {
-                (Some(piece), Some(cutter)) => cutter.input = piece,
-                (piece, _) => return Poll::Ready(Ok(piece)),
-            }
-        }
-    }
-}
-
-impl hyper::body::Body for Bounded {
-    type Data = Bytes;
-    type Error = StdError;
-
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
-        let this = self.get_mut();
-        let polled = ready!(this.poll_piece(context));
-        let mut held = lock(&this.intake.0);
-        held.has_ended = this.body.is_end_stream() || matches!(polled, Ok(None));
-        Poll::Ready(polled.transpose().map(|piece| {
-            piece
-                .and_then(|it| held.add(&it, &this.pool).map(|()| Frame::data(it)))
-                .map_err(|it| held.failure.insert(it).to_string().into())
-        }))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.cutter.is_none() && self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        match self.cutter {
-            Some(_) => SizeHint::default(),
-            None => self.body.size_hint(),
-        }
-    }
-}
-
 #[derive(Clone)]
 pub(crate) struct Gate {
     node: Arc<Node>,
@@ -213,15 +74,12 @@ impl Gate {
     }
 
     pub(crate) async fn answer(self, request: Request<Incoming>) -> Response<Body> {
-        let (intake, method, uri) = (
-            Intake::default(),
-            request.method().clone(),
-            request.uri().clone(),
-        );
-        lock(&intake.0).has_ended = request.body().is_end_stream();
+        let (head, body) = request.into_parts();
+        let intake = Intake::new(&self.node, &head, body);
+        let (method, uri) = (head.method.clone(), head.uri.clone());
+        let request = Request::from_parts(head, Body::http_body(intake.clone()));
         // hyper sends no 100 for an empty body, and botocore then misreads its next response.
-        let lacks_continue =
-            request.body().is_end_stream() && request.headers().contains_key(EXPECT);
+        let lacks_continue = intake.has_ended() && request.headers().contains_key(EXPECT);
         let path = hosts::path(&self.node, request.headers(), &uri);
         let bucket = path.as_ref().ok().and_then(|it| it.get_bucket_name());
         let mut asked = CrossOrigin::of(&request, bucket.unwrap_or_default());
@@ -241,7 +99,7 @@ impl Gate {
         if response.status() == StatusCode::OK && response.headers().contains_key(CONTENT_RANGE) {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
-        if lacks_continue || !lock(&intake.0).has_ended {
+        if lacks_continue || !intake.has_ended() {
             response
                 .headers_mut()
                 .insert(CONNECTION, HeaderValue::from_static("close"));
@@ -257,7 +115,7 @@ impl Gate {
         response
     }
 
-    async fn call(&self, request: Request<Incoming>, intake: &Intake) -> S3Result<Response<Body>> {
+    async fn call(&self, request: Request<Body>, intake: &Intake) -> S3Result<Response<Body>> {
         let (method, pool) = (request.method().clone(), &self.node.buffers.documents);
         if method == Method::POST {
             // `s3s` would read a whole form into memory before it looks for a signature.
@@ -270,30 +128,13 @@ impl Gate {
                 return Err(unsupported("an upload from an HTML form"));
             }
         }
-        let is_setting = |it: &(String, String)| it.0 == "cors" || it.0 == "tagging";
-        if method == Method::POST || parameters(request.uri()).iter().any(is_setting) {
-            lock(&intake.0).document = Some(Vec::new());
-        }
         let (mut head, body) = request.into_parts();
         rewrite::head(&Api(Arc::clone(&self.node)), &mut head).await?;
         let mut request = Request::from_parts(head, body);
-        let has_unsigned_chunks = request.headers().contains_key("authorization")
-            && text(request.headers(), "x-amz-content-sha256")
-                == Some("STREAMING-UNSIGNED-PAYLOAD-TRAILER");
         let wants_attributes = request.headers().contains_key("x-amz-object-attributes");
         request.extensions_mut().insert(intake.clone());
-        let stall = Stall::new(self.node.options.client_timeout);
-        let request = request.map(|body| {
-            Body::http_body(Bounded {
-                body,
-                stall,
-                intake: intake.clone(),
-                pool: pool.clone(),
-                cutter: has_unsigned_chunks.then(Cutter::default),
-            })
-        });
         let response = self.service.call(request).await;
-        lock(&intake.0).failure.take().map_or(Ok(()), Err)?;
+        intake.take_failure()?;
         let mut response = response.map_err(|error| s3_error!(InternalError, "{error:?}"))?;
         // The body of an object is a stream, and has no `bytes`.
         if text(response.headers(), "content-type") == Some("application/xml")

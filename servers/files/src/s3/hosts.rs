@@ -1,8 +1,10 @@
 //! Whether a request has its bucket in the host name or in the path.
 //!
 //! Below a `--domain` it is in the host name, and everywhere else in the path. A client that puts
-//! it in another host name sends a valid request for the wrong bucket. So a request is refused if
-//! its host name begins with one existing bucket, and its path does not begin with the same.
+//! it in another host name sends a valid request for the wrong bucket, and the two styles look the
+//! same. So a request is refused if it could mean either of two buckets, and only then: its host
+//! name begins with a bucket that exists and that its key may read, its path does not begin with
+//! that bucket, and neither the server's own names nor the query show that it is in path style.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -15,7 +17,7 @@ use s3s::host::{S3Host, VirtualHost};
 use s3s::path::{ParseS3PathError, S3Path, check_bucket_name, parse_virtual_hosted_style};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 
-use super::headers::text;
+use super::headers::{parameters, text};
 use super::{Api, lists};
 use crate::lock;
 use crate::names::Rights;
@@ -23,6 +25,9 @@ use crate::server::Node;
 
 /// For so long reads trust that a bucket does not exist, which saves each of them a query.
 const ABSENCE_AGE_MAX: Duration = Duration::from_secs(1);
+/// Only requests about a whole bucket have these parameters.
+const BUCKET_PARAMETERS: &str =
+    "cors delete delimiter list-type location marker max-keys prefix versioning versions";
 
 enum Host {
     /// An IP address, or a `--domain` itself.
@@ -81,12 +86,37 @@ pub(super) fn path(node: &Node, headers: &HeaderMap, uri: &Uri) -> S3Result<S3Pa
 #[derive(Default)]
 pub(crate) struct Absences(Mutex<BTreeMap<String, Instant>>);
 
+/// Whether the operator has given this name to a server, so that it is not `BUCKET.ENDPOINT`.
+fn is_own_name(node: &Node, host: &str) -> bool {
+    let parent = host.split_once('.').map_or("", |it| it.1);
+    // A certificate for buckets in host names also has a wildcard, or the endpoint's name.
+    let is_certified = node.certificate.as_ref().is_some_and(|it| {
+        it.has_name(host) && !it.has_name(parent) && !it.has_name(&format!("0.{parent}"))
+    });
+    let view = node.agent.view();
+    let mut peers = (view.servers.values()).filter_map(|it| it.profile.peer.split(':').next());
+    is_certified || peers.any(|it| it.eq_ignore_ascii_case(host))
+}
+
+/// Whether the query contradicts a bucket in the host name, with which the path would be a key.
+fn is_path_style(request: &S3AccessContext<'_>) -> bool {
+    let shows_it = |(name, value): &(String, String)| match request.s3_path() {
+        S3Path::Root => name == "max-buckets" || name == "x-id" && value == "ListBuckets",
+        S3Path::Bucket { .. } => BUCKET_PARAMETERS.split(' ').any(|it| it == name),
+        S3Path::Object { .. } => false,
+    };
+    parameters(request.uri()).iter().any(shows_it)
+}
+
 /// Refuses a request that may mean the bucket with which its host name begins.
 pub(super) async fn check(node: &Node, request: &S3AccessContext<'_>, rights: &Rights) -> S3Result {
     let host = text(request.headers(), "host").unwrap_or_default();
     let Host::Unknown(host) = classify(node, host) else {
         return Ok(());
     };
+    if is_own_name(node, &host) || is_path_style(request) {
+        return Ok(());
+    }
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
     // The bucket `files` at files.example.com stays usable: both readings stay within it.
     let in_path =

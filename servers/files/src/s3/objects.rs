@@ -37,7 +37,7 @@ pub(super) async fn put_object(
     node: &Node,
     mut request: S3Request<dto::PutObjectInput>,
 ) -> Reply<dto::PutObjectOutput> {
-    let source = Source::sent(request.input.body.take(), &request);
+    let source = Source::sent(request.input.body.take(), &request)?;
     let (name, claims) = (name!(request.input), Claims::of(&request)?);
     let (headers, condition) = (
         headers::kept(&request.headers)?,

@@ -1,7 +1,11 @@
 //! Rewrites the head of a request where `s3s` would refuse or overlook what S3 accepts.
 //!
-//! No rewriting makes a signature valid that was not, or lets it cover more than the client signed.
-//! `s3s` still checks every request afterwards.
+//! No rewriting makes a signature valid that was not, or lets it allow more than the client signed,
+//! and `s3s` still checks every request afterwards:
+//!
+//! - A parameter becomes a header before that check, so the check covers the one or the other.
+//! - A header that the signature covers is hidden only after the signature has been verified here.
+//!   The new signature has the same key, time, method, target, body hash and other headers.
 
 use std::collections::BTreeMap;
 
@@ -38,6 +42,12 @@ pub(super) fn query_headers(query: &[(String, String)]) -> Vec<(String, &str)> {
 /// A field of an `Authorization` header of version 4.
 pub(super) fn field<'a>(authorization: &'a str, name: &str) -> Option<&'a str> {
     authorization.split_once(name)?.1.split(',').next()
+}
+
+/// The signature in such a header. It comes last, and `s3s` lets the list of signed headers contain
+/// any text.
+pub(super) fn signature(authorization: &str) -> Option<&str> {
+    Some(authorization.rsplit_once("Signature=")?.1.trim_end())
 }
 
 /// Whether `s3s` would answer 400, where HTTP ignores the header or S3 stores it as it is.
@@ -77,8 +87,10 @@ pub(super) async fn head(api: &Api, head: &mut Parts) -> S3Result {
     let authorization = text(headers, "authorization").unwrap_or_default();
     let authorization = authorization.to_owned();
     let signed = match query.iter().find(|it| it.0 == "X-Amz-SignedHeaders") {
+        // Version 2 signs this header even if it is absent, and does not sign that parameter.
+        _ if query.iter().any(|it| it.0 == "Signature") => "content-type",
         Some((_, names)) => names,
-        None => field(&authorization, "SignedHeaders=").unwrap_or("content-type"),
+        None => field(&authorization, "SignedHeaders=").unwrap_or_default(),
     };
     let unreadable = (headers.keys())
         .filter(|it| is_unreadable(it.as_str(), &headers[*it], head.method.is_safe()))
@@ -98,10 +110,7 @@ pub(super) async fn head(api: &Api, head: &mut Parts) -> S3Result {
 async fn sign_again(api: &Api, head: &Parts, stated: &str, hidden: &[String]) -> Option<String> {
     let mut scope = field(stated, "Credential=")?.split('/');
     let (id, region) = (scope.next()?, scope.nth(1)?);
-    // The signatures of chunks continue that of the head, so it cannot be replaced.
-    let has_signed_chunks =
-        text(&head.headers, "x-amz-content-sha256")?.starts_with("STREAMING-AWS4");
-    if has_signed_chunks || hidden.is_empty() && region.parse::<Region>().is_ok() {
+    if hidden.is_empty() && region.parse::<Region>().is_ok() {
         return None;
     }
     let key = Key {
@@ -112,14 +121,16 @@ async fn sign_again(api: &Api, head: &Parts, stated: &str, hidden: &[String]) ->
     for name in field(stated, "SignedHeaders=")?.split(';') {
         // A name that is listed many times is copied once.
         if !headers.contains_key(name) {
-            let words: Vec<_> = text(&head.headers, name)?.split_whitespace().collect();
+            let words: Vec<_> = text(&head.headers, name)?
+                .split_ascii_whitespace()
+                .collect();
             headers.insert(name.to_owned(), words.join(" "));
         }
     }
     let line = format!("{} {}", head.method, head.uri.path_and_query()?);
     let right = key.authorization(&line, &headers, region).ok()?;
     // The time that a comparison of hashes takes says nothing of the right signature.
-    let hash = |it| field(it, "Signature=").map(|it| sha256(it.as_bytes()));
+    let hash = |it| signature(it).map(|it| sha256(it.as_bytes()));
     if hash(stated)? != hash(&right)? {
         return None;
     }

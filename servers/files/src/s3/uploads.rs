@@ -11,8 +11,8 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::bodies::{self, Source};
 use super::checksums::{self, Claims, Hashes, fields, fill, stated};
-use super::gate::Intake;
 use super::headers::{self, condition, text};
+use super::intake::Intake;
 use super::{Reply, etag, lists, name, objects, timestamp};
 use crate::agent::Reader;
 use crate::names::{
@@ -128,7 +128,7 @@ pub(super) async fn upload_part(
     node: &Node,
     mut request: S3Request<dto::UploadPartInput>,
 ) -> Reply<dto::UploadPartOutput> {
-    let source = Source::sent(request.input.body.take(), &request);
+    let source = Source::sent(request.input.body.take(), &request)?;
     let (input, claims) = (&request.input, Claims::of(&request)?);
     let (stored, checksum) = write_part(
         node,

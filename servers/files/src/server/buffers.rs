@@ -47,7 +47,7 @@ pub(crate) struct Buffers {
     pub(crate) repairs: Pool,
     /// Chunks that other servers store or read here.
     pub(crate) peers: Pool,
-    /// What `s3s` holds as a whole: XML, and the signed chunks of an `aws-chunked` body.
+    /// XML, which `s3s` holds as a whole.
     pub(crate) documents: Pool,
 }
 

@@ -135,6 +135,12 @@ fn metrics(node: &Node) -> String {
         "When the first certificate in use expires.",
         Vec::from_iter(expiry.map(|at| (String::new(), at.as_secs()))),
     );
+    let expiry = (node.certificate.iter()).flat_map(|it| it.expiry().duration_since(UNIX_EPOCH));
+    add(
+        "s3_certificate_expiry_timestamp_seconds",
+        "When the certificate of the S3 port expires.",
+        expiry.map(|at| (String::new(), at.as_secs())).collect(),
+    );
     let label = |name: &str, value: u64| format!("{{{name}=\"{value}\"}}");
     let responses = counters
         .responses

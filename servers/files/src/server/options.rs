@@ -18,6 +18,23 @@ pub(crate) struct Options {
     /// in the path. It may be repeated.
     #[arg(long, value_name = "NAME", value_parser = domain)]
     pub(crate) domain: Vec<String>,
+    /// The certificate chain for --listen, from any authority. The default is --tls-cert.
+    // A PEM text that is given in place of its file begins with hyphens, and clap would quote it.
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "s3_key",
+        allow_hyphen_values = true
+    )]
+    pub(crate) s3_cert: Option<PathBuf>,
+    /// The private key of that certificate.
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "s3_cert",
+        allow_hyphen_values = true
+    )]
+    pub(crate) s3_key: Option<PathBuf>,
     /// Where /metrics, /livez and /readyz are served.
     #[arg(long, value_name = "IP:PORT")]
     pub(crate) metrics: Option<SocketAddr>,

@@ -1,0 +1,165 @@
+//! The body of a request as it arrives, for `s3s` or for the decoder of `aws-chunked`.
+//!
+//! A write streams its body, and has buffers of its own. `s3s` holds any other body as a whole, so
+//! that has at most `XML_BYTES_MAX`, and a permit for what exceeds `FREE_BYTES`.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use hyper::HeaderMap;
+use hyper::body::{Body, Frame, Incoming, SizeHint};
+use hyper::http::request::Parts;
+use s3s::{S3Error, S3Request, S3Result, StdError, s3_error};
+
+use super::headers::text;
+use super::{Stall, unsupported};
+use crate::lock;
+use crate::server::Node;
+use crate::server::buffers::{Permit, Pool};
+
+pub(super) const XML_BYTES_MAX: usize = 4 << 20;
+/// A request or a response may hold this much XML without a permit.
+pub(super) const FREE_BYTES: usize = 128 << 10;
+
+#[derive(Clone)]
+pub(super) struct Intake(Arc<Mutex<State>>);
+
+struct State {
+    body: Incoming,
+    stall: Stall,
+    has_ended: bool,
+    /// As the client sent it. The signatures of chunks continue this one.
+    authorization: String,
+    trailers: HeaderMap,
+    /// The pieces that `s3s` holds, for their checksum. `None` once a write streams them.
+    document: Option<Vec<Bytes>>,
+    document_bytes: usize,
+    pool: Pool,
+    permit: Option<Permit>,
+    /// `s3s` would report it as an internal error.
+    failure: Option<S3Error>,
+}
+
+impl Intake {
+    pub(super) fn new(node: &Node, head: &Parts, body: Incoming) -> Self {
+        let authorization = text(&head.headers, "authorization").unwrap_or_default();
+        Self(Arc::new(Mutex::new(State {
+            has_ended: body.is_end_stream(),
+            body,
+            stall: Stall::new(node.options.client_timeout),
+            authorization: authorization.to_owned(),
+            trailers: HeaderMap::new(),
+            document: Some(Vec::new()),
+            document_bytes: 0,
+            pool: node.buffers.documents.clone(),
+            permit: None,
+            failure: None,
+        })))
+    }
+
+    pub(super) fn of<T>(request: &S3Request<T>) -> S3Result<Self> {
+        let intake = request.extensions.get().cloned();
+        intake.ok_or_else(|| s3_error!(InternalError))
+    }
+
+    /// The XML of a request. `s3s` drops CDATA, and would delete `a` in place of `a<![CDATA[b]]>`.
+    pub(super) fn document<T>(request: &S3Request<T>) -> S3Result<Vec<u8>> {
+        let pieces = lock(&Self::of(request)?.0).document.take();
+        let document = pieces.unwrap_or_default().concat();
+        match document.windows(3).any(|it| it == b"<![") {
+            true => Err(unsupported("CDATA")),
+            false => Ok(document),
+        }
+    }
+
+    /// Lifts the bound, for a caller that keeps no piece without a buffer.
+    pub(super) fn stream(&self) {
+        lock(&self.0).document = None;
+    }
+
+    /// The next bytes as they were sent, past `s3s`.
+    pub(super) async fn next_piece(&self) -> S3Result<Option<Bytes>> {
+        poll_fn(|context| lock(&self.0).poll_piece(context)).await
+    }
+
+    pub(super) fn authorization(&self) -> String {
+        lock(&self.0).authorization.clone()
+    }
+
+    pub(super) fn set_trailers(&self, trailers: HeaderMap) {
+        lock(&self.0).trailers = trailers;
+    }
+
+    /// It is empty if it was not sent.
+    pub(super) fn trailer(&self, name: &str) -> String {
+        (text(&lock(&self.0).trailers, name).unwrap_or_default()).to_owned()
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        lock(&self.0).has_ended
+    }
+
+    pub(super) fn take_failure(&self) -> S3Result {
+        lock(&self.0).failure.take().map_or(Ok(()), Err)
+    }
+}
+
+impl State {
+    fn poll_piece(&mut self, context: &mut Context<'_>) -> Poll<S3Result<Option<Bytes>>> {
+        let polled = Pin::new(&mut self.body).poll_frame(context);
+        let frame = ready!(self.stall.watch(context, polled))
+            .ok_or_else(|| s3_error!(RequestTimeout, "the client has stopped sending the body"))?
+            .transpose()
+            .map_err(|error| s3_error!(IncompleteBody, "{error}"))?;
+        self.has_ended = frame.is_none() || self.body.is_end_stream();
+        Poll::Ready(Ok(frame.map(|it| it.into_data().unwrap_or_default())))
+    }
+
+    fn hold(&mut self, piece: &Bytes) -> S3Result {
+        let Some(document) = &mut self.document else {
+            return Ok(());
+        };
+        document.push(piece.clone());
+        // The newest piece is still in the connection's own buffer.
+        let charged = self.document_bytes.saturating_sub(FREE_BYTES);
+        self.document_bytes += piece.len();
+        if self.document_bytes > XML_BYTES_MAX {
+            return Err(s3_error!(
+                MaxMessageLengthExceeded,
+                "a document has at most 4 MiB"
+            ));
+        }
+        self.permit = None;
+        self.permit = Some(self.pool.try_take(charged)?);
+        Ok(())
+    }
+}
+
+impl Body for Intake {
+    type Data = Bytes;
+    type Error = StdError;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
+        let mut state = lock(&self.0);
+        let polled = ready!(state.poll_piece(context));
+        Poll::Ready(polled.transpose().map(|piece| {
+            piece
+                .and_then(|it| state.hold(&it).map(|()| Frame::data(it)))
+                .map_err(|it| state.failure.insert(it).to_string().into())
+        }))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        lock(&self.0).body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        lock(&self.0).body.size_hint()
+    }
+}
