@@ -1,4 +1,6 @@
 //! The attributes of an object, and the one ACL that there is: `private`.
+//!
+//! No ACL is stored, so a request for one that grants more is refused.
 
 use s3s::dto::{self, ChecksumType};
 use s3s::{S3Request, S3Response, S3Result};

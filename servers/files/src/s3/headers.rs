@@ -1,4 +1,7 @@
 //! The headers that an object keeps, and those that state conditions.
+//!
+//! An object keeps only its metadata, content headers and tags. A value from a client reaches a
+//! response only through `set`, so it cannot add a header.
 
 use std::time::{Duration, UNIX_EPOCH};
 

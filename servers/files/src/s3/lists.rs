@@ -1,4 +1,6 @@
 //! Buckets, and the lists of what they hold.
+//!
+//! Each page is one linearizable query. The pages of a list are not one snapshot.
 
 use base64_simd::URL_SAFE_NO_PAD as TOKEN;
 use s3s::dto::{self, CommonPrefix, EncodingType};
