@@ -1,11 +1,21 @@
 //! What one server does to write, read and repair. All I/O and time go through a [`Host`], so the
 //! simulation runs this same code.
+//!
+//! The invariants between writes, repair and garbage collection:
+//!
+//! 1. A file is stored under an open shift, and synced, before a command of that shift lists it.
+//!    A [`Lease`] is held from the one to the other. Only a recovery lists files of closed shifts.
+//! 2. A sweep deletes only unlisted files of closed shifts, which by 1 can never be listed.
+//! 3. A repair stores only bytes that match the checksum in the names. It is a write like any other.
+//! 4. A sweep keeps an unlisted copy while its chunk lacks copies.
 
 mod read;
 mod shift;
+mod upkeep;
 mod write;
 
 use std::pin::pin;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -38,6 +48,8 @@ pub trait Host: Send + Sync {
 
 pub struct Agent {
     pub id: ServerId,
+    /// How many bad copies it has reported, on any server.
+    pub bad_copies: AtomicU64,
     host: Arc<dyn Host>,
     view: Mutex<Arc<View>>,
     shifts: Mutex<shift::Shifts>,
@@ -49,6 +61,7 @@ impl Agent {
     pub fn new(id: ServerId, host: Arc<dyn Host>) -> Self {
         Self {
             id,
+            bad_copies: AtomicU64::new(0),
             host,
             view: Mutex::default(),
             shifts: Mutex::default(),
@@ -87,12 +100,19 @@ impl Agent {
         self.commit(&self.lease().await?, change).await
     }
 
-    /// Gets a verified copy of a chunk onto this server, and lists it.
-    pub async fn repair(&self, id: ChunkId) -> Result<()> {
+    /// Gets a verified copy of a chunk onto this server, and lists it. `late` is a file on this
+    /// disk that may have arrived after its write had ended; if intact, it saves the transfer.
+    pub async fn repair(&self, id: ChunkId, late: Option<FileId>) -> Result<()> {
         let located = take!(Found::Chunks, self.query(Query::Chunks(vec![id])).await?);
         let Some((_, chunk)) = located.first().cloned() else {
             return Ok(());
         };
+        if let Some(file) = late.map(|it| chunk.file(id, it.1)) {
+            let read = Request::Read(file, 0..file.len as usize);
+            if let Ok((_, data)) = self.host.call(self.id, read, Bytes::new()).await {
+                return self.keep(file, data).await;
+            }
+        }
         let mut reader = Reader::new(&[(id, chunk.len)], 0..chunk.len.into(), located);
         let mut data = Vec::with_capacity(chunk.len as usize);
         while let Some(bytes) = reader.next(self).await? {

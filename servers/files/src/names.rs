@@ -12,6 +12,7 @@ mod model;
 mod objects;
 mod query;
 mod recovery;
+mod walks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,6 +26,7 @@ pub use command::*;
 pub use model::*;
 pub use query::*;
 pub use recovery::Recovery;
+pub use walks::{Amount, Horizon, Occupant};
 
 pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
 
@@ -224,6 +226,7 @@ impl Names {
             Change::Adopt(files) => self.adopt(sender, &files)?,
             Change::CancelDrain(server) => self.cancel_drain(server)?,
             Change::PurgeKey(name) => return self.purge_key(name),
+            Change::Evict(entries) => self.evict(&entries)?,
         }
         Ok(Answer::Done)
     }

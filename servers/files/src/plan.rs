@@ -2,6 +2,13 @@
 //!
 //! Repairing, draining and filling a new server are the same: copy the chunk to a preferred server
 //! that lacks it, and when all three have it, unlist the other copies.
+//!
+//! No step deletes a file. A copy is added before one is unlisted, and only its server's sweep
+//! removes an unlisted file. The names check each step again, so a stale plan can only waste work.
+
+mod queue;
+
+use std::collections::BTreeMap;
 
 use hashring::rendezvous::WeightedRendezvous;
 use hashring::replicas::Candidates;
@@ -10,8 +17,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::chunk::{ChunkId, ServerId};
 use crate::names::{COPIES, Chunk, Health, Names, Server, Servers};
+pub use queue::Queue;
 
-/// For each degree of urgency. The rest waits for the next plan.
+/// For each target and degree of urgency. The rest waits for the next plan.
 const STEPS_MAX: usize = 16_384;
 
 /// Up to three eligible servers: by rendezvous hashing weighted by disk size, with zones apart.
@@ -46,6 +54,21 @@ pub enum Step {
     Unlist(ChunkId, ServerId),
 }
 
+impl Step {
+    pub fn chunk(self) -> ChunkId {
+        let (Self::Copy { chunk, .. } | Self::Unlist(chunk, _)) = self;
+        chunk
+    }
+
+    /// The server that has to store something.
+    fn target(self) -> Option<ServerId> {
+        match self {
+            Self::Copy { to, .. } => Some(to),
+            Self::Unlist(..) => None,
+        }
+    }
+}
+
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Census {
     /// The chunks with no, one, two, and three or more good copies on servers that answer.
@@ -72,6 +95,7 @@ pub fn live_copies(servers: &Servers, chunk: &Chunk) -> usize {
 /// Looks at every chunk. The steps for those with the fewest copies come first.
 pub fn plan(names: &Names) -> (Vec<Step>, Census) {
     let (mut steps, mut census) = ([const { Vec::new() }; COPIES + 1], Census::default());
+    let mut counts = BTreeMap::new();
     for (id, chunk) in &names.chunks {
         let live = live_copies(&names.view.servers, chunk).min(COPIES);
         census.by_copies[live] += 1;
@@ -85,7 +109,9 @@ pub fn plan(names: &Names) -> (Vec<Step>, Census) {
                     .iter()
                     .any(|it| names.view.is_sweeping(it.server)),
             };
-            if !is_early && steps[live].len() < STEPS_MAX {
+            let count = counts.entry((live, step.target())).or_insert(0);
+            if !is_early && *count < STEPS_MAX {
+                *count += 1;
                 steps[live].push(step);
             }
         }

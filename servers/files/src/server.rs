@@ -15,6 +15,8 @@ mod metrics;
 mod network;
 pub(crate) mod options;
 mod rescue;
+mod scrub;
+pub(crate) mod space;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -34,7 +36,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::agent::{Agent, SEGMENT_BYTES};
-use crate::chunk::CHUNK_BYTES_MAX;
+use crate::chunk::{CHUNK_BYTES_MAX, FileId};
 use crate::names::{Names, Profile, View};
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
@@ -112,12 +114,17 @@ impl Node {
     async fn answer(&self, request: Request, data: Bytes) -> Result<(Reply, Bytes)> {
         match request {
             Request::Repair(chunk, len) => {
+                while self.io.network.is_arriving(chunk) {
+                    sleep(TICK / 5).await;
+                }
+                let late = FileId(chunk, chunk.0);
+                let late = self.io.disk.has(late).await.then_some(late);
                 let _permit = self
                     .buffers
                     .repairs
                     .take(CHUNK_BYTES_MAX.min(len as usize))
                     .await;
-                self.agent.repair(chunk).await?;
+                self.agent.repair(chunk, late).await?;
                 lock(&self.counters).repairs += 1;
                 Ok((Reply::Done, Bytes::new()))
             }
@@ -129,7 +136,12 @@ impl Node {
                 let data = self.io.disk.read(file, range).await?;
                 Ok((Reply::Data(crc32fast::hash(&data)), charged(data, permit)))
             }
-            Request::Execute(_) | Request::Query(_) | Request::Store(_) | Request::Ping => {
+            Request::Ping => {
+                let report = serde_json::to_vec(&metrics::Report::of(self));
+                let (pong, _) = self.io.answer(request, data).await?;
+                Ok((pong, report.map_err(Error::unavailable)?.into()))
+            }
+            Request::Execute(_) | Request::Query(_) | Request::Store(_) => {
                 self.io.answer(request, data).await
             }
         }
@@ -235,7 +247,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     );
     own.peer = options.peer.clone().unwrap_or(own.peer.clone());
     own.raft = options.raft.clone().or(own.raft.take());
-    own.disk_gib = disk::space(&options.dir)?.0;
+    own.disk_gib = space::size_gib(&options.dir)?;
 
     let (id, address) = (own.id, options.peering.listen(&own.peer));
     let mut settings = peer::Settings::new(&own.peer);

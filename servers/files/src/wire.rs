@@ -30,7 +30,7 @@ pub enum Reply {
     Found(Found),
     /// The CRC-32 of the data that follows.
     Data(u32),
-    /// Whether the disk takes chunks.
+    /// Whether the disk takes chunks. The data, if any, is a report in JSON.
     Pong(bool),
 }
 

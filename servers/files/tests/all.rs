@@ -1,5 +1,6 @@
 //! All tests of files, in one program.
 
+mod background;
 mod bodies;
 mod clients;
 mod directories;

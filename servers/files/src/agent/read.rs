@@ -1,4 +1,7 @@
 //! Reads a range of an object from the nearest copies, and passes over bad and slow ones.
+//!
+//! Every byte is checked against the names. A reader holds nothing back from repair or garbage
+//! collection: it locates a chunk again if its copies have moved, and fails if they were purged.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -9,7 +12,7 @@ use futures::stream::FuturesUnordered;
 
 use super::Agent;
 use crate::chunk::{BLOCK_BYTES, ChunkId, ServerId};
-use crate::names::{Change, Found, LOCATED_MAX, Located, Query};
+use crate::names::{Found, LOCATED_MAX, Located, Query};
 use crate::wire::{Request, take};
 use crate::{Error, Result};
 
@@ -128,9 +131,7 @@ impl Reader {
                     reasons += &format!("; server {}: {error}", copy.server);
                     if error == Error::Damaged && std::mem::take(&mut copy.is_good) {
                         // If the report is lost, the next read or the scrub repeats it.
-                        agent
-                            .unless_slow(agent.change(Change::Damaged(copy.server, vec![file])))
-                            .await;
+                        agent.unless_slow(agent.report(copy.server, file)).await;
                     }
                 }
                 Some(Some(_)) | None => {}

@@ -1,4 +1,7 @@
 //! Stores one chunk on three servers at once.
+//!
+//! The result has only copies that were acknowledged as synced, and at least two. A copy that
+//! arrives after that is unlisted: the repair uses it, or else a sweep deletes it after its shift.
 
 use bytes::Bytes;
 use futures::StreamExt as _;

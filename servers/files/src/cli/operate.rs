@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use http_body_util::BodyExt as _;
-use indicatif::HumanBytes;
+use indicatif::{HumanBytes, HumanDuration};
 use node_io::{Directory as _, Folder};
 use tokio::time::sleep;
 
@@ -71,6 +71,7 @@ pub(super) fn show(status: &Status) -> Result<()> {
     say!(
         "chunks: {three} with three copies, {two} with two, {one} with one, {none} with none; {pending} to repair or move"
     );
+    show_disks(status)?;
     super::recover::show_losses(status)?;
     let holders = status
         .servers
@@ -85,6 +86,28 @@ pub(super) fn show(status: &Status) -> Result<()> {
         say!(
             "The names were restored. No file is deleted until you run `files purge --after-restore`."
         );
+    }
+    Ok(())
+}
+
+fn show_disks(status: &Status) -> Result<()> {
+    let (trash, bad) = (HumanBytes(status.trash_bytes), status.bad_copies);
+    say!("size of the trash: {trash}; bad copies ever found: {bad}");
+    for (id, report) in &status.reports {
+        let space = report.space.map_or(String::new(), |it| {
+            let (free, total) = (HumanBytes(it.bytes.free), HumanBytes(it.bytes.total));
+            let inodes = it
+                .inodes
+                .map(|it| format!(", {} of {} inodes", it.free, it.total));
+            format!("free {free} of {total}{}; ", inodes.unwrap_or_default())
+        });
+        let age = HumanDuration(Duration::from_secs(report.scrub_age_seconds));
+        let note = if report.is_scrub_overdue {
+            ", OVERDUE"
+        } else {
+            ""
+        };
+        say!("disk of {id}: {space}scrub running for {age}{note}");
     }
     Ok(())
 }

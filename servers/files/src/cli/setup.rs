@@ -11,8 +11,8 @@ use crate::Order;
 use crate::client::{Client, Key};
 use crate::names::{AccessKey, Answer, Change, Command, Names, Profile, Rights};
 use crate::server::directory::{self, Contacts, Directory, NAMES};
-use crate::server::disk::space;
 use crate::server::options::address;
+use crate::server::space::size_gib;
 use crate::wire::take;
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
@@ -70,7 +70,7 @@ impl NewServer {
             zone: self.zone.clone(),
             peer: self.peer.clone(),
             raft: self.raft.clone(),
-            disk_gib: space(&self.dir)?.0,
+            disk_gib: size_gib(&self.dir)?,
         })
     }
 

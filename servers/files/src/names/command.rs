@@ -140,6 +140,8 @@ pub enum Change {
     CancelDrain(ServerId),
     /// Drops some of the trash of one name, and answers whether more is left.
     PurgeKey(Name),
+    /// Drops these entries of the trash, and makes every server begin a new shift.
+    Evict(Vec<u64>),
 }
 
 impl Change {

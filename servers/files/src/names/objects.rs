@@ -323,7 +323,7 @@ impl Names {
             .is_some()
     }
 
-    fn take_from_trash(&mut self, entry: u64) -> Option<Arc<Object>> {
+    pub(super) fn take_from_trash(&mut self, entry: u64) -> Option<Arc<Object>> {
         let trashed = self.trash.get(&entry)?.clone();
         self.trash.remove_mut(&entry);
         self.trash_by_name.remove_mut(&(trashed.name, entry));

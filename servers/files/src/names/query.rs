@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{COPIES, Chunk, Map, Name, Names, Object, Setting, Summary, Upload, View};
+use super::{
+    COPIES, Chunk, Horizon, Map, Name, Names, Object, Occupant, Setting, Summary, Upload, View,
+};
 use crate::chunk::{ChunkId, File, FileId, ServerId};
 use crate::{Error, Result};
 
@@ -30,6 +32,9 @@ pub enum Query {
     Sweep(ServerId, Vec<FileId>),
     /// A setting of a bucket.
     Setting(String, Setting),
+    Horizon,
+    /// The entries of the trash after this one that have copies on a server.
+    Occupants(ServerId, u64),
 }
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
@@ -76,6 +81,9 @@ pub enum Found {
     Held((Vec<File>, Option<ChunkId>)),
     Sweep(Sweep),
     Setting(Option<String>),
+    Horizon(Horizon),
+    /// With the entry after which to go on.
+    Occupants((Vec<Occupant>, Option<u64>)),
 }
 
 /// How many chunks a reader locates at a time.
@@ -145,6 +153,8 @@ impl Names {
                 Found::Held((files, last))
             }
             Query::Sweep(server, files) => Found::Sweep(self.sweep(*server, files)),
+            Query::Horizon => Found::Horizon(self.horizon()),
+            Query::Occupants(server, after) => Found::Occupants(self.occupants(*server, *after)),
         })
     }
 

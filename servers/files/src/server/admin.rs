@@ -1,20 +1,25 @@
 //! What the commands of `files` ask a server: a signed `POST /` with an [`Order`] in JSON.
 
+use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use futures::future::{join, join_all};
 use s3s::Body;
 use s3s::dto::StreamingBlob;
 use serde::{Deserialize, Serialize};
 
-use super::{Node, blocking};
+use super::io::within;
+use super::metrics::Report;
+use super::{Node, TICK, blocking};
 use crate::chunk::ServerId;
 use crate::names::{
     AccessKey, Answer, Change, Command, Condition, Found, Name, Names, PAGE_MAX, Profile, Query,
     Servers,
 };
 use crate::plan::{Census, plan};
-use crate::wire::take;
+use crate::wire::{Request, take};
 use crate::{Error, Result};
 
 #[derive(Serialize, Deserialize)]
@@ -59,6 +64,12 @@ pub struct Status {
     /// The servers that may have copies which the restored names do not list yet.
     #[serde(default)]
     pub awaited: Vec<ServerId>,
+    /// The size of the objects in the trash. Each takes that much on three servers.
+    #[serde(default)]
+    pub trash_bytes: u64,
+    /// From the servers that have answered in time, and are not of an earlier release.
+    #[serde(default)]
+    pub reports: BTreeMap<ServerId, Report>,
 }
 
 fn json(value: &impl Serialize) -> Result<Body> {
@@ -76,7 +87,9 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
                 node.io.member()?.status(),
                 node.cluster,
             );
-            return json(&blocking(move || status(cluster, &names, &raft)).await);
+            let status = blocking(move || status(cluster, &names, &raft));
+            let (status, reports) = join(status, reports(node)).await;
+            return json(&Status { reports, ..status });
         }
         Order::Join(profile) => {
             agent.execute(Command::Join(profile)).await?;
@@ -137,6 +150,21 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
     json(&())
 }
 
+async fn reports(node: &Node) -> BTreeMap<ServerId, Report> {
+    let view = node.agent.view();
+    let others = view
+        .servers
+        .iter()
+        .filter(|it| *it.0 != node.agent.id && it.1.answers());
+    let asked = others.map(|(&id, _)| async move {
+        let ping = node.io.network.call(id, Request::Ping, Bytes::new());
+        let (_, data) = within(2 * TICK, ping).await.ok()?;
+        Some((id, serde_json::from_slice(&data).ok()?))
+    });
+    let others = join_all(asked).await.into_iter().flatten();
+    others.chain([(node.agent.id, Report::of(node))]).collect()
+}
+
 fn status(cluster: u64, names: &Names, raft: &raft_driver::server::Status) -> Status {
     let (view, chunks) = (&names.view, plan(names).1);
     let unreadable = match chunks.by_copies[0] == 0 || view.awaited().any(|it| it.answers()) {
@@ -166,6 +194,8 @@ fn status(cluster: u64, names: &Names, raft: &raft_driver::server::Status) -> St
         scrubbing: scrubbing.map(|it| it.profile.id).collect(),
         is_restored: view.is_restored,
         awaited: view.awaited().map(|it| it.profile.id).collect(),
+        trash_bytes: names.trash_bytes(),
+        reports: BTreeMap::new(),
     }
 }
 

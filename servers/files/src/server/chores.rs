@@ -1,41 +1,29 @@
 //! What every server does in the background: follow the view, renew its shifts, sweep and scrub.
+//!
+//! The sweep is the only code that deletes chunk files, and it deletes only what the names call
+//! garbage. It has a fixed end, so writes cannot keep it from freeing space. The trash is evicted
+//! only if deleting garbage is not enough, oldest first, and never while the names are restored.
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
-use serde::{Deserialize, Serialize};
+use anyhow::ensure;
+use serde::Serialize;
 use tokio::time::sleep;
 
 use super::directory::{self, Contacts, NAMES, SERVERS};
 use super::disk::FOLDERS;
+use super::scrub::{self, Pass};
 use super::{Node, TICK, blocking};
-use crate::chunk::{ChunkId, File};
-use crate::names::{Change, Command, Found, PAGE_MAX, Query};
-use crate::wire::take;
+use crate::chunk::ChunkId;
+use crate::names::{Change, Command, PAGE_MAX};
 use crate::{Error, Result, lock};
 
 const RENEWAL_TIME: Duration = Duration::from_secs(10);
 const SWEEP_PAUSE_MAX: Duration = Duration::from_secs(600);
-const SCRUB: &str = "scrub";
-const SCRUB_SAVE_TIME: Duration = Duration::from_secs(60);
-
-/// The file `scrub`.
-#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
-struct Cursor {
-    after: ChunkId,
-    /// The last order to scrub at once that was carried out.
-    order: u64,
-}
 
 /// Ends when the server has been drained.
 pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
-    let cursor = match directory::load(&mut node.folder.clone(), SCRUB) {
-        Err(error) if matches!(error.downcast_ref(), Some(node_io::Error::Damaged { .. })) => {
-            tracing::warn!("the file `scrub` is damaged, so the scrub restarts");
-            None
-        }
-        cursor => cursor.with_context(|| node.options.dir.display().to_string())?,
-    };
+    let pass = Pass::load(node)?;
     loop {
         match node
             .agent
@@ -63,13 +51,17 @@ pub(super) async fn run(node: &Node, contacts: Contacts) -> anyhow::Result<()> {
         () = keep_shifts(node) => {}
         () = keep_measuring(node) => {}
         () = keep_sweeping(node) => {}
-        () = keep_scrubbing(node, cursor.unwrap_or_default()) => {}
+        () = scrub::run(node, pass) => {}
     }
     tracing::info!("this server is drained and has left the cluster; its directory can be deleted");
     Ok(())
 }
 
-async fn save(node: &Node, name: &'static str, value: impl Serialize + Send + 'static) -> bool {
+pub(super) async fn save(
+    node: &Node,
+    name: &'static str,
+    value: impl Serialize + Send + 'static,
+) -> bool {
     let mut folder = node.folder.clone();
     let stored = blocking(move || directory::store(&mut folder, name, &value)).await;
     node.attempt("write to the directory", stored).is_some()
@@ -122,28 +114,70 @@ async fn keep_measuring(node: &Node) {
 }
 
 async fn keep_sweeping(node: &Node) {
+    lock(&node.counters).swept = Some(Instant::now());
+    let mut next_eviction = Instant::now();
     loop {
         let files = node.attempt("sweep", sweep(node).await).unwrap_or(0);
         lock(&node.counters).sweeps += 1;
         // A millisecond for each file keeps the sweeps at about a hundredth of the time.
-        sleep((4 * TICK + Duration::from_millis(files)).min(SWEEP_PAUSE_MAX)).await;
+        let next = Instant::now() + (4 * TICK + Duration::from_millis(files)).min(SWEEP_PAUSE_MAX);
+        while Instant::now() < next {
+            sleep(TICK).await;
+            let began = Instant::now();
+            if began >= next_eviction {
+                if node.attempt("evict trash", evict(node).await) == Some(true) {
+                    break;
+                }
+                next_eviction = Instant::now() + 4 * began.elapsed();
+            }
+        }
     }
+}
+
+/// Drops the oldest trash if the disk is nearly full. If it says so, a sweep frees the space.
+async fn evict(node: &Node) -> Result<bool> {
+    let (agent, disk, view) = (&node.agent, &node.io.disk, node.agent.view());
+    let shortage = || disk.space().map(|it| it.shortage()).unwrap_or_default();
+    let is_leaving = view.servers.get(&agent.id).is_none_or(|it| it.is_draining);
+    if view.is_restored || is_leaving || agent.oldest_trash(shortage(), |_| true).await?.is_empty()
+    {
+        return Ok(false);
+    }
+    // Files of open shifts cannot be deleted. The servers need a moment to close theirs.
+    agent.change(Change::Evict(Vec::new())).await?;
+    sleep(3 * TICK).await;
+    // Chosen before the sweep, so that what another server evicts meanwhile counts here too.
+    let oldest = agent.oldest_trash(shortage(), |it| !it.is_pinned).await?;
+    sweep(node).await?;
+    let (mut wanted, mut entries) = (disk.measure().await?.shortage(), Vec::new());
+    for occupant in oldest {
+        entries.extend((!wanted.is_zero()).then_some(occupant.entry));
+        wanted.reduce(occupant.amount);
+    }
+    for page in entries.chunks(PAGE_MAX) {
+        agent.change(Change::Evict(page.to_vec())).await?;
+        lock(&node.counters).evicted += page.len() as u64;
+        tracing::warn!(
+            "the disk is nearly full, so {} objects have left the trash early; make room, or add \
+             a server",
+            page.len()
+        );
+    }
+    Ok(!entries.is_empty())
 }
 
 /// Reports listed files that are missing, and deletes garbage. Returns how many files it has seen.
 async fn sweep(node: &Node) -> Result<u64> {
     let (disk, mut after) = (&node.io.disk, ChunkId::default());
-    while let (files, Some(last)) = held(node, after).await? {
+    let horizon = node.agent.horizon().await?;
+    while let Some((files, last)) = node.agent.held(&horizon, after).await? {
         let missing = disk.missing(files).await;
         if !missing.is_empty() {
             tracing::warn!(
                 "{} copies are missing from this disk, and will be replaced",
                 missing.len()
             );
-            lock(&node.counters).bad_copies += missing.len() as u64;
-            node.agent
-                .change(Change::Damaged(node.agent.id, missing))
-                .await?;
+            node.agent.mark_damaged(node.agent.id, missing).await?;
         }
         after = last;
     }
@@ -161,96 +195,8 @@ async fn sweep(node: &Node) -> Result<u64> {
     if is_whole && node.agent.view().unswept.contains(&node.agent.id) {
         node.agent.change(Change::Swept).await?;
     }
+    if is_whole {
+        lock(&node.counters).swept = Some(Instant::now());
+    }
     Ok(seen)
-}
-
-async fn held(node: &Node, after: ChunkId) -> Result<(Vec<File>, Option<ChunkId>)> {
-    Ok(take!(
-        Found::Held,
-        node.agent.query(Query::Held(node.agent.id, after)).await?
-    ))
-}
-
-/// A page of the scrub lasts for hours, so the copy may have been deleted properly meanwhile.
-async fn report(node: &Node, File { id, .. }: File) -> Result<()> {
-    let located = take!(
-        Found::Chunks,
-        node.agent.query(Query::Chunks(vec![id.0])).await?
-    );
-    let copy = located.first().and_then(|it| it.1.copy_on(node.agent.id));
-    if copy.is_some_and(|it| it.shift == id.1) {
-        tracing::warn!(
-            "the scrub has found the copy {id} damaged; if that recurs, drain this server"
-        );
-        lock(&node.counters).bad_copies += 1;
-        node.agent
-            .change(Change::Damaged(node.agent.id, vec![id]))
-            .await?;
-    }
-    Ok(())
-}
-
-async fn keep_scrubbing(node: &Node, mut cursor: Cursor) {
-    let mut order = cursor.order;
-    loop {
-        sleep(TICK).await;
-        let Some(view) = node.recent_view() else {
-            continue;
-        };
-        if view.scrub_ordered != order {
-            (order, cursor.after) = (view.scrub_ordered, ChunkId::default());
-        }
-        node.attempt("scrub", scrub(node, &mut cursor, order).await);
-    }
-}
-
-/// Goes on to the last chunk, or until there is a new order. An order is carried out at full speed.
-async fn scrub(node: &Node, cursor: &mut Cursor, order: u64) -> Result<()> {
-    let mut saved = Instant::now();
-    while let (files, Some(last)) = held(node, cursor.after).await? {
-        for file in files {
-            let began = Instant::now();
-            match node.io.disk.verify(file).await {
-                Err(Error::Damaged) => report(node, file).await?,
-                verified => verified?,
-            }
-            lock(&node.counters).scrubbed_bytes += u64::from(file.len);
-            cursor.after = file.id.0;
-            loop {
-                if saved.elapsed() >= SCRUB_SAVE_TIME {
-                    save(node, SCRUB, *cursor).await;
-                    saved = Instant::now();
-                }
-                let view = node.agent.view();
-                if view.scrub_ordered != order {
-                    return Ok(());
-                }
-                let copies = view
-                    .servers
-                    .get(&node.agent.id)
-                    .map_or(1, |it| it.copies.max(1));
-                let rest = node
-                    .options
-                    .scrub_time
-                    .div_f64(copies as f64)
-                    .checked_sub(began.elapsed());
-                match rest {
-                    Some(rest) if cursor.order == order => sleep(rest.min(TICK)).await,
-                    _ => break,
-                }
-            }
-        }
-        cursor.after = last;
-    }
-    if cursor.order != order {
-        node.agent.change(Change::Scrubbed(order)).await?;
-    }
-    let start = Cursor {
-        after: ChunkId::default(),
-        order,
-    };
-    if std::mem::replace(cursor, start) != start {
-        save(node, SCRUB, start).await;
-    }
-    Ok(())
 }

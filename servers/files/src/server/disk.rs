@@ -1,4 +1,8 @@
 //! The chunk files of one server, spread over 64 folders. What may wait runs on another thread.
+//!
+//! A file gets its name only when it is whole and synced, and a store succeeds only when the name
+//! is synced too. No store begins within the [reserve](super::space). The disk does not know what
+//! is listed: it deletes what the sweep says, and never a file of another cluster.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,11 +18,14 @@ use rustix::io::Errno;
 use tokio::sync::Semaphore;
 
 use super::blocking;
+use super::space::Space;
 use crate::chunk::{self, File, FileId, LABEL_BYTES};
 use crate::{Error, Result, lock};
 
 pub(crate) const FOLDERS: u64 = 64;
-const USED_PERCENT_MAX: u64 = 95;
+/// With fewer inodes above its reserve, a disk is shown as read-only, and gets no repairs. Servers
+/// that fill up together differ by a few files, and should all be shown so.
+const SPARE_INODES_MIN: u64 = 16;
 /// A disk on which a write has taken this long hangs, and gets no more until that one ends.
 const HANG_TIME: Duration = Duration::from_secs(10);
 /// For this long after a failed write, the leader sends no repairs here.
@@ -43,23 +50,12 @@ struct State {
     in_flight: BTreeMap<u64, Instant>,
     failed_write: Option<Instant>,
     has_failed_sync: bool,
-    is_full: bool,
+    space: Option<Space>,
 }
 
 enum Failure {
     Write(io::Error),
     Sync(io::Error),
-}
-
-/// The size of the file system in GiB, and how many percent of it are used.
-pub(crate) fn space(path: &Path) -> io::Result<(u32, u64)> {
-    let stat = rustix::fs::statvfs(path)?;
-    let used = stat.f_blocks.saturating_sub(stat.f_bfree);
-    let gib = u32::try_from(stat.f_blocks.saturating_mul(stat.f_frsize) >> 30);
-    Ok((
-        gib.unwrap_or(u32::MAX),
-        used * 100 / (used + stat.f_bavail).max(1),
-    ))
 }
 
 /// A lack of descriptors or memory says nothing about the file.
@@ -118,10 +114,13 @@ impl Disk {
 
     fn check_writable(&self) -> Result<()> {
         let state = lock(&self.state);
+        let room = state.space.map(|it| it.room());
         Err(self.complain(if state.has_failed_sync {
             "a sync has failed, so it takes no chunks; check the disk, and restart the server"
-        } else if state.is_full {
+        } else if room.is_some_and(|it| it.bytes == 0) {
             "the disk is full to 95 %, so it takes no chunks; make room, or add a server"
+        } else if room.is_some_and(|it| it.files == 0) {
+            "the disk is short of inodes, so it takes no chunks; make room, or add a server"
         } else if state
             .in_flight
             .values()
@@ -136,18 +135,28 @@ impl Disk {
 
     pub(crate) fn is_writable(&self) -> bool {
         self.check_writable().is_ok()
+            && (self.space()).is_none_or(|it| it.room().files >= SPARE_INODES_MIN)
             && lock(&self.state)
                 .failed_write
                 .is_none_or(|it| it.elapsed() > REST_TIME)
     }
 
-    pub(crate) async fn measure(self: &Arc<Self>) -> Result<()> {
-        let (_, used) = self
-            .run(|disk| space(&disk.root))
+    /// As last measured.
+    pub(crate) fn space(&self) -> Option<Space> {
+        lock(&self.state).space
+    }
+
+    fn measure_now(&self) -> io::Result<Space> {
+        let probe = self.folder(0).join(format!("probe{}", self.suffix));
+        let space = Space::measure(&self.root, &probe)?;
+        lock(&self.state).space = Some(space);
+        Ok(space)
+    }
+
+    pub(crate) async fn measure(self: &Arc<Self>) -> Result<Space> {
+        self.run(Self::measure_now)
             .await
-            .map_err(Error::unavailable)?;
-        lock(&self.state).is_full = used >= USED_PERCENT_MAX;
-        Ok(())
+            .map_err(Error::unavailable)
     }
 
     /// Ends when the file and its name are synced.
@@ -168,7 +177,10 @@ impl Disk {
             let writer = Arc::clone(&disk);
             let written = blocking(move || {
                 let head = file.head(writer.cluster, &data)?;
-                Ok(writer.write(file.id, number, &head, &data))
+                let written = writer.write(file.id, number, &head, &data);
+                // Between two periodic measurements, writes could use up a small reserve.
+                let _ = writer.measure_now();
+                Ok(written)
             });
             let written: Result<_> = written.await;
             drop(permit);
@@ -284,6 +296,10 @@ impl Disk {
         .await;
         self.run(move |disk| disk.read_now(file, 0..file.len as usize).map(drop))
             .await
+    }
+
+    pub(crate) async fn has(self: &Arc<Self>, id: FileId) -> bool {
+        self.run(move |disk| disk.path(id).exists()).await
     }
 
     pub(crate) async fn missing(self: &Arc<Self>, files: Vec<File>) -> Vec<FileId> {

@@ -1,23 +1,30 @@
 //! What the leader does for the cluster: watch the servers, repair, expire, and keep the Raft group.
 //!
 //! None of it needs to be exclusive. The names check each step, so a deposed leader does no harm.
+//!
+//! The repair is two loops. One makes plans, and the other takes the steps of the latest, so
+//! neither a slow step nor a server whose health keeps changing stops the rest. The leader moves
+//! no data and deletes no file: it tells a server to fetch a copy, or unlists one.
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::future::{join_all, join4};
+use futures::future::{join, join_all, join4};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use membership_core::phi::{Config, Monitor, Phi};
 use raft_driver::server::{Handle, Status};
+use tokio::sync::Notify;
 use tokio::time::{sleep, sleep_until};
 
 use super::io::within;
+use super::metrics::Survey;
 use super::{Node, TICK, blocking};
 use crate::agent::Host as _;
-use crate::chunk::ServerId;
+use crate::chunk::{ChunkId, ServerId};
 use crate::names::{Ages, Answer, Change, Health, Names, View};
-use crate::plan::{Step, plan};
+use crate::plan::{Queue, Step, plan};
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
 
@@ -25,11 +32,10 @@ const SUSPICION: Phi = Phi::new(8);
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
 const UPLOAD_TIME: Duration = Duration::from_secs(7 * 86_400);
 const SHIFT_SILENCE: Duration = Duration::from_secs(600);
-const STEPS_IN_FLIGHT: usize = 32;
-/// A copy of more than a MiB begins only while fewer are in flight.
-const LARGE_STEPS_IN_FLIGHT: usize = 8;
-/// After this time a plan is made anew, since more urgent work may have come up.
-const PLAN_TIME: Duration = Duration::from_secs(60);
+/// A plan looks at every chunk. Unless something calls for one, it is made once in this time for each.
+const PLAN_PAUSE_PER_CHUNK: Duration = Duration::from_micros(30);
+/// How far the repair may be ahead of its rate, since timers are too coarse for small chunks.
+const BURST_TIME: Duration = Duration::from_millis(10);
 
 pub(super) async fn run(node: &Node) {
     // A server whose drain is cancelled gets a new Raft node.
@@ -38,7 +44,7 @@ pub(super) async fn run(node: &Node) {
         while until(raft, leads).await {
             tokio::select! {
                 _ = join4(watch(node), keep_repairing(node), keep_expiring(node), keep_members(node, raft)) => {}
-                _ = until(raft, |it| !leads(it)) => lock(&node.counters).census = None,
+                _ = until(raft, |it| !leads(it)) => lock(&node.counters).survey = None,
             }
         }
         sleep(TICK).await;
@@ -151,62 +157,85 @@ fn situation(view: &View) -> Vec<(ServerId, Health, bool)> {
         .collect()
 }
 
+#[derive(Default)]
+struct Repairs {
+    queue: Mutex<Queue>,
+    planned: Notify,
+    /// Whether a step has succeeded since the last plan was begun.
+    has_advanced: Mutex<bool>,
+}
+
 async fn keep_repairing(node: &Node) {
+    let (repairs, mut waiting) = (Repairs::default(), BTreeMap::new());
+    let planning = async {
+        loop {
+            node.attempt("plan repairs", replan(node, &repairs, &mut waiting).await);
+            sleep(TICK).await;
+        }
+    };
+    join(planning, keep_stepping(node, &repairs)).await;
+}
+
+/// Makes a plan, and waits until the next is due. `waiting` has since when each chunk has had a step.
+async fn replan(
+    node: &Node,
+    repairs: &Repairs,
+    waiting: &mut BTreeMap<ChunkId, Instant>,
+) -> Result<()> {
+    lock(&repairs.queue).begin_plan();
+    *lock(&repairs.has_advanced) = false;
+    let (names, began) = (node.io.names().await?, Instant::now());
+    let (index, planned) = (names.view.index, situation(&names.view));
+    let pause = PLAN_PAUSE_PER_CHUNK.mul_f64(names.chunks.size() as f64);
+    let before = std::mem::take(waiting);
+    let survey = move || {
+        let (steps, census) = plan(&names);
+        let since = |chunk| (chunk, *before.get(&chunk).unwrap_or(&began));
+        let waiting: BTreeMap<_, _> = steps.iter().map(|it| since(it.chunk())).collect();
+        let survey = Survey {
+            census,
+            trash_bytes: names.trash_bytes(),
+            oldest_step: waiting.values().min().copied(),
+        };
+        (steps, waiting, survey)
+    };
+    let (steps, after, survey) = blocking(survey).await;
+    (*waiting, lock(&node.counters).survey) = (after, Some(survey));
+    lock(&repairs.queue).replace(steps);
+    repairs.planned.notify_one();
     loop {
-        node.attempt("plan repairs", repair(node).await);
+        let view = node.agent.view();
+        let is_stale = view.index >= index && situation(&view) != planned;
+        let wants_more = *lock(&repairs.has_advanced) && lock(&repairs.queue).has_dry_lane();
+        if is_stale || wants_more || began.elapsed() >= pause {
+            return Ok(());
+        }
         sleep(TICK).await;
     }
 }
 
-async fn repair(node: &Node) -> Result<()> {
-    let names = node.io.names().await?;
-    let (index, planned, chunks) = (
-        names.view.index,
-        situation(&names.view),
-        names.chunks.size(),
-    );
-    let is_current = || {
-        let view = node.agent.view();
-        view.index < index || situation(&view) == planned
-    };
-    let (steps, census) = blocking(move || plan(&names)).await;
-    lock(&node.counters).census = Some(census);
-
-    let (began, rate) = (
-        Instant::now(),
-        f64::from(node.options.repair_rate) * f64::from(1 << 20),
-    );
-    let (mut due, mut running, mut done) = (began, FuturesUnordered::new(), 0);
-    for step in steps {
-        if !is_current() || began.elapsed() > PLAN_TIME {
-            break;
+async fn keep_stepping(node: &Node, repairs: &Repairs) {
+    let rate = f64::from(node.options.repair_rate) * f64::from(1 << 20);
+    let (mut due, mut running) = (Instant::now(), FuturesUnordered::new());
+    loop {
+        let is_early = due > Instant::now() + BURST_TIME;
+        let next = (!is_early).then(|| lock(&repairs.queue).start());
+        if let Some(step) = next.flatten() {
+            if let Step::Copy { len, .. } = step {
+                due = due.max(Instant::now()) + Duration::from_secs_f64(f64::from(len) / rate);
+            }
+            running.push(async move { (step, take_step(node, step).await) });
+            continue;
         }
-        if let Step::Copy { len, .. } = step {
-            due = due.max(Instant::now()) + Duration::from_secs_f64(f64::from(len) / rate);
-        }
-        running.push(async move {
-            sleep_until(due.into()).await;
-            node.attempt("repair a chunk", take_step(node, step).await)
-                .map_or(0, |()| 1)
-        });
-        let is_large = matches!(step, Step::Copy { len, .. } if len > 1 << 20);
-        let most = if is_large {
-            LARGE_STEPS_IN_FLIGHT
-        } else {
-            STEPS_IN_FLIGHT
-        };
-        while running.len() >= most {
-            done += running.next().await.unwrap_or(0);
+        tokio::select! {
+            Some((step, result)) = running.next() => {
+                lock(&repairs.queue).finish(step);
+                *lock(&repairs.has_advanced) |= node.attempt("repair a chunk", result).is_some();
+            }
+            () = sleep_until(due.into()), if is_early => {}
+            () = repairs.planned.notified() => {}
         }
     }
-    while let Some(more) = running.next().await {
-        done += more;
-    }
-    // A plan looks at every chunk, so a large cluster with nothing to do makes one less often.
-    while done == 0 && is_current() && began.elapsed() < Duration::from_micros(30 * chunks as u64) {
-        sleep(TICK).await;
-    }
-    Ok(())
 }
 
 async fn take_step(node: &Node, step: Step) -> Result<(), Error> {

@@ -1,13 +1,16 @@
-//! `/metrics`, `/livez` and `/readyz`.
+//! `/metrics`, `/livez` and `/readyz`, and what a server reports for `files status`.
 
 use std::collections::BTreeMap;
-use std::time::UNIX_EPOCH;
+use std::sync::atomic::Ordering;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
 use s3s::Body;
+use serde::{Deserialize, Serialize};
 
 use super::Node;
+use super::space::Space;
 use crate::lock;
 use crate::names::{COPIES_MIN, Health, Server};
 use crate::plan::Census;
@@ -22,9 +25,42 @@ pub(crate) struct Counters {
     pub(super) repairs: u64,
     pub(super) sweeps: u64,
     pub(super) scrubbed_bytes: u64,
-    pub(super) bad_copies: u64,
+    pub(super) evicted: u64,
+    /// When the last whole sweep ended, or else the first began.
+    pub(super) swept: Option<Instant>,
+    pub(super) scrub_began: Option<SystemTime>,
     /// At the leader.
-    pub(super) census: Option<Census>,
+    pub(super) survey: Option<Survey>,
+}
+
+/// What the last plan has found.
+#[derive(Clone, Copy)]
+pub(super) struct Survey {
+    pub(super) census: Census,
+    pub(super) trash_bytes: u64,
+    /// Since when the chunk that has waited longest is in the plans.
+    pub(super) oldest_step: Option<Instant>,
+}
+
+/// What only a server itself knows. It travels as JSON in the data of a `Pong`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Report {
+    pub space: Option<Space>,
+    /// Since the last pass ended, or else the first began.
+    pub scrub_age_seconds: u64,
+    pub is_scrub_overdue: bool,
+}
+
+impl Report {
+    pub(super) fn of(node: &Node) -> Self {
+        let began = lock(&node.counters).scrub_began;
+        let age = began.and_then(|it| it.elapsed().ok()).unwrap_or_default();
+        Self {
+            space: node.io.disk.space(),
+            scrub_age_seconds: age.as_secs(),
+            is_scrub_overdue: age > node.options.scrub_time,
+        }
+    }
 }
 
 pub(super) fn answer(node: &Node, path: &str) -> Response<Body> {
@@ -82,6 +118,7 @@ fn metrics(node: &Node) -> String {
             text += &format!("files_{name}{labels} {value}\n");
         }
     };
+    let report = Report::of(node);
     let (counters, view) = (lock(&node.counters), node.agent.view());
     for (name, help, value) in [
         (
@@ -112,8 +149,13 @@ fn metrics(node: &Node) -> String {
         ),
         (
             "bad_copies_total",
-            "Copies that a scrub or sweep found bad.",
-            counters.bad_copies,
+            "Copies that this server's reads, scrub or sweep found bad.",
+            node.agent.bad_copies.load(Ordering::Relaxed),
+        ),
+        (
+            "evicted_total",
+            "Objects that it dropped from the trash early.",
+            counters.evicted,
         ),
         (
             "free_buffer_bytes",
@@ -128,6 +170,52 @@ fn metrics(node: &Node) -> String {
     ] {
         add(name, help, vec![(String::new(), value)]);
     }
+    let age = |since: Option<Instant>| since.map_or(0, |it| it.elapsed().as_secs());
+    let (space, survey) = (report.space, counters.survey);
+    let mut gauge = |name, help, value: Option<u64>| {
+        add(
+            name,
+            help,
+            Vec::from_iter(value.map(|it| (String::new(), it))),
+        );
+    };
+    let (bytes, inodes) = (space.map(|it| it.bytes), space.and_then(|it| it.inodes));
+    gauge(
+        "disk_bytes",
+        "The size of this disk.",
+        bytes.map(|it| it.total),
+    );
+    gauge(
+        "disk_free_bytes",
+        "What is free of it.",
+        bytes.map(|it| it.free),
+    );
+    gauge(
+        "disk_inodes",
+        "Its inodes, if limited.",
+        inodes.map(|it| it.total),
+    );
+    gauge(
+        "disk_free_inodes",
+        "Its free inodes.",
+        inodes.map(|it| it.free),
+    );
+    let (scrub, sweep) = (Some(report.scrub_age_seconds), Some(age(counters.swept)));
+    gauge("scrub_age_seconds", "Since the last pass ended.", scrub);
+    gauge("sweep_age_seconds", "Since the last sweep ended.", sweep);
+    let (repair, trash) = survey
+        .map(|it| (age(it.oldest_step), it.trash_bytes))
+        .unzip();
+    gauge(
+        "repair_age_seconds",
+        "At the leader: the longest wait.",
+        repair,
+    );
+    gauge(
+        "trash_bytes",
+        "At the leader: the size of the trash.",
+        trash,
+    );
     let security = &node.io.network.peers.settings().security;
     let expiry = (security.certificate_expiry()).and_then(|at| at.duration_since(UNIX_EPOCH).ok());
     add(
@@ -175,7 +263,7 @@ fn metrics(node: &Node) -> String {
             .map(|it| (label("server", it.id.value()), it.is_voter.into()))
             .collect(),
     );
-    let chunks = (0..).zip(counters.census.iter().flat_map(|it| it.by_copies));
+    let chunks = (0..).zip(survey.iter().flat_map(|it| it.census.by_copies));
     add(
         "chunks",
         "At the leader: chunks by their live copies.",

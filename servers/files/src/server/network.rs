@@ -4,7 +4,7 @@
 //! queue of chunks. A receiver never stops reading: without a free buffer it answers `Busy`.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::buffers::{Permit, Pool, charged};
-use crate::chunk::{BLOCK_BYTES, CHUNK_BYTES_MAX, ServerId};
+use crate::chunk::{BLOCK_BYTES, CHUNK_BYTES_MAX, ChunkId, ServerId};
 use crate::wire::{Frame, Message, PROTOCOL, Reply, Request};
 use crate::{Error, Result, lock};
 
@@ -42,6 +42,8 @@ struct State {
     /// It begins at random, so that a reply to an earlier process matches no call.
     last_call: u64,
     calls: BTreeMap<(ServerId, u64), oneshot::Sender<Answered>>,
+    /// The chunks of writes whose data is on its way to the disk.
+    arrivals: Vec<Weak<ChunkId>>,
 }
 
 struct Route {
@@ -67,8 +69,20 @@ impl Drop for Call<'_> {
 struct Partial {
     message: Message,
     len: usize,
-    data: Vec<u8>,
+    data: Data,
     permit: Permit,
+}
+
+/// Its chunk counts as arriving until the disk has dropped it, or the connection is lost.
+struct Data {
+    bytes: Vec<u8>,
+    _arrival: Option<Arc<ChunkId>>,
+}
+
+impl AsRef<[u8]> for Data {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
 }
 
 impl Network {
@@ -77,6 +91,7 @@ impl Network {
             routes: BTreeMap::new(),
             last_call: node_io::random()? / 2,
             calls: BTreeMap::new(),
+            arrivals: Vec::new(),
         };
         Ok(Arc::new(Self {
             peers,
@@ -134,6 +149,13 @@ impl Network {
             .routes
             .get(&to)
             .is_some_and(|it| it.failure.is_none())
+    }
+
+    /// Whether this chunk is arriving, or an earlier one of its shift, behind which it may wait.
+    pub(crate) fn is_arriving(&self, chunk: ChunkId) -> bool {
+        let state = lock(&self.state);
+        let mut arrivals = state.arrivals.iter().filter_map(Weak::upgrade);
+        arrivals.any(|it| it.0 == chunk.0 && it.1 <= chunk.1)
     }
 
     /// The caller sets the deadline.
@@ -301,23 +323,28 @@ impl Network {
             Frame::Piece => partial,
         };
         if let Some(partial) = slot {
-            partial.len.checked_sub(partial.data.len() + piece.len())?;
-            partial.data.extend_from_slice(piece);
+            partial
+                .len
+                .checked_sub(partial.data.bytes.len() + piece.len())?;
+            partial.data.bytes.extend_from_slice(piece);
         }
         if let Some(Partial {
             message,
             data,
             permit,
             ..
-        }) = slot.take_if(|it| it.data.len() == it.len)
+        }) = slot.take_if(|it| it.data.bytes.len() == it.len)
         {
             match message {
-                Message::Request(number, request) => {
-                    handler(from, number, request, charged(data, permit))
-                }
+                Message::Request(number, request) => handler(
+                    from,
+                    number,
+                    request,
+                    charged(Bytes::from_owner(data), permit),
+                ),
                 Message::Reply(number, reply) => {
                     if let Some(call) = lock(&self.state).calls.remove(&(from, number)) {
-                        let _ = call.send(reply.map(|it| (it, data.into())));
+                        let _ = call.send(reply.map(|it| (it, data.bytes.into())));
                     }
                 }
             }
@@ -335,10 +362,19 @@ impl Network {
             // The caller has the permit for a reply.
             Message::Reply(..) => self.buffers.try_take(0).ok()?,
         };
+        let mut arrival = None;
+        if let Message::Request(_, Request::Store(file)) = &message {
+            let arrivals = &mut lock(&self.state).arrivals;
+            arrivals.retain(|it| it.strong_count() > 0);
+            arrivals.push(Arc::downgrade(arrival.insert(Arc::new(file.id.0))));
+        }
         Some(Partial {
             message,
             len,
-            data: Vec::with_capacity(len),
+            data: Data {
+                bytes: Vec::with_capacity(len),
+                _arrival: arrival,
+            },
             permit,
         })
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use files::agent::{Agent, Reader};
-use files::chunk::ChunkId;
+use files::chunk::{ChunkId, FileId};
 use files::names::{Ages, Change, Condition, Found, Health, Query, Written};
 use files::plan::{Step, plan};
 use files::{Error, Result};
@@ -209,7 +209,7 @@ impl Worker {
         for step in steps {
             self.outside.tell(Fact::Met(match step {
                 Step::Copy { chunk, to, .. } if to == self.agent.id => {
-                    self.agent.repair(chunk).await.map(|()| "repairs")?
+                    self.agent.repair(chunk, Some(FileId(chunk, chunk.0))).await.map(|()| "repairs")?
                 }
                 Step::Copy { .. } => continue,
                 Step::Unlist(chunk, server) => self

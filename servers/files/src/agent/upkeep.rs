@@ -1,0 +1,73 @@
+//! The steps of the scrub, the sweep and the eviction of trash that need no disk.
+//!
+//! A walk over a server's copies ends at its [`Horizon`], however fast new chunks are written. A
+//! report of damage only marks a copy: it stays listed, and so on disk, until it is replaced.
+
+use std::sync::atomic::Ordering;
+
+use super::Agent;
+use crate::Result;
+use crate::chunk::{ChunkId, File, FileId, ServerId};
+use crate::names::{Amount, Change, Found, Horizon, Occupant, Query};
+use crate::wire::take;
+
+impl Agent {
+    pub async fn horizon(&self) -> Result<Horizon> {
+        Ok(take!(Found::Horizon, self.query(Query::Horizon).await?))
+    }
+
+    /// The next of this server's good copies, and the cursor after them. `None` ends the pass.
+    pub async fn held(
+        &self,
+        horizon: &Horizon,
+        after: ChunkId,
+    ) -> Result<Option<(Vec<File>, ChunkId)>> {
+        let Some(after) = horizon.skip(after) else {
+            return Ok(None);
+        };
+        let (mut files, last) = take!(Found::Held, self.query(Query::Held(self.id, after)).await?);
+        files.retain(|it| horizon.includes(it.id.0));
+        Ok(last.map(|last| (files, last)))
+    }
+
+    /// Reports a copy that could not be read, unless it has been unlisted or reported meanwhile.
+    pub async fn report(&self, server: ServerId, file: FileId) -> Result<bool> {
+        let located = take!(
+            Found::Chunks,
+            self.query(Query::Chunks(vec![file.0])).await?
+        );
+        let copy = located.first().and_then(|it| it.1.copy_on(server));
+        let is_news = copy.is_some_and(|it| it.shift == file.1 && it.is_good);
+        if is_news {
+            self.mark_damaged(server, vec![file]).await?;
+        }
+        Ok(is_news)
+    }
+
+    pub async fn mark_damaged(&self, server: ServerId, files: Vec<FileId>) -> Result<()> {
+        self.bad_copies
+            .fetch_add(files.len() as u64, Ordering::Relaxed);
+        self.change(Change::Damaged(server, files)).await.map(drop)
+    }
+
+    /// The oldest eligible entries of the trash that together free `wanted` on this server, or all.
+    pub async fn oldest_trash(
+        &self,
+        mut wanted: Amount,
+        is_eligible: fn(&Occupant) -> bool,
+    ) -> Result<Vec<Occupant>> {
+        let (mut oldest, mut cursor) = (Vec::new(), Some(0));
+        while let Some(after) = cursor.filter(|_| !wanted.is_zero()) {
+            let found = self.query(Query::Occupants(self.id, after)).await?;
+            let (page, last) = take!(Found::Occupants, found);
+            for occupant in page.into_iter().filter(is_eligible) {
+                if !wanted.is_zero() {
+                    wanted.reduce(occupant.amount);
+                    oldest.push(occupant);
+                }
+            }
+            cursor = last;
+        }
+        Ok(oldest)
+    }
+}

@@ -1,0 +1,122 @@
+//! What background work reads from the names: where a pass ends, and what the trash occupies.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Names, PAGE_MAX, refused};
+use crate::Result;
+use crate::chunk::{ChunkId, ServerId, ShiftId};
+
+/// The end of a pass over the chunks. It includes all that were listed when it was taken.
+///
+/// Each open shift adds chunks at its own place in the order of ids, so each needs its own end.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Horizon {
+    last_shift: ShiftId,
+    /// The number of the last listed chunk of each open shift.
+    open: BTreeMap<ShiftId, u64>,
+}
+
+impl Horizon {
+    pub fn includes(&self, ChunkId(shift, number): ChunkId) -> bool {
+        shift <= self.last_shift && self.open.get(&shift).is_none_or(|last| number <= *last)
+    }
+
+    /// Moves a cursor past the later chunks of its shift. `None` if the pass is over.
+    pub fn skip(&self, cursor: ChunkId) -> Option<ChunkId> {
+        let number = if self.includes(cursor) {
+            cursor.1
+        } else {
+            u64::MAX
+        };
+        (cursor.0 <= self.last_shift).then_some(ChunkId(cursor.0, number))
+    }
+}
+
+/// Space on one disk.
+#[derive(Clone, Copy, Default, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Amount {
+    pub bytes: u64,
+    pub files: u64,
+}
+
+impl Amount {
+    pub fn is_zero(self) -> bool {
+        self == Self::default()
+    }
+
+    /// Subtracts as much of `freed` as there is.
+    pub fn reduce(&mut self, freed: Self) {
+        self.bytes = self.bytes.saturating_sub(freed.bytes);
+        self.files = self.files.saturating_sub(freed.files);
+    }
+}
+
+/// What an entry of the trash occupies on one server.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Occupant {
+    pub entry: u64,
+    pub amount: Amount,
+    /// One of these files is of an open shift, so it could not be deleted yet.
+    pub is_pinned: bool,
+}
+
+impl Names {
+    pub(super) fn horizon(&self) -> Horizon {
+        let last = |shift| {
+            let mut chunks = self
+                .chunks
+                .range(ChunkId(shift, 0)..=ChunkId(shift, u64::MAX));
+            (shift, chunks.next_back().map_or(0, |it| it.0.1))
+        };
+        Horizon {
+            last_shift: self.last_shift,
+            open: self.shifts.keys().copied().map(last).collect(),
+        }
+    }
+
+    /// The size of the objects in the trash. It visits all of them.
+    pub fn trash_bytes(&self) -> u64 {
+        self.trash.values().map(|it| it.object.content.size).sum()
+    }
+
+    /// One page, oldest first, and the entry after which to go on.
+    pub(super) fn occupants(&self, server: ServerId, after: u64) -> (Vec<Occupant>, Option<u64>) {
+        let (mut page, mut last, mut work) = (Vec::new(), None, 0);
+        for (&entry, trashed) in self.trash.range((Excluded(after), Unbounded)) {
+            let (mut amount, mut is_pinned) = (Amount::default(), false);
+            let chunks = &trashed.object.content.chunks;
+            for (id, len) in chunks {
+                if let Some(copy) = self.chunks.get(id).and_then(|it| it.copy_on(server)) {
+                    amount.bytes += u64::from(*len);
+                    amount.files += 1;
+                    is_pinned |= self.shifts.contains_key(&copy.shift);
+                }
+            }
+            page.extend((amount.files > 0).then_some(Occupant {
+                entry,
+                amount,
+                is_pinned,
+            }));
+            (last, work) = (Some(entry), work + 1 + chunks.len());
+            if work >= PAGE_MAX {
+                break;
+            }
+        }
+        (page, last)
+    }
+
+    pub(super) fn evict(&mut self, entries: &[u64]) -> Result<()> {
+        if self.view.is_restored {
+            return refused("the names were restored, so dropping the trash would free nothing");
+        }
+        for entry in entries {
+            let object = self.take_from_trash(*entry).unwrap_or_default();
+            self.unlist_chunks(&object.content);
+        }
+        self.view.purged = self.view.index;
+        Ok(())
+    }
+}

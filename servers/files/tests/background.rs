@@ -1,0 +1,331 @@
+//! The scrub, the repair and garbage collection under load and on disks that fill up.
+
+use std::cell::Cell;
+use std::fs;
+use std::net::SocketAddr;
+use std::process::Command as Process;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use anyhow::Result;
+use bytes::Bytes;
+use files::agent::{Agent, Host};
+use files::chunk::ChunkId;
+use files::local::{Cluster, Role, damage};
+use files::names::{Amount, Change, Command, Health, Names};
+use files::plan::{Queue, Step};
+use files::wire::{Reply, Request};
+use futures::future::BoxFuture;
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::sleep;
+
+use crate::names::{self, apply, change, founded};
+use crate::support::*;
+
+/// Names that change after every query.
+struct Busy(Mutex<Names>, fn(&mut Names));
+
+impl Host for Busy {
+    fn ask_names(&self, request: Request) -> BoxFuture<'_, files::Result<Reply>> {
+        let (names, Request::Query(query)) = (&mut *self.0.lock().unwrap(), request) else {
+            unreachable!()
+        };
+        let found = names.query(&query).map(Reply::Found);
+        self.1(names);
+        Box::pin(async { found })
+    }
+
+    fn call(&self, _: u64, _: Request, _: Bytes) -> BoxFuture<'_, files::Result<(Reply, Bytes)>> {
+        unreachable!()
+    }
+
+    fn sleep(&self, _: Duration) -> BoxFuture<'_, ()> {
+        unreachable!()
+    }
+}
+
+#[tokio::test]
+async fn a_pass_does_not_follow_an_open_shift_that_keeps_growing() -> Result<()> {
+    let mut names = founded(3);
+    names::put(&mut names, "old", &Vec::from_iter(1..=1500))?;
+    apply(&mut names, Command::Open(2))?;
+    let write = |names: &mut Names| {
+        let next = names.chunks.size() as u64 + 1;
+        assert!(next < 1510, "the pass follows the writer");
+        names::put(names, "busy", &[next]).unwrap();
+    };
+    let agent = Agent::new(1, Arc::new(Busy(Mutex::new(names), write)));
+    let (horizon, mut after, mut seen) = (agent.horizon().await?, ChunkId::default(), Vec::new());
+    while let Some((files, last)) = agent.held(&horizon, after).await? {
+        seen.extend(files.iter().map(|it| it.id.0.1));
+        after = last;
+    }
+    assert_eq!(seen, Vec::from_iter(1..=1500));
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_trash_that_frees_this_disk_is_evicted_and_none_after_a_restore() -> Result<()> {
+    let mut names = founded(6);
+    for number in 1..=20 {
+        names::put(&mut names, "a", &[number])?;
+    }
+    let is_here = |number: &u64| names.chunks[&ChunkId(1, *number)].copy_on(1).is_some();
+    let here: Vec<_> = (1..20).filter(is_here).take(3).collect();
+    let agent = Agent::new(1, Arc::new(Busy(Mutex::new(names.clone()), |_| ())));
+    for (bytes, files) in [(21, 0), (1, 3)] {
+        let oldest = agent.oldest_trash(Amount { bytes, files }, |it| it.is_pinned);
+        assert_eq!(
+            Vec::from_iter(oldest.await?.iter().map(|it| it.entry)),
+            here
+        );
+    }
+    change(&mut names, Change::Evict(here))?;
+    assert_eq!((names.trash.size(), names.chunks.size()), (16, 17));
+    names.view.is_restored = true;
+    assert!(change(&mut names, Change::Evict(vec![19])).is_err());
+    Ok(())
+}
+
+fn copies(numbers: std::ops::Range<u64>, to: u64) -> Vec<Step> {
+    let (chunks, len) = (numbers.map(|it| ChunkId(1, it)), 8 << 20);
+    chunks.map(|chunk| Step::Copy { chunk, to, len }).collect()
+}
+
+#[test]
+fn a_slow_target_does_not_take_the_slots_of_others() {
+    let (mut queue, mut done) = (Queue::default(), Vec::new());
+    queue.replace([copies(0..100, 1), copies(100..200, 2)].concat());
+    while let Some(step) = queue.start() {
+        if let Step::Copy { to: 2, .. } = step {
+            queue.finish(step);
+            done.push(step);
+        }
+    }
+    assert_eq!(done, copies(100..200, 2));
+}
+
+#[test]
+fn steps_go_on_while_a_plan_is_made_and_the_new_plan_does_not_repeat_them() {
+    let (mut queue, steps) = (Queue::default(), copies(0..3, 1));
+    queue.replace(steps.clone());
+    assert_eq!(queue.start(), Some(steps[0]));
+    queue.begin_plan();
+    assert_eq!(queue.start(), Some(steps[1]));
+    queue.finish(steps[1]);
+    queue.replace(steps.clone());
+    assert_eq!([queue.start(), queue.start()], [Some(steps[2]), None]);
+    // The second step has failed, so it is still in the next plan.
+    queue.begin_plan();
+    queue.replace(steps.clone());
+    assert_eq!([queue.start(), queue.start()], [Some(steps[1]), None]);
+}
+
+#[tokio::test]
+async fn a_busy_key_does_not_keep_the_scrub_from_old_data() -> Result<()> {
+    let cluster = start(2, "--scrub-time 2s").await?;
+    let (server, puts) = (&cluster.servers[&1], Cell::new(0));
+    put(server, "old", "old").await?;
+    let old = server.chunk_files()?.remove(0);
+    let load = async {
+        loop {
+            put(server, "busy", "new").await?;
+            puts.set(puts.get() + 1);
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let found = async {
+        cluster.until(async || holds(puts.get() > 40)).await?;
+        damage(&old, 0)?;
+        let is_found = async || holds(metric(server, "files_bad_copies_total").await? == 1);
+        cluster.until(is_found).await
+    };
+    tokio::select! {
+        failed = load => failed,
+        found = found => found,
+    }
+}
+
+/// At the pace of a new pass, the second copy would be read after days.
+#[tokio::test]
+async fn a_saved_pass_counts_the_time_while_its_server_was_off() -> Result<()> {
+    let mut cluster = start(2, "").await?;
+    for key in 0..4 {
+        put(&cluster.servers[&1], &key.to_string(), "bytes").await?;
+    }
+    for id in [1, 2] {
+        cluster.kill(id).await?;
+        let scrub = cluster.servers[&id].directory.join("scrub");
+        fs::copy(format!("tests/specimens/scrub-{id}"), scrub)?;
+        cluster.serve(id)?;
+    }
+    for (id, least) in [(1, 5), (2, 20)] {
+        let server = &cluster.servers[&id];
+        let has_read = async || holds(metric(server, "files_scrubbed_bytes_total").await? >= least);
+        cluster.until(has_read).await?;
+        assert!(!server.log().contains("the scrub restarts"));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn space_trash_and_a_bad_copy_that_a_read_has_found_are_shown() -> Result<()> {
+    let cluster = start(2, "").await?;
+    let server = &cluster.servers[&1];
+    put(server, "a", random(MIB)).await?;
+    // The scrub then rests for days.
+    let has_read = async || holds(metric(server, "files_scrubbed_bytes_total").await? > 0);
+    cluster.until(has_read).await?;
+    let trashed = server.chunk_files()?;
+    put(server, "a", "bytes").await?;
+    let files = server.chunk_files()?;
+    damage(files.iter().find(|it| !trashed.contains(it)).unwrap(), 0)?;
+    let is_shown = async || {
+        assert_eq!(get(server, "a").await?, "bytes");
+        let (text, status) = (cluster.run("status").await?, cluster.status().await?);
+        let leader = &cluster.servers[&status.leader.unwrap_or(1)];
+        holds(text.contains("trash: 1.00 MiB; bad copies ever found: 1\n"))?;
+        holds(text.contains("disk of 1: free ") && text.contains("disk of 2: free "))?;
+        holds(metric(leader, "files_trash_bytes").await? == MIB)?;
+        metric(leader, "files_repair_age_seconds").await
+    };
+    cluster.until(is_shown).await?;
+    assert!(metric(server, "files_bad_copies_total").await? > 0);
+    assert!(metric(server, "files_disk_free_bytes").await? > 0);
+    for name in ["files_scrub_age_seconds", "files_sweep_age_seconds"] {
+        metric(server, name).await?;
+    }
+    Ok(())
+}
+
+/// Two servers with a bucket. This line of shell runs before `serve`; its command line is `$@`.
+async fn start_behind(line: &str) -> Result<(Cluster, TempDir)> {
+    let scratch = tempfile::tempdir()?;
+    let [text, program] = ["text", "files"].map(|it| scratch.path().join(it));
+    let script =
+        format!("#!/bin/sh\nset -- {PROGRAM:?} \"$@\"\n[ $2 = serve ] && {line}\nexec \"$@\"");
+    fs::write(&text, script)?;
+    // A file that this process has written may be busy in a child that another test has forked.
+    assert!(
+        Process::new("install")
+            .args([&text, &program])
+            .status()?
+            .success()
+    );
+    let cluster = Cluster::start(&program, 2, "").await?;
+    call(&cluster.servers[&1].client, "PUT /bucket", &[], "").await?;
+    Ok((cluster, scratch))
+}
+
+/// Each server has its chunks on a tmpfs with these options, which only it can see.
+async fn start_on_tmpfs(options: &str) -> Result<Option<(Cluster, TempDir)>> {
+    let probe = Process::new("unshare")
+        .args(["-rm", "mount", "-t", "tmpfs", "tmpfs", "/tmp"])
+        .output();
+    if !probe.is_ok_and(|it| it.status.success()) {
+        eprintln!("skipped: `unshare -rm` cannot mount a tmpfs");
+        return Ok(None);
+    }
+    let mount = format!("mkdir $4/chunks && mount -t tmpfs -o {options} tmpfs $4/chunks");
+    let line = format!("exec unshare -rm sh -c '{mount} && exec \"$0\" \"$@\"' \"$@\"");
+    start_behind(&line).await.map(Some)
+}
+
+#[tokio::test]
+async fn a_disk_that_runs_out_of_inodes_is_read_only_and_keeps_a_reserve() -> Result<()> {
+    let Some((cluster, _program)) = start_on_tmpfs("size=16m,nr_inodes=160").await? else {
+        return Ok(());
+    };
+    let server = &cluster.servers[&1];
+    let put = async |key: u32| {
+        server
+            .client
+            .call(&format!("PUT /bucket/{key}"), &[], "x")
+            .await
+    };
+    for key in 0..100 {
+        drop(put(key).await);
+    }
+    refused(put(100).await, "short of inodes");
+    let is_read_only = async || {
+        let servers = cluster.status().await?.servers;
+        holds(servers.values().all(|it| it.health == Health::ReadOnly))
+    };
+    cluster.until(is_read_only).await?;
+    assert!(metric(server, "files_disk_free_inodes").await? > 32);
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_oldest_trash_gives_way_on_a_full_disk() -> Result<()> {
+    let Some((cluster, _program)) = start_on_tmpfs("size=16m").await? else {
+        return Ok(());
+    };
+    let (server, bytes) = (&cluster.servers[&1], random(MIB / 2));
+    for _ in 0..34 {
+        put(server, "report", bytes.clone()).await?;
+    }
+    let trash = cluster.run("trash bucket").await?;
+    let entries = trash
+        .lines()
+        .filter_map(|it| it.split_whitespace().next()?.parse().ok());
+    let entries: Vec<u64> = entries.collect();
+    assert!(
+        !entries.contains(&1) && (31..=33).all(|it| entries.contains(&it)),
+        "{trash}"
+    );
+    assert!(get(server, "report").await? == bytes);
+    Ok(())
+}
+
+/// Carries 3 MB/s from `near` to `far`, and counts them.
+async fn slow_link(near: TcpListener, far: SocketAddr, carried: Arc<AtomicUsize>) {
+    while let Ok((near, _)) = near.accept().await {
+        let carried = Arc::clone(&carried);
+        tokio::spawn(async move {
+            let far = TcpStream::connect(far).await?;
+            let ((mut from, mut back), (mut answers, mut to)) =
+                (near.into_split(), far.into_split());
+            tokio::spawn(async move { tokio::io::copy(&mut answers, &mut back).await });
+            let mut buffer = vec![0; 1 << 16];
+            while let len @ 1.. = from.read(&mut buffer).await? {
+                carried.fetch_add(len, Relaxed);
+                sleep(Duration::from_micros(len as u64 / 3)).await;
+                to.write_all(&buffer[..len]).await?;
+            }
+            anyhow::Ok(())
+        });
+    }
+}
+
+#[tokio::test]
+async fn a_copy_that_arrives_after_its_write_is_not_sent_again() -> Result<()> {
+    let bind = "[ $5 = 3 ] && set -- \"$@\" --bind 127.0.0.2";
+    let (mut cluster, _program) = start_behind(bind).await?;
+    cluster.add(3, 0, Role::ChunksOnly).await?;
+    let near: SocketAddr = cluster.status().await?.servers[&3].profile.peer.parse()?;
+    let (far, carried) = (
+        ([127, 0, 0, 2], near.port()).into(),
+        Arc::<AtomicUsize>::default(),
+    );
+    tokio::spawn(slow_link(
+        TcpListener::bind(near).await?,
+        far,
+        carried.clone(),
+    ));
+    cluster.settle().await?;
+    // On a loaded machine the connection may be lost, and then the chunk has to be sent again.
+    let crosses_once = async || {
+        carried.store(0, Relaxed);
+        put(&cluster.servers[&1], "large", random(8 * MIB)).await?;
+        cluster.settle().await?;
+        holds(
+            carried.load(Relaxed) < 9 * MIB
+                && metric(&cluster.servers[&3], "files_repairs_total").await? > 0,
+        )
+    };
+    cluster.until(crosses_once).await
+}
