@@ -17,8 +17,6 @@ pub const FRAME_LEN: usize = 16 << 10;
 const REST: Duration = Duration::from_secs(5);
 /// Until a question is asked again.
 const PATIENCE: Duration = Duration::from_millis(250);
-/// Repair waits while so many bytes are not yet sent.
-const BACKLOG_MAX: usize = 1 << 20;
 
 /// Where the comparison with one peer stands.
 #[derive(Debug)]
@@ -100,9 +98,9 @@ impl Repair {
         session.handle_frame(frame).map_err(|_| Damaged)
     }
 
-    /// Appends what is to be sent now.
-    pub fn advance(&mut self, now: Instant, store: &Store, out: &mut Vec<u8>) {
-        while out.len() < BACKLOG_MAX {
+    /// Appends what is to be sent now, until `out` has reached `limit` bytes.
+    pub fn advance(&mut self, now: Instant, store: &Store, out: &mut Vec<u8>, limit: usize) {
+        while out.len() < limit {
             if let Some(segment) = pop(&mut self.strays) {
                 let entries = store.segment(segment);
                 let strays = entries

@@ -2,6 +2,7 @@
 
 mod cases;
 mod identity;
+mod progress;
 mod reconnection;
 mod simulation;
 mod stored;

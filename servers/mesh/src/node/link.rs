@@ -21,6 +21,10 @@ use crate::value::Change;
 const BACKLOG_MAX: usize = 64 << 20;
 /// The peer's requests wait while this much is not sent.
 const BUSY_BYTES: usize = 4 << 20;
+/// While this much is not sent, the repair gets only its share.
+const REPAIR_BACKLOG_MAX: usize = 1 << 20;
+/// That share is one byte for so many bytes of copies, which can keep the backlog high for ever.
+const COPY_BYTES_PER_REPAIR_BYTE: usize = 8;
 /// A link is also given up if the peer answers no question of the repair for this long, although
 /// the failure detector reaches it through other nodes.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
@@ -72,6 +76,8 @@ pub struct Link {
     /// The changed sets, for a peer that knows no deltas. Each is sent once per batch.
     changed_sets: BTreeSet<u64>,
     told: Option<Status>,
+    /// The bytes of copies for which the repair has not had its share. A long record makes a debt.
+    repair_credit: isize,
 }
 
 impl Link {
@@ -95,6 +101,7 @@ impl Link {
             is_held_awaited: false,
             changed_sets: BTreeSet::new(),
             told: None,
+            repair_credit: 0,
         }
     }
 
@@ -171,6 +178,8 @@ impl Link {
 
     pub(super) fn send_copy(&mut self, hash: Key, change: &Change) {
         let [records, delta] = change.compact();
+        let credit = (self.repair_credit).saturating_add_unsigned(records.len() + delta.len());
+        self.repair_credit = credit.min(REPAIR_BACKLOG_MAX.cast_signed());
         match self.protocol {
             // The first repair has not begun, and will find it.
             Protocol::Current if !self.is_open() => return,
@@ -202,11 +211,18 @@ impl Link {
 
     /// Takes a step in the repair, which goes at the pace of the connection.
     pub(super) fn advance(&mut self, now: Instant, store: &Store, view: View) {
-        if !self.is_open() || self.backlog() > BUSY_BYTES / 4 {
+        if !self.is_open() {
             return;
         }
         let (len, rounds) = (self.staged.len(), self.repair.rounds);
-        self.repair.advance(now, store, &mut self.staged);
+        if self.backlog() <= REPAIR_BACKLOG_MAX {
+            (self.repair).advance(now, store, &mut self.staged, REPAIR_BACKLOG_MAX);
+        } else if let Ok(credit) = usize::try_from(self.repair_credit) {
+            let limit = len + credit / COPY_BYTES_PER_REPAIR_BYTE;
+            self.repair.advance(now, store, &mut self.staged, limit);
+            let spent = (self.staged.len() - len) * COPY_BYTES_PER_REPAIR_BYTE;
+            self.repair_credit = self.repair_credit.saturating_sub_unsigned(spent);
+        }
         self.is_staged_awaited |= self.staged.len() > len;
         if rounds == 0 && self.repair.rounds > 0 {
             self.sent_ahead.clear();

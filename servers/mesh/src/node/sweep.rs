@@ -60,8 +60,9 @@ struct Round {
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
     job: Job,
-    /// Of [`Store::walk`](crate::store::Store::walk).
-    cursor: u64,
+    /// Of [`Store::walk`](crate::store::Store::walk), for each job. A pass that has to wait for a
+    /// peer goes on from there, so a peer that keeps failing does not hide the end of the store.
+    cursors: [u64; 2],
     next_step: Option<Instant>,
     /// The number of the latest round.
     rounds: u64,
@@ -217,10 +218,11 @@ impl<D: Directory> Node<D> {
             examined += 1;
             examined >= STEP_RECORDS_MAX || records.len() >= STEP_BYTES_MAX
         };
-        let next = has_work
-            .then(|| self.store.walk(self.sweep.cursor, visit))
-            .flatten();
-        self.sweep.cursor = next.unwrap_or(0);
+        let mut next = None;
+        if has_work {
+            next = self.store.walk(self.sweep.cursors[job as usize], visit);
+            self.sweep.cursors[job as usize] = next.unwrap_or(0);
+        }
         let pause = match (next, job) {
             (Some(_), _) if !records.is_empty() => Duration::ZERO,
             (Some(_), _) | (None, Job::Strays) => STEP_PAUSE,
