@@ -6,7 +6,7 @@
 //! 1. A file is stored under an open shift, and synced, before a command of that shift lists it.
 //!    A [`Lease`] is held from the one to the other. Only a recovery lists files of closed shifts.
 //! 2. A sweep deletes only unlisted files of closed shifts, which by 1 can never be listed.
-//! 3. A repair stores only bytes that match the checksum in the names. It is a write like any other.
+//! 3. A repair stores only bytes that match the checksum in the names. It also obeys 1.
 //! 4. A sweep keeps an unlisted copy while its chunk lacks copies.
 
 mod read;

@@ -32,7 +32,7 @@ const SUSPICION: Phi = Phi::new(8);
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
 const UPLOAD_TIME: Duration = Duration::from_secs(7 * 86_400);
 const SHIFT_SILENCE: Duration = Duration::from_secs(600);
-/// A plan looks at every chunk. Unless something calls for one, it is made once in this time for each.
+/// A plan looks at every chunk, so a large cluster makes one less often unless something changes.
 const PLAN_PAUSE_PER_CHUNK: Duration = Duration::from_micros(30);
 /// How far the repair may be ahead of its rate, since timers are too coarse for small chunks.
 const BURST_TIME: Duration = Duration::from_millis(10);
@@ -176,7 +176,7 @@ async fn keep_repairing(node: &Node) {
     join(planning, keep_stepping(node, &repairs)).await;
 }
 
-/// Makes a plan, and waits until the next is due. `waiting` has since when each chunk has had a step.
+/// Makes a plan, and waits until the next is due. `waiting` says when each chunk was first planned.
 async fn replan(
     node: &Node,
     repairs: &Repairs,

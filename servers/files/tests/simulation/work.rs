@@ -208,9 +208,11 @@ impl Worker {
         let (steps, _) = plan(&self.outside.world().names);
         for step in steps {
             self.outside.tell(Fact::Met(match step {
-                Step::Copy { chunk, to, .. } if to == self.agent.id => {
-                    self.agent.repair(chunk, Some(FileId(chunk, chunk.0))).await.map(|()| "repairs")?
-                }
+                Step::Copy { chunk, to, .. } if to == self.agent.id => self
+                    .agent
+                    .repair(chunk, Some(FileId(chunk, chunk.0)))
+                    .await
+                    .map(|()| "repairs")?,
                 Step::Copy { .. } => continue,
                 Step::Unlist(chunk, server) => self
                     .agent
