@@ -59,7 +59,7 @@ enum Command {
     Purge(Remote<operate::Purge>),
     /// Save the names and the access keys, but not the chunks, to a file.
     Backup(Remote<operate::Backup>),
-    /// After a majority is lost: start the cluster anew at one survivor, and print a new key.
+    /// After a majority is lost: start the cluster again at one survivor, and print a new key.
     Recover(recover::Recover),
     /// Replace the names of a stopped server: by those of the others, or by a backup.
     Restore(recover::Restore),

@@ -1,5 +1,7 @@
 //! The limits on memory, connections and silent clients.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use futures::future::try_join_all;
 use rustix::process::{Resource, Rlimit, prlimit};
@@ -75,6 +77,24 @@ async fn slow_clients_do_not_hold_whole_buffers_while_others_wait() -> Result<()
     assert!(response(slow.remove(0)).await.starts_with("HTTP/1.1 200"));
     assert!(get(server, "cut").await? == bytes);
     Ok(())
+}
+
+#[tokio::test]
+async fn stalled_uploads_do_not_keep_the_buffers_for_slow_clients() -> Result<()> {
+    let cluster = start(2, "--client-timeout 1h").await?;
+    let (server, bytes, mut slow) = (&cluster.servers[&1], random(8 * MIB), Vec::new());
+    for _ in 0..90 {
+        slow.push(begin(server, "PUT /bucket/a", bytes.len(), "").await?);
+    }
+    // A late start makes a client slow. Together these want more than the slow and spare buffers.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    for upload in &mut slow {
+        upload.write_all(&bytes[..100_000]).await?;
+    }
+    let mut last = slow.remove(89);
+    last.write_all(&bytes[100_000..]).await?;
+    assert!(response(last).await.starts_with("HTTP/1.1 200"));
+    holds(get(server, "a").await? == bytes)
 }
 
 #[tokio::test]

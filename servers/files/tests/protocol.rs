@@ -328,6 +328,39 @@ async fn a_request_needs_a_signature_and_the_right_also_to_the_source_of_a_copy(
 }
 
 #[tokio::test]
+async fn the_name_of_the_algorithm_cannot_pose_as_the_list_of_signed_headers() -> Result<()> {
+    let cluster = start(2, "").await?;
+    let server = &cluster.servers[&1];
+    put(server, "secret", "text").await?;
+    let signed = server.client.sign("PUT /bucket/b", &[UNSIGNED], &[])?;
+    let head = signed.iter().map(|(name, it)| format!("{name}: {it}\r\n"));
+    let head = head.collect::<String>().replace(
+        "AWS4-HMAC-SHA256",
+        "AWS4-SignedHeaders=x-amz-date;x-amz-copy-source,",
+    );
+    let more = "x-amz-copy-source: bucket/secret\r\nconnection: close\r\n\r\n";
+    let request = format!("PUT /bucket/b HTTP/1.1\r\n{head}{more}");
+    let answer = response(send(server.listen, &request).await?).await;
+    assert!(answer.contains("other than AWS4-HMAC-SHA256"), "{answer}");
+    refused(get(server, "b").await, "NoSuchKey");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_header_that_is_not_utf_8_is_refused_and_not_replaced() -> Result<()> {
+    let cluster = start(2, "").await?;
+    let server = &cluster.servers[&1];
+    let signed = server.client.sign("PUT /bucket/b", &[UNSIGNED], &[])?;
+    let head = signed.iter().map(|(name, it)| format!("{name}: {it}\r\n"));
+    let head = format!("PUT /bucket/b HTTP/1.0\r\n{}", head.collect::<String>());
+    let mut stream = send(server.listen, &head).await?;
+    let rest = b"content-length: 0\r\ncontent-disposition: caf\xe9\r\n\r\n";
+    tokio::io::AsyncWriteExt::write_all(&mut stream, rest).await?;
+    assert!(response(stream).await.contains("400 Bad"));
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_copy_onto_itself_does_not_undo_a_concurrent_put() -> Result<()> {
     let cluster = start(2, "").await?;
     let server = &cluster.servers[&1];

@@ -8,9 +8,10 @@ use files::agent::{Agent, Host};
 use files::chunk::{ChunkId, FileId};
 use files::names::*;
 use files::plan::{Step, plan};
-use files::wire::{Reply, Request};
+use files::wire::{Frame, Message, Reply, Request};
 use files::{Error, Result};
 use futures::future::{BoxFuture, ready};
+use raft_driver::server::{Frozen as _, SnapshotReader};
 
 use crate::names::{apply, change, founded, name, put};
 
@@ -137,6 +138,25 @@ fn servers_that_the_backup_does_not_know_are_awaited_too() {
 }
 
 #[test]
+fn a_server_that_is_drained_before_its_sweep_stays_until_its_copies_are_listed() {
+    let mut names = recovered();
+    start(&mut names, &[2, 3, 4]);
+    send(&mut names, 1, Change::Drain(4)).unwrap();
+    for stays in [true, false] {
+        let (hour, day) = (Duration::from_secs(3600), Duration::from_secs(86_400));
+        let ages = Ages {
+            suspicion: hour,
+            shift: hour,
+            trash: day,
+            upload: day,
+        };
+        send(&mut names, 1, Change::Expire(ages)).unwrap();
+        assert_eq!(names.view.servers.contains_key(&4), stays);
+        assert_eq!(send(&mut names, 4, Change::Swept).is_ok(), stays);
+    }
+}
+
+#[test]
 fn an_address_is_free_until_its_server_is_heard_or_its_drain_is_cancelled() {
     let mut names = recovered();
     start(&mut names, &[3]);
@@ -171,4 +191,55 @@ fn lost_objects_are_listed_beyond_a_page_and_a_long_trash_is_purged_in_steps() {
     assert_eq!(names.unreadable(&Name::default()).count(), 2101);
     let rest: Vec<_> = names.unreadable(&name("2099")).collect();
     assert_eq!(rest, [name("2100"), name("busy")]);
+}
+
+/// Every command of version 1, as frames that are each behind one byte with their length, and the
+/// names that they make.
+#[test]
+fn the_formats_of_version_1_are_still_read() {
+    let (bucket, text) = (|| name("a").bucket, |it: &str| Some(it.to_owned()));
+    let expected = Expected {
+        size: Some(1),
+        modified: Some(2),
+    };
+    let changes = [
+        Change::Tag(name("a"), text("k=v")),
+        Change::Configure(bucket(), Setting::Tags, text("l=w")),
+        Change::Configure(bucket(), Setting::Cors, text("<CORSConfiguration/>")),
+        Change::CreateBucketIn("other".into(), "north".into()),
+        Change::DeleteExpected {
+            bucket: bucket(),
+            keys: vec![("a".into(), Condition::default(), expected)],
+        },
+        Change::Identify(8),
+        Change::Adopt(vec![MOVED]),
+        Change::CancelDrain(2),
+        Change::PurgeKey(name("a")),
+        Change::Evict(vec![1]),
+    ];
+    let mut names = recovered();
+    let Ok(Answer::Id(shift)) = apply(&mut names, Command::Open(4)) else {
+        panic!()
+    };
+    let changes = changes.into_iter().zip(1..);
+    let changes = changes.map(|(change, number)| Command::Change {
+        shift,
+        number,
+        settled: 0,
+        change,
+    });
+    let mut frames = Vec::new();
+    for command in changes {
+        assert_eq!(command.version(), 1);
+        let _ = apply(&mut names, command.clone());
+        let request = Request::Execute(Box::new(command));
+        let frame = Frame::Whole(Message::Request(1, request)).encode();
+        frames.push(u8::try_from(frame.len()).unwrap());
+        frames.extend(frame);
+    }
+    std::fs::write("tests/specimens/commands-1", &frames).unwrap(); let mut sn = Vec::new(); names.clone().write(&mut sn).unwrap(); std::fs::write("tests/specimens/names-1", sn).unwrap(); //GEN
+    assert_eq!(frames, include_bytes!("specimens/commands-1"));
+    let saved = include_bytes!("specimens/names-1").to_vec();
+    let saved = Names::read(SnapshotReader::from_bytes(1, saved));
+    assert_eq!(saved.unwrap(), names);
 }

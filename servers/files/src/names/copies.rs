@@ -124,7 +124,10 @@ impl Names {
             if server.health == Health::Suspect && age(server.since) >= ages.suspicion {
                 server.health = Health::Down;
             }
-            let is_empty = server.is_draining && server.copies == 0;
+            // After a recovery, a running server may have copies that are not listed yet.
+            let is_sweeping = server.answers() && self.view.unswept.contains(id);
+            let is_uncounted = is_sweeping && self.unheard.is_some();
+            let is_empty = server.is_draining && server.copies == 0 && !is_uncounted;
             if is_empty {
                 self.retired.insert(*id);
             }

@@ -147,7 +147,7 @@ impl Names {
                         && (it.0 != "content-type" || !it.1.ends_with("/octet-stream"))
                 }) =>
             {
-                refused("an append cannot change the metadata, tags or content headers")
+                refused("an append cannot change the metadata or content headers")
             }
             (Some(_), Some(old)) => {
                 let object = appended(Object::clone(old), self.list_chunks(shift, written)?);

@@ -122,11 +122,14 @@ fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result 
             }
             parameter("X-Amz-SignedHeaders")
         }
-        (Some(header), None, None) if header.starts_with("AWS4-") => {
+        // `s3s` accepts any word as the algorithm, even one that looks like a field.
+        (Some(header), None, None)
+            if header.split_ascii_whitespace().next() == Some("AWS4-HMAC-SHA256") =>
+        {
             field(header, "SignedHeaders=")
         }
-        // `s3s` does not check its date, so it could be replayed for ever.
-        (Some(_), None, None) => return Err(unsupported("signature version 2 in a header")),
+        // `s3s` does not check the date of version 2, so it could be replayed for ever.
+        (Some(_), None, None) => return Err(unsupported("a signature in a header, other than AWS4-HMAC-SHA256")),
         _ => {
             return Err(s3_error!(
                 InvalidArgument,

@@ -39,8 +39,9 @@ const PACE_TIME: Duration = Duration::from_millis(250);
 const FILL_TIME: Duration = Duration::from_secs(2);
 /// How many chunks of a request may be cut short because others wait for their buffers.
 const CUTS_MAX: u32 = 4;
-/// A chunk in the buffers for slow clients has this size, or an eighth of all before it. So a
-/// request has about 30 short ones at most.
+/// The same in the buffers for slow clients. It bounds the chunks that one command lists.
+const SLOW_CUTS_MAX: u32 = 256;
+/// A buffer for slow clients has this size, or an eighth of all chunks before it.
 const SLOW_BYTES_MIN: usize = 512 << 10;
 /// With less free than this, reads go block by block, so that slow clients hold little.
 const SCARCE_BYTES: usize = 32 << 20;
@@ -143,13 +144,14 @@ impl Source {
             };
             let is_fast = self.cuts == 0 && began.elapsed() < PACE_TIME;
             let is_spare = self.cuts < CUTS_MAX && pool.free_bytes() >= 3 * whole;
-            let shared = (is_fast || is_spare).then_some(pool);
             let least = SLOW_BYTES_MIN.max((self.taken / 8) as usize);
-            let taken = permit.insert(match shared {
-                Some(pool) => pool.take(whole).await,
-                None => node.buffers.slow_writes.take(whole.min(least)).await,
-            });
-            is_open = self.fill(&mut data, taken.num_permits(), shared).await?;
+            let (pool, room) = match is_fast || is_spare {
+                true => (pool, whole),
+                false => (&node.buffers.slow_writes, whole.min(least)),
+            };
+            let taken = permit.insert(pool.take(room).await);
+            let shared = (self.cuts < SLOW_CUTS_MAX).then_some(pool);
+            is_open = self.fill(&mut data, room, shared).await?;
             data.shrink_to_fit();
             drop(taken.split(taken.num_permits() - data.len()));
         }

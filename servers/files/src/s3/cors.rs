@@ -17,6 +17,8 @@ use crate::Error;
 use crate::names::Setting;
 use crate::server::Node;
 
+/// A preflight needs no signature, and each of its headers is compared with each pattern.
+const REQUESTED_HEADERS_MAX: usize = 100;
 const RULES_MAX: usize = 100;
 const DOCUMENT_BYTES_MAX: usize = 64 << 10;
 const METHODS: [&str; 5] = ["GET", "HEAD", "PUT", "POST", "DELETE"];
@@ -108,6 +110,9 @@ impl CrossOrigin {
             ),
             ref method => (method.as_str(), ""),
         };
+        if headers.split(',').count() > REQUESTED_HEADERS_MAX {
+            return None;
+        }
         let headers = headers.split(',').map(|it| it.trim().to_ascii_lowercase());
         Some(Self {
             origin: header("origin")?.to_owned(),

@@ -59,7 +59,7 @@ fn is_unreadable(name: &str, value: &HeaderValue, is_read: bool) -> bool {
         "range" => text.is_none_or(|it| Range::parse(it).is_err()),
         "if-modified-since" | "if-unmodified-since" => is_read && is_no_date(),
         "expires" => is_no_date(),
-        _ => CONTENT.contains(&name) && text.is_none(),
+        _ => CONTENT.contains(&name) && text.is_none() && str::from_utf8(value.as_bytes()).is_ok(),
     }
 }
 

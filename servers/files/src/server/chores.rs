@@ -139,7 +139,8 @@ async fn evict(node: &Node) -> Result<bool> {
     let (agent, disk, view) = (&node.agent, &node.io.disk, node.agent.view());
     let shortage = || disk.space().map(|it| it.shortage()).unwrap_or_default();
     let is_leaving = view.servers.get(&agent.id).is_none_or(|it| it.is_draining);
-    if view.is_restored || is_leaving || agent.oldest_trash(shortage(), |_| true).await?.is_empty()
+    let is_useless = view.is_restored || is_leaving || !disk.can_delete();
+    if is_useless || agent.oldest_trash(shortage(), |_| true).await?.is_empty()
     {
         return Ok(false);
     }

@@ -50,6 +50,7 @@ struct State {
     in_flight: BTreeMap<u64, Instant>,
     failed_write: Option<Instant>,
     has_failed_sync: bool,
+    has_failed_delete: bool,
     space: Option<Space>,
 }
 
@@ -336,15 +337,23 @@ impl Disk {
                 false => fs::remove_file(path),
             }
         };
-        let failure = self.run(move |disk| {
-            files
-                .into_iter()
-                .filter_map(|it| delete(disk, it).err())
-                .reduce(|first, _| first)
+        let count = files.len();
+        let failures = self.run(move |disk| {
+            let failures = files.into_iter().filter_map(|it| delete(disk, it).err());
+            failures.collect::<Vec<_>>()
         });
-        if let Some(error) = failure.await {
+        let failures = failures.await;
+        if let Some(error) = failures.first() {
             self.complain(&format!("cannot delete a chunk: {error}; check the disk"));
         }
+        if count > 0 {
+            lock(&self.state).has_failed_delete = failures.len() == count;
+        }
         Ok(())
+    }
+
+    /// False while no garbage can be deleted, as on a file system that has become read-only.
+    pub(crate) fn can_delete(&self) -> bool {
+        !lock(&self.state).has_failed_delete
     }
 }
