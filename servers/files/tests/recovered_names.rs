@@ -237,7 +237,6 @@ fn the_formats_of_version_1_are_still_read() {
         frames.push(u8::try_from(frame.len()).unwrap());
         frames.extend(frame);
     }
-    std::fs::write("tests/specimens/commands-1", &frames).unwrap(); let mut sn = Vec::new(); names.clone().write(&mut sn).unwrap(); std::fs::write("tests/specimens/names-1", sn).unwrap(); //GEN
     assert_eq!(frames, include_bytes!("specimens/commands-1"));
     let saved = include_bytes!("specimens/names-1").to_vec();
     let saved = Names::read(SnapshotReader::from_bytes(1, saved));

@@ -129,7 +129,11 @@ fn check_signature(headers: &HeaderMap, query: &[(String, String)]) -> S3Result 
             field(header, "SignedHeaders=")
         }
         // `s3s` does not check the date of version 2, so it could be replayed for ever.
-        (Some(_), None, None) => return Err(unsupported("a signature in a header, other than AWS4-HMAC-SHA256")),
+        (Some(_), None, None) => {
+            return Err(unsupported(
+                "a signature in a header, other than AWS4-HMAC-SHA256",
+            ));
+        }
         _ => {
             return Err(s3_error!(
                 InvalidArgument,

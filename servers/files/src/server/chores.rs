@@ -140,8 +140,7 @@ async fn evict(node: &Node) -> Result<bool> {
     let shortage = || disk.space().map(|it| it.shortage()).unwrap_or_default();
     let is_leaving = view.servers.get(&agent.id).is_none_or(|it| it.is_draining);
     let is_useless = view.is_restored || is_leaving || !disk.can_delete();
-    if is_useless || agent.oldest_trash(shortage(), |_| true).await?.is_empty()
-    {
+    if is_useless || agent.oldest_trash(shortage(), |_| true).await?.is_empty() {
         return Ok(false);
     }
     // Files of open shifts cannot be deleted. The servers need a moment to close theirs.
