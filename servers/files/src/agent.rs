@@ -1,11 +1,21 @@
 //! What one server does to write, read and repair. All I/O and time go through a [`Host`], so the
 //! simulation runs this same code.
+//!
+//! The invariants between writes, repair and garbage collection:
+//!
+//! 1. A file is stored under an open shift, and synced, before a command of that shift lists it.
+//!    A [`Lease`] is held from the one to the other. Only a recovery lists files of closed shifts.
+//! 2. A sweep deletes only unlisted files of closed shifts, which by 1 can never be listed.
+//! 3. A repair stores only bytes that match the checksum in the names. It also obeys 1.
+//! 4. A sweep keeps an unlisted copy while its chunk lacks copies.
 
 mod read;
 mod shift;
+mod upkeep;
 mod write;
 
 use std::pin::pin;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -15,7 +25,7 @@ use futures::future::{BoxFuture, Either, select};
 use crate::chunk::{ChunkId, File, FileId, ServerId};
 use crate::names::{Answer, Change, Command, Found, Query, View};
 use crate::wire::{Reply, Request, take};
-use crate::{Result, lock};
+use crate::{Error, Result, lock};
 pub use read::{Reader, SEGMENT_BYTES};
 pub use shift::Lease;
 
@@ -38,6 +48,8 @@ pub trait Host: Send + Sync {
 
 pub struct Agent {
     pub id: ServerId,
+    /// How many bad copies it has reported, on any server.
+    pub bad_copies: AtomicU64,
     host: Arc<dyn Host>,
     view: Mutex<Arc<View>>,
     shifts: Mutex<shift::Shifts>,
@@ -49,6 +61,7 @@ impl Agent {
     pub fn new(id: ServerId, host: Arc<dyn Host>) -> Self {
         Self {
             id,
+            bad_copies: AtomicU64::new(0),
             host,
             view: Mutex::default(),
             shifts: Mutex::default(),
@@ -87,12 +100,19 @@ impl Agent {
         self.commit(&self.lease().await?, change).await
     }
 
-    /// Gets a verified copy of a chunk onto this server, and lists it.
-    pub async fn repair(&self, id: ChunkId) -> Result<()> {
+    /// Gets a verified copy of a chunk onto this server, and lists it. `late` is a file on this
+    /// disk that may have arrived after its write had ended; if intact, it saves the transfer.
+    pub async fn repair(&self, id: ChunkId, late: Option<FileId>) -> Result<()> {
         let located = take!(Found::Chunks, self.query(Query::Chunks(vec![id])).await?);
         let Some((_, chunk)) = located.first().cloned() else {
             return Ok(());
         };
+        if let Some(file) = late.map(|it| chunk.file(id, it.1)) {
+            let read = Request::Read(file, 0..file.len as usize);
+            if let Ok((_, data)) = self.host.call(self.id, read, Bytes::new()).await {
+                return self.keep(file, data).await;
+            }
+        }
         let mut reader = Reader::new(&[(id, chunk.len)], 0..chunk.len.into(), located);
         let mut data = Vec::with_capacity(chunk.len as usize);
         while let Some(bytes) = reader.next(self).await? {
@@ -112,20 +132,30 @@ impl Agent {
     }
 
     /// Returns those of this server's files that are to be deleted. One whose chunk lacks copies
-    /// is stored and listed again instead.
+    /// is listed instead: in place after a restore, and otherwise as a new file of an open shift.
+    ///
+    /// After a restore it fails if an intact file may be left unlisted, so the sweep does not count.
     pub async fn sweep(&self, files: Vec<FileId>) -> Result<Vec<FileId>> {
         let sweep = take!(
             Found::Sweep,
             self.query(Query::Sweep(self.id, files)).await?
         );
+        let is_restored = !sweep.strays.is_empty() && self.refresh().await?.is_restored;
+        let (mut intact, mut result) = (Vec::new(), Ok(sweep.garbage));
         for file in sweep.strays {
             let read = Request::Read(file, 0..file.len as usize);
-            if let Ok((_, data)) = self.host.call(self.id, read, Bytes::new()).await {
+            match self.host.call(self.id, read, Bytes::new()).await {
+                Ok(_) if is_restored => intact.push(file.id),
                 // The file stays for the next sweep. On a full disk the garbage has to go first.
-                let _ = self.keep(file, data).await;
+                Ok((_, data)) => drop(self.keep(file, data).await),
+                Err(error) if is_restored && error != Error::Damaged => result = Err(error),
+                Err(_) => {}
             }
         }
-        Ok(sweep.garbage)
+        if !intact.is_empty() {
+            self.change(Change::Adopt(intact)).await?;
+        }
+        result
     }
 
     async fn unless_slow<T>(&self, work: impl Future<Output = T>) -> Option<T> {

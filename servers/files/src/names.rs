@@ -11,6 +11,8 @@ mod copies;
 mod model;
 mod objects;
 mod query;
+mod recovery;
+mod walks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,6 +25,8 @@ use crate::{Error, Result};
 pub use command::*;
 pub use model::*;
 pub use query::*;
+pub use recovery::Recovery;
+pub use walks::{Amount, Horizon, Occupant};
 
 pub type Map<K, V> = rpds::RedBlackTreeMapSync<K, V>;
 
@@ -49,6 +53,12 @@ pub struct Names {
     /// How many copies were ever found missing or damaged.
     #[serde(default)]
     pub bad_copies: u64,
+    /// The id in the servers' directories. It is stored before a backup, and by a recovery.
+    #[serde(default)]
+    pub cluster: Option<u64>,
+    /// From a recovery until deletion is allowed: the servers that have not joined since.
+    #[serde(default)]
+    unheard: Option<BTreeSet<ServerId>>,
     /// The two times of the last command.
     time: u64,
     elapsed: Duration,
@@ -57,6 +67,7 @@ pub struct Names {
 impl InMemory for Names {
     type Command = Command;
     type Answer = Result<Answer>;
+    const VERSION: u8 = 1;
 
     fn apply(&mut self, command: Command, context: &Context) -> Result<Answer> {
         let time = context.time.duration_since(std::time::UNIX_EPOCH);
@@ -86,12 +97,8 @@ impl InMemory for Names {
             } => {
                 return self.change_once(shift, number, settled, change);
             }
-            Command::Restored { seen, gap } => {
-                self.shifts.clear();
-                self.last_shift = self.last_shift.max(seen).saturating_add(gap);
-                self.view.is_restored = true;
-                self.view.unswept = self.view.servers.keys().copied().collect();
-            }
+            Command::Restored { seen, gap } => self.note_restore(seen, gap),
+            Command::Recovered(recovery) => self.recover(recovery),
         }
         Ok(Answer::Done)
     }
@@ -142,7 +149,11 @@ impl Names {
 
     fn change(&mut self, sender: ServerId, shift: ShiftId, change: Change) -> Result<Answer> {
         match change {
-            Change::CreateBucket(bucket) => self.create_bucket(bucket)?,
+            Change::CreateBucket(bucket) => self.create_bucket(bucket, None)?,
+            Change::CreateBucketIn(bucket, location) => {
+                self.create_bucket(bucket, Some(location))?
+            }
+            Change::Configure(bucket, setting, value) => self.configure(&bucket, setting, value)?,
             Change::DeleteBucket(bucket) => self.delete_bucket(&bucket)?,
             Change::Put {
                 name,
@@ -159,7 +170,12 @@ impl Names {
                 index,
                 headers,
             } => return self.touch(name, index, headers),
-            Change::Delete { bucket, keys } => return self.delete(&bucket, keys),
+            Change::Tag(name, tags) => return self.tag(name, tags),
+            Change::Delete { bucket, keys } => {
+                let keys = keys.into_iter().map(|it| (it.0, it.1, Expected::default()));
+                return self.delete(&bucket, keys.collect());
+            }
+            Change::DeleteExpected { bucket, keys } => return self.delete(&bucket, keys),
             Change::Begin {
                 name,
                 headers,
@@ -206,6 +222,11 @@ impl Names {
             Change::Scrubbed(order) => self.server(sender)?.scrubbed = order,
             Change::AllowDeletion => self.allow_deletion()?,
             Change::Key(id, key) => self.set_key(id, key)?,
+            Change::Identify(cluster) => _ = self.cluster.get_or_insert(cluster),
+            Change::Adopt(files) => self.adopt(sender, &files)?,
+            Change::CancelDrain(server) => self.cancel_drain(server)?,
+            Change::PurgeKey(name) => return self.purge_key(name),
+            Change::Evict(entries) => self.evict(&entries)?,
         }
         Ok(Answer::Done)
     }

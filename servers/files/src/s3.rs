@@ -4,10 +4,17 @@ mod access;
 mod attributes;
 mod bodies;
 mod checksums;
+mod chunked;
+mod cors;
 mod gate;
 mod headers;
+mod hosts;
+mod intake;
 mod lists;
 mod objects;
+mod rewrite;
+mod support;
+mod tags;
 mod uploads;
 
 use std::sync::Arc;
@@ -20,6 +27,7 @@ use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 use crate::Error;
 use crate::server::Node;
 pub(crate) use gate::{Gate, Signed, Stall};
+pub(crate) use hosts::Absences;
 
 type Reply<T> = S3Result<S3Response<T>>;
 
@@ -44,6 +52,9 @@ operations! {
     attributes::get_object_acl(GetObjectAclInput) -> GetObjectAclOutput;
     attributes::put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput;
     attributes::put_object_acl(PutObjectAclInput) -> PutObjectAclOutput;
+    cors::get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput;
+    cors::put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput;
+    cors::delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput;
     lists::create_bucket(CreateBucketInput) -> CreateBucketOutput;
     lists::head_bucket(HeadBucketInput) -> HeadBucketOutput;
     lists::delete_bucket(DeleteBucketInput) -> DeleteBucketOutput;
@@ -60,6 +71,12 @@ operations! {
     objects::copy_object(CopyObjectInput) -> CopyObjectOutput;
     objects::delete_object(DeleteObjectInput) -> DeleteObjectOutput;
     objects::delete_objects(DeleteObjectsInput) -> DeleteObjectsOutput;
+    tags::get_object_tagging(GetObjectTaggingInput) -> GetObjectTaggingOutput;
+    tags::put_object_tagging(PutObjectTaggingInput) -> PutObjectTaggingOutput;
+    tags::delete_object_tagging(DeleteObjectTaggingInput) -> DeleteObjectTaggingOutput;
+    tags::get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput;
+    tags::put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput;
+    tags::delete_bucket_tagging(DeleteBucketTaggingInput) -> DeleteBucketTaggingOutput;
     uploads::create_multipart_upload(CreateMultipartUploadInput) -> CreateMultipartUploadOutput;
     uploads::upload_part(UploadPartInput) -> UploadPartOutput;
     uploads::upload_part_copy(UploadPartCopyInput) -> UploadPartCopyOutput;

@@ -14,6 +14,9 @@ mod leader;
 mod metrics;
 mod network;
 pub(crate) mod options;
+mod rescue;
+mod scrub;
+pub(crate) mod space;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -23,6 +26,7 @@ use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use node_io::peer::tokio::Listener;
 use node_io::peer::{self, Peers, Security};
+use node_io::tls::ServerCertificate;
 use node_io::{Complaints, Folder};
 use raft_driver::server::{Handle, Settings, Stop};
 use server_kit::port::Port;
@@ -32,8 +36,8 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::agent::{Agent, SEGMENT_BYTES};
-use crate::chunk::CHUNK_BYTES_MAX;
-use crate::names::{Names, View};
+use crate::chunk::{CHUNK_BYTES_MAX, FileId};
+use crate::names::{Names, Profile, View};
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
 use buffers::{Buffers, charged};
@@ -57,6 +61,9 @@ pub(crate) struct Node {
     pub(crate) agent: Agent,
     pub(crate) buffers: Buffers,
     pub(crate) options: Options,
+    /// What the S3 port shows.
+    pub(crate) certificate: Option<ServerCertificate>,
+    pub(crate) absences: crate::s3::Absences,
     pub(crate) counters: Mutex<metrics::Counters>,
     io: Arc<Io>,
     folder: Folder,
@@ -107,12 +114,17 @@ impl Node {
     async fn answer(&self, request: Request, data: Bytes) -> Result<(Reply, Bytes)> {
         match request {
             Request::Repair(chunk, len) => {
+                while self.io.network.is_arriving(chunk) {
+                    sleep(TICK / 5).await;
+                }
+                let late = FileId(chunk, chunk.0);
+                let late = self.io.disk.has(late).await.then_some(late);
                 let _permit = self
                     .buffers
                     .repairs
                     .take(CHUNK_BYTES_MAX.min(len as usize))
                     .await;
-                self.agent.repair(chunk).await?;
+                self.agent.repair(chunk, late).await?;
                 lock(&self.counters).repairs += 1;
                 Ok((Reply::Done, Bytes::new()))
             }
@@ -124,7 +136,12 @@ impl Node {
                 let data = self.io.disk.read(file, range).await?;
                 Ok((Reply::Data(crc32fast::hash(&data)), charged(data, permit)))
             }
-            Request::Execute(_) | Request::Query(_) | Request::Store(_) | Request::Ping => {
+            Request::Ping => {
+                let report = serde_json::to_vec(&metrics::Report::of(self));
+                let (pong, _) = self.io.answer(request, data).await?;
+                Ok((pong, report.map_err(Error::unavailable)?.into()))
+            }
+            Request::Execute(_) | Request::Query(_) | Request::Store(_) => {
                 self.io.answer(request, data).await
             }
         }
@@ -148,7 +165,7 @@ impl Node {
             if let Some(stop) = self.io.network.peers.stop() {
                 return stop.into();
             }
-            match self.io.raft.as_ref().and_then(|it| it.status().stop) {
+            match self.io.raft().and_then(|it| it.status().stop) {
                 None | Some(Stop::Removed) => sleep(TICK / 5).await,
                 Some(stop) => return stop.into(),
             }
@@ -180,10 +197,30 @@ fn start_raft(options: &Options, contacts: &Contacts) -> anyhow::Result<Option<H
     }
     ensure!(
         path.join("identity").exists(),
-        "{} was lost, and no other server holds the names; run `files restore`",
+        "{} was lost, and no other server holds the names; run `files recover` with a backup",
         path.display()
     );
     Ok(Some(builder.bootstrap(&[(id, address)], Names::default())?))
+}
+
+fn s3_certificate(
+    options: &Options,
+    security: &Security,
+) -> anyhow::Result<Option<ServerCertificate>> {
+    if let Some((chain, key)) = options.s3_cert.as_ref().zip(options.s3_key.as_ref()) {
+        let own = ServerCertificate::load(chain, key).context("--s3-cert and --s3-key")?;
+        let reloaded = own.clone();
+        server_kit::process::on_hangup(move || reloaded.reload())?;
+        return Ok(Some(own));
+    }
+    match security {
+        Security::Tls(tls) => Ok(Some(tls.clone().into())),
+        Security::Loopback if !options.listen.ip().is_loopback() => bail!(
+            "--listen outside loopback would carry data and keys in the clear; give --tls-cert or \
+             --insecure, or --s3-cert for this port alone"
+        ),
+        _ => Ok(None),
+    }
 }
 
 async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contacts)> {
@@ -193,6 +230,16 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         cluster,
         mut contacts,
     } = Directory::open(&options.dir)?;
+    if let Some((id, address)) = &options.contact {
+        match contacts.all.iter_mut().find(|it| it.id == *id) {
+            Some(known) => known.peer.clone_from(address),
+            None => contacts.all.push(Profile {
+                id: *id,
+                peer: address.clone(),
+                ..Profile::default()
+            }),
+        }
+    }
     let own = &mut contacts.own;
     ensure!(
         options.raft.is_none() || own.raft.is_some(),
@@ -200,7 +247,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     );
     own.peer = options.peer.clone().unwrap_or(own.peer.clone());
     own.raft = options.raft.clone().or(own.raft.take());
-    own.disk_gib = disk::space(&options.dir)?.0;
+    own.disk_gib = space::size_gib(&options.dir)?;
 
     let (id, address) = (own.id, options.peering.listen(&own.peer));
     let mut settings = peer::Settings::new(&own.peer);
@@ -208,10 +255,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     // The Raft port has read the same files for itself, and notices a change within two seconds.
     let reloaded = settings.security.clone();
     server_kit::process::on_hangup(move || reloaded.reload_certificates())?;
-    ensure!(
-        options.listen.ip().is_loopback() || !matches!(settings.security, Security::Loopback),
-        "--listen outside loopback would carry data and keys in the clear; give --tls-cert or --insecure"
-    );
+    let certificate = s3_certificate(&options, &settings.security)?;
     ensure!(
         options.metrics.is_none_or(|it| it.ip().is_loopback())
             || !matches!(settings.security, Security::Loopback),
@@ -231,7 +275,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     let buffers = Buffers::new();
     let io = Arc::new(Io {
         id,
-        raft: start_raft(&options, &contacts)?,
+        raft: Mutex::new(start_raft(&options, &contacts)?),
         disk: Disk::open(&options.dir, cluster)?,
         network: Network::new(peers, buffers.peers.clone())?,
         holders: Mutex::default(),
@@ -241,6 +285,8 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         agent: Agent::new(id, io.clone()),
         buffers,
         options,
+        certificate,
+        absences: Default::default(),
         counters: Mutex::default(),
         io,
         folder,
@@ -286,10 +332,8 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         None => None,
     };
     let (node, listener, contacts) = start(options).await?;
-    let (tls, scheme) = match &node.io.network.peers.settings().security {
-        Security::Tls(tls) => (Some(tls.for_clients().into()), "https"),
-        _ => (None, "http"),
-    };
+    let tls = node.certificate.as_ref().map(|it| it.for_clients().into());
+    let scheme = if tls.is_some() { "https" } else { "http" };
     tracing::info!(
         "server {} answers S3 at {scheme}://{}",
         node.agent.id,
@@ -301,8 +345,12 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         closing: watch::Sender::new(()),
     };
     if let Some(port) = monitors {
-        let node = Arc::clone(&node);
-        tokio::task::spawn_local(front.clone().serve(port, move |request| {
+        let (node, mut front) = (Arc::clone(&node), front.clone());
+        front.tls = match &node.io.network.peers.settings().security {
+            Security::Tls(tls) => Some(tls.for_clients().into()),
+            _ => None,
+        };
+        tokio::task::spawn_local(front.serve(port, move |request| {
             std::future::ready(metrics::answer(&node, request.uri().path()))
         }));
     }
@@ -313,6 +361,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         ended = chores::run(&node, contacts) => ended,
         stop = node.serve_peers(listener) => Err(stop.into()),
         failure = node.failure() => Err(failure),
+        failure = rescue::run(&node) => Err(failure),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     };
@@ -320,12 +369,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
     if ended.is_ok() {
         let _ = timeout(DRAIN_TIMEOUT, front.closing.closed()).await;
     }
-    if let Some(raft) = node
-        .io
-        .raft
-        .as_ref()
-        .filter(|it| it.status().stop.is_none())
-    {
+    if let Some(raft) = node.io.raft().filter(|it| it.status().stop.is_none()) {
         node.attempt(
             "stop cleanly",
             raft.shutdown().await.map_err(Error::unavailable),

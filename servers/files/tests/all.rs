@@ -1,14 +1,22 @@
 //! All tests of files, in one program.
 
+mod background;
+mod bodies;
 mod clients;
+mod directories;
 mod faults;
 mod limits;
 mod model;
 mod names;
 mod operations;
 mod protocol;
+mod recovered_names;
+mod recovery;
+mod requests;
+mod settings;
 mod simulation;
 mod support;
+mod upgrade;
 
 #[test]
 fn command_line_is_as_promised() {

@@ -23,7 +23,7 @@ pub(crate) fn apply(names: &mut Names, command: Command) -> Result<Answer> {
     names.apply(command, &Context::new(index, Duration::from_secs(index)))
 }
 
-fn change(names: &mut Names, change: Change) -> Result<Answer> {
+pub(crate) fn change(names: &mut Names, change: Change) -> Result<Answer> {
     let number = names.view.index;
     apply(
         names,
@@ -105,7 +105,7 @@ fn written(names: &Names, numbers: &[u64]) -> Written {
     }
 }
 
-fn put(names: &mut Names, key: &str, chunks: &[u64]) -> Result<Answer> {
+pub(crate) fn put(names: &mut Names, key: &str, chunks: &[u64]) -> Result<Answer> {
     let (written, condition) = (written(names, chunks), Condition::default());
     change(
         names,

@@ -150,7 +150,12 @@ async fn what_is_not_implemented_is_refused_and_changes_nothing() -> Result<()> 
         ("x-amz-acl", "public-read"),
         ("x-amz-server-side-encryption", "AES256"),
         ("x-amz-object-lock-mode", "COMPLIANCE"),
-        ("x-amz-tagging", "a=b"),
+        ("x-amz-grant-read", "id=1"),
+        ("x-amz-if-match-size", "4"),
+        ("x-amz-rename-source", "bucket/b"),
+        ("x-amz-expected-bucket-owner", "123456789012"),
+        ("x-amz-website-redirect-location", "/b"),
+        ("x-amz-next-years-encryption", "on"),
         ("x-amz-storage-class", "GLACIER"),
         ("x-amz-checksum-sha512", "AAAA"),
         ("content-range", "bytes 0-2/4"),
@@ -162,9 +167,10 @@ async fn what_is_not_implemented_is_refused_and_changes_nothing() -> Result<()> 
     }
     for line in [
         "PUT /bucket/a?renameObject",
+        "PUT /bucket/a?X-Amz-Server-Side-Encryption=AES256",
         "PUT /bucket/a?partNumber=1",
         "DELETE /bucket/a?versionId=7",
-        "DELETE /bucket/a?tagging",
+        "DELETE /bucket/a?cors",
         "PUT /bucket?policy",
         "GET /bucket?lifecycle",
     ] {
@@ -318,6 +324,39 @@ async fn a_request_needs_a_signature_and_the_right_also_to_the_source_of_a_copy(
             .await?,
         "InvalidAccessKeyId",
     );
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_name_of_the_algorithm_cannot_pose_as_the_list_of_signed_headers() -> Result<()> {
+    let cluster = start(2, "").await?;
+    let server = &cluster.servers[&1];
+    put(server, "secret", "text").await?;
+    let signed = server.client.sign("PUT /bucket/b", &[UNSIGNED], &[])?;
+    let head = signed.iter().map(|(name, it)| format!("{name}: {it}\r\n"));
+    let head = head.collect::<String>().replace(
+        "AWS4-HMAC-SHA256",
+        "AWS4-SignedHeaders=x-amz-date;x-amz-copy-source,",
+    );
+    let more = "x-amz-copy-source: bucket/secret\r\nconnection: close\r\n\r\n";
+    let request = format!("PUT /bucket/b HTTP/1.1\r\n{head}{more}");
+    let answer = response(send(server.listen, &request).await?).await;
+    assert!(answer.contains("other than AWS4-HMAC-SHA256"), "{answer}");
+    refused(get(server, "b").await, "NoSuchKey");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_header_that_is_not_utf_8_is_refused_and_not_replaced() -> Result<()> {
+    let cluster = start(2, "").await?;
+    let server = &cluster.servers[&1];
+    let signed = server.client.sign("PUT /bucket/b", &[UNSIGNED], &[])?;
+    let head = signed.iter().map(|(name, it)| format!("{name}: {it}\r\n"));
+    let head = format!("PUT /bucket/b HTTP/1.0\r\n{}", head.collect::<String>());
+    let mut stream = send(server.listen, &head).await?;
+    let rest = b"content-length: 0\r\ncontent-disposition: caf\xe9\r\n\r\n";
+    tokio::io::AsyncWriteExt::write_all(&mut stream, rest).await?;
+    assert!(response(stream).await.contains("400 Bad"));
     Ok(())
 }
 

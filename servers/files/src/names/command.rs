@@ -1,11 +1,16 @@
 //! The commands of the log, and their answers.
+//!
+//! Servers of different releases apply the same log, so a released command never changes its
+//! effect. New behaviour is a new last variant, whose `version` keeps it out of the log until
+//! every server that holds the names can apply it.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AccessKey, Algorithm, Checksum, Chunk, Content, Headers, Health, Name, Profile, Scope,
+    AccessKey, Algorithm, Checksum, Chunk, Content, Headers, Health, Name, Profile, Recovery,
+    Scope, Setting, TAGS,
 };
 use crate::chunk::{ChunkId, FileId, ServerId, ShiftId};
 use crate::{Error, Result};
@@ -31,6 +36,19 @@ pub enum Command {
     },
     /// The names come from a backup. Shifts go on `gap` above the backup's and above `seen`.
     Restored { seen: ShiftId, gap: u64 },
+    /// As `Restored`, with all that the first survivor knows.
+    Recovered(Recovery),
+}
+
+impl Command {
+    /// The first version of the names that can apply it.
+    pub fn version(&self) -> u8 {
+        match self {
+            Self::Join(_) | Self::Open(_) | Self::Renew { .. } | Self::Restored { .. } => 0,
+            Self::Recovered(_) => 1,
+            Self::Change { change, .. } => change.version(),
+        }
+    }
 }
 
 /// Chunks that were stored in the shift of the command.
@@ -104,6 +122,64 @@ pub enum Change {
     Scrubbed(u64),
     AllowDeletion,
     Key(String, Option<AccessKey>),
+    /// Replaces or removes the tags of an object.
+    Tag(Name, Option<String>),
+    /// Replaces or removes a setting of a bucket.
+    Configure(String, Setting, Option<String>),
+    /// Like `CreateBucket`, with a location. A bucket that exists keeps its own.
+    CreateBucketIn(String, String),
+    /// Like `Delete`, with more conditions.
+    DeleteExpected {
+        bucket: String,
+        keys: Vec<(String, Condition, Expected)>,
+    },
+    /// Stores the id of the cluster, so that a backup says whose it is.
+    Identify(u64),
+    /// After a restore, lists intact files of the shift's server under the names that they have.
+    Adopt(Vec<FileId>),
+    CancelDrain(ServerId),
+    /// Drops some of the trash of one name, and answers whether more is left.
+    PurgeKey(Name),
+    /// Drops these entries of the trash, and makes every server begin a new shift.
+    Evict(Vec<u64>),
+}
+
+impl Change {
+    fn version(&self) -> u8 {
+        // A server of version 0 would send the tags to readers, and drop them in some copies.
+        if let Self::Put { headers, .. } | Self::Touch { headers, .. } | Self::Begin { headers, .. } =
+            self
+            && headers.iter().any(|it| it.0 == TAGS)
+        {
+            return 1;
+        }
+        let is_original = matches!(
+            self,
+            Self::CreateBucket(_)
+                | Self::DeleteBucket(_)
+                | Self::Put { .. }
+                | Self::Touch { .. }
+                | Self::Delete { .. }
+                | Self::Begin { .. }
+                | Self::Part { .. }
+                | Self::Complete(_)
+                | Self::Abort { .. }
+                | Self::Undelete { .. }
+                | Self::Purge
+                | Self::Expire(_)
+                | Self::Copied(_)
+                | Self::Swept
+                | Self::Damaged(..)
+                | Self::Unlist(..)
+                | Self::Health(..)
+                | Self::Drain(_)
+                | Self::Scrub
+                | Self::Scrubbed(_)
+                | Self::AllowDeletion
+                | Self::Key(..)
+        );
+        u8::from(!is_original)
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -163,6 +239,24 @@ impl Condition {
             true => Ok(()),
             false => Err(Error::PreconditionFailed),
         }
+    }
+}
+
+/// What a delete may demand of an object, beside its ETag.
+#[derive(Clone, Copy, Default, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Expected {
+    pub size: Option<i64>,
+    /// In whole seconds since 1970, as clients see it.
+    pub modified: Option<i64>,
+}
+
+impl Expected {
+    pub(super) fn check(self, found: &Content) -> Result<()> {
+        let holds =
+            |expected: Option<i64>, found| expected.is_none_or(|it| u64::try_from(it) == Ok(found));
+        (holds(self.size, found.size) && holds(self.modified, found.modified / 1000))
+            .then_some(())
+            .ok_or(Error::PreconditionFailed)
     }
 }
 

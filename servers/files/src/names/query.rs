@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{COPIES, Chunk, Map, Name, Names, Object, Summary, Upload, View};
+use super::{
+    COPIES, Chunk, Horizon, Map, Name, Names, Object, Occupant, Setting, Summary, Upload, View,
+};
 use crate::chunk::{ChunkId, File, FileId, ServerId};
-use crate::plan::live_copies;
 use crate::{Error, Result};
 
 pub const PAGE_MAX: usize = 1000;
@@ -29,6 +30,11 @@ pub enum Query {
     Held(ServerId, ChunkId),
     /// Which of the files on a server are not needed.
     Sweep(ServerId, Vec<FileId>),
+    /// A setting of a bucket.
+    Setting(String, Setting),
+    Horizon,
+    /// The entries of the trash after this one that have copies on a server.
+    Occupants(ServerId, u64),
 }
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
@@ -74,6 +80,10 @@ pub enum Found {
     /// With the chunk after which to go on.
     Held((Vec<File>, Option<ChunkId>)),
     Sweep(Sweep),
+    Setting(Option<String>),
+    Horizon(Horizon),
+    /// With the entry after which to go on.
+    Occupants((Vec<Occupant>, Option<u64>)),
 }
 
 /// How many chunks a reader locates at a time.
@@ -89,6 +99,9 @@ impl Names {
                     .map(|(name, it)| (name.clone(), it.created))
                     .collect(),
             ),
+            Query::Setting(bucket, setting) => {
+                Found::Setting(self.bucket(bucket)?.settings.get(setting).cloned())
+            }
             Query::Object(name) => {
                 let object = self.object(name)?.ok_or(Error::NoSuchKey)?;
                 let located = self.locate(object.content.chunks.iter().map(|it| it.0));
@@ -140,6 +153,8 @@ impl Names {
                 Found::Held((files, last))
             }
             Query::Sweep(server, files) => Found::Sweep(self.sweep(*server, files)),
+            Query::Horizon => Found::Horizon(self.horizon()),
+            Query::Occupants(server, after) => Found::Occupants(self.occupants(*server, *after)),
         })
     }
 
@@ -157,7 +172,7 @@ impl Names {
             if copy.is_some_and(|it| it.shift == shift) || self.shifts.contains_key(&shift) {
                 continue;
             }
-            let needed = chunk.filter(|it| live_copies(&self.view.servers, it) < COPIES);
+            let needed = chunk.filter(|it| self.view.confirmed_copies(it) < COPIES);
             if let Some(chunk) = needed.filter(|_| copy.is_none_or(|it| !it.is_good)) {
                 sweep.strays.push(chunk.file(id, shift));
             } else if shift <= self.last_shift && !self.view.is_restored {

@@ -1,31 +1,30 @@
-//! What surrounds `s3s`: bounds on the bodies that it holds, and corrections of its responses.
+//! What surrounds `s3s`: the steps before it sees a request, and corrections of its responses.
+//!
+//! Only a preflight is answered without `s3s` and its check of the signature. A connection is used
+//! again only if the client and the server agree on where the next request and its response begin.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::body::{Body as _, Frame, Incoming, SizeHint};
-use hyper::header::{CONNECTION, CONTENT_RANGE, CONTENT_TYPE, HeaderValue};
+use hyper::body::Incoming;
+use hyper::header::{CONNECTION, CONTENT_RANGE, CONTENT_TYPE, EXPECT, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::{S3Service, S3ServiceBuilder};
-use s3s::{Body, S3Error, S3Request, S3Result, StdError, s3_error};
+use s3s::{Body, S3Error, S3Result, s3_error};
 use tokio::sync::Notify;
 use tokio::time::{Sleep, sleep};
 
+use super::cors::{self, CrossOrigin};
 use super::headers::text;
-use super::{Api, unsupported};
+use super::intake::{FREE_BYTES, Intake, XML_BYTES_MAX};
+use super::{Api, hosts, rewrite, unsupported};
 use crate::lock;
 use crate::server::Node;
-use crate::server::buffers::{Permit, Pool, charged};
-
-const XML_BYTES_MAX: usize = 4 << 20;
-/// `s3s` holds each piece of an `aws-chunked` body as a whole. Clients send 64 KiB to 1 MiB.
-const HELD_BYTES_MAX: usize = 17 << 20;
-/// A request may hold this much without a permit.
-const FREE_BYTES: usize = 64 << 10;
+use crate::server::buffers::charged;
 
 /// Tells a connection that it has sent a valid signature, so that newcomers no longer displace it.
 #[derive(Clone, Default)]
@@ -46,138 +45,9 @@ impl Stall {
             return poll.map(Some);
         }
         let timer = self.1.get_or_insert_with(|| Box::pin(sleep(self.0)));
-        timer.as_mut().poll(context).map(|()| None)
-    }
-}
-
-/// What has arrived of a request's body, and has not come out of `s3s` yet.
-#[derive(Clone, Default)]
-pub(super) struct Intake(Arc<Mutex<Held>>);
-
-#[derive(Default)]
-struct Held {
-    bytes: usize,
-    permit: Option<Permit>,
-    /// What the permit of the write covers.
-    credit: usize,
-    /// The body of a POST, for its checksum.
-    document: Option<Vec<Bytes>>,
-    /// `s3s` would report it as an internal error.
-    failure: Option<S3Error>,
-    has_ended: bool,
-}
-
-impl Intake {
-    /// A piece has come out, and `s3s` has dropped its framing.
-    pub(super) fn release(&self, bytes: usize) {
-        let held = &mut *lock(&self.0);
-        held.bytes = held.bytes.saturating_sub(bytes + 128);
-        if let Some(permit) = &mut held.permit {
-            drop(
-                permit.split(
-                    permit
-                        .num_permits()
-                        .saturating_sub(held.bytes.saturating_sub(FREE_BYTES)),
-                ),
-            );
-        }
-    }
-
-    pub(super) fn set_credit(&self, bytes: usize) {
-        lock(&self.0).credit = bytes;
-    }
-
-    /// The XML of a POST. `s3s` drops CDATA, and would delete `a` in place of `a<![CDATA[b]]>`.
-    pub(super) fn document<T>(request: &S3Request<T>) -> S3Result<Vec<u8>> {
-        let pieces = request
-            .extensions
-            .get()
-            .and_then(|it: &Self| lock(&it.0).document.take());
-        let document = pieces.unwrap_or_default().concat();
-        match document.windows(3).any(|it| it == b"<![") {
-            true => Err(unsupported("CDATA")),
-            false => Ok(document),
-        }
-    }
-}
-
-impl Held {
-    fn add(&mut self, data: &Bytes, pool: &Pool) -> S3Result {
-        self.bytes += data.len();
-        if self.bytes > HELD_BYTES_MAX {
-            return Err(s3_error!(
-                EntityTooLarge,
-                "a chunk of an aws-chunked body has at most 16 MiB"
-            ));
-        }
-        if let Some(document) = &mut self.document {
-            document.push(data.clone());
-            if self.bytes > XML_BYTES_MAX {
-                return Err(s3_error!(
-                    MaxMessageLengthExceeded,
-                    "a document has at most 4 MiB"
-                ));
-            }
-        }
-        // The newest frame is still in the connection's own buffer.
-        self.permit = None;
-        self.permit = Some(
-            pool.try_take(
-                self.bytes
-                    .saturating_sub(FREE_BYTES + self.credit + data.len()),
-            )?,
-        );
-        Ok(())
-    }
-}
-
-struct Bounded {
-    body: Incoming,
-    stall: Stall,
-    intake: Intake,
-    pool: Pool,
-}
-
-impl hyper::body::Body for Bounded {
-    type Data = Bytes;
-    type Error = StdError;
-
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
-        let Self {
-            body,
-            stall,
-            intake,
-            pool,
-        } = self.get_mut();
-        let polled = Pin::new(&mut *body).poll_frame(context);
-        let (polled, mut held) = (ready!(stall.watch(context, polled)), lock(&intake.0));
-        held.has_ended = body.is_end_stream() || matches!(polled, Some(None));
-        let frame = match polled {
-            Some(None) => return Poll::Ready(None),
-            Some(Some(Ok(frame))) => frame
-                .data_ref()
-                .map_or(Ok(()), |it| held.add(it, pool))
-                .map(|()| frame),
-            Some(Some(Err(error))) => Err(s3_error!(IncompleteBody, "{error}")),
-            None => Err(s3_error!(
-                RequestTimeout,
-                "the client has stopped sending the body"
-            )),
-        };
-        Poll::Ready(Some(
-            frame.map_err(|it| held.failure.insert(it).to_string().into()),
-        ))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        ready!(timer.as_mut().poll(context));
+        self.1 = None;
+        Poll::Ready(None)
     }
 }
 
@@ -195,6 +65,7 @@ impl Gate {
         builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
         builder.set_auth(api.clone());
         builder.set_access(api.clone());
+        builder.set_host(api.clone());
         builder.set_route(api);
         Self {
             node: Arc::clone(node),
@@ -203,25 +74,32 @@ impl Gate {
     }
 
     pub(crate) async fn answer(self, request: Request<Incoming>) -> Response<Body> {
-        let (intake, method, uri) = (
-            Intake::default(),
-            request.method().clone(),
-            request.uri().clone(),
-        );
-        lock(&intake.0).has_ended = request.body().is_end_stream();
-        let mut response = self
-            .call(request, &intake)
-            .await
+        let (head, body) = request.into_parts();
+        let intake = Intake::new(&self.node, &head, body);
+        let (method, uri) = (head.method.clone(), head.uri.clone());
+        let request = Request::from_parts(head, Body::http_body(intake.clone()));
+        // hyper sends no 100 for an empty body, and botocore then misreads its next response.
+        let lacks_continue = intake.has_ended() && request.headers().contains_key(EXPECT);
+        let path = hosts::path(&self.node, request.headers(), &uri);
+        let bucket = path.as_ref().ok().and_then(|it| it.get_bucket_name());
+        let mut asked = CrossOrigin::of(&request, bucket.unwrap_or_default());
+        let response = match path {
+            Err(error) => Err(error),
+            Ok(_) if method == Method::OPTIONS => cors::preflight(&self.node, asked.take()).await,
+            Ok(_) => self.call(request, &intake).await,
+        };
+        let mut response = response
             .or_else(S3Error::to_http_response)
             .unwrap_or_else(|_| {
                 let mut response = Response::default();
                 *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
                 response
             });
+        cors::expose(&self.node, asked, response.headers_mut()).await;
         if response.status() == StatusCode::OK && response.headers().contains_key(CONTENT_RANGE) {
             *response.status_mut() = StatusCode::PARTIAL_CONTENT;
         }
-        if !lock(&intake.0).has_ended {
+        if lacks_continue || !intake.has_ended() {
             response
                 .headers_mut()
                 .insert(CONNECTION, HeaderValue::from_static("close"));
@@ -237,11 +115,7 @@ impl Gate {
         response
     }
 
-    async fn call(
-        &self,
-        mut request: Request<Incoming>,
-        intake: &Intake,
-    ) -> S3Result<Response<Body>> {
+    async fn call(&self, request: Request<Body>, intake: &Intake) -> S3Result<Response<Body>> {
         let (method, pool) = (request.method().clone(), &self.node.buffers.documents);
         if method == Method::POST {
             // `s3s` would read a whole form into memory before it looks for a signature.
@@ -253,22 +127,14 @@ impl Gate {
             if request.headers().get_all(CONTENT_TYPE).iter().any(is_form) {
                 return Err(unsupported("an upload from an HTML form"));
             }
-            lock(&intake.0).document = Some(Vec::new());
         }
-        check_names(request.uri().path())?;
+        let (mut head, body) = request.into_parts();
+        rewrite::head(&Api(Arc::clone(&self.node)), &mut head).await?;
+        let mut request = Request::from_parts(head, body);
         let wants_attributes = request.headers().contains_key("x-amz-object-attributes");
         request.extensions_mut().insert(intake.clone());
-        let stall = Stall::new(self.node.options.client_timeout);
-        let request = request.map(|body| {
-            Body::http_body(Bounded {
-                body,
-                stall,
-                intake: intake.clone(),
-                pool: pool.clone(),
-            })
-        });
         let response = self.service.call(request).await;
-        lock(&intake.0).failure.take().map_or(Ok(()), Err)?;
+        intake.take_failure()?;
         let mut response = response.map_err(|error| s3_error!(InternalError, "{error:?}"))?;
         // The body of an object is a stream, and has no `bytes`.
         if text(response.headers(), "content-type") == Some("application/xml")
@@ -288,21 +154,6 @@ impl Gate {
             };
         }
         Ok(response)
-    }
-}
-
-/// `s3s` refuses these without saying why.
-fn check_names(path: &str) -> S3Result {
-    use s3s::path::{ParseS3PathError, parse_path_style};
-    match parse_path_style(&urlencoding::decode(path).unwrap_or_default()) {
-        Err(ParseS3PathError::InvalidBucketName) => Err(s3_error!(
-            InvalidBucketName,
-            "a bucket's name has 3 to 63 lower-case letters, digits, and inner hyphens or dots"
-        )),
-        Err(ParseS3PathError::KeyTooLong) => {
-            Err(s3_error!(KeyTooLongError, "a key has at most 1,024 bytes"))
-        }
-        _ => Ok(()),
     }
 }
 

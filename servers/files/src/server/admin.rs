@@ -1,20 +1,25 @@
 //! What the commands of `files` ask a server: a signed `POST /` with an [`Order`] in JSON.
 
+use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use futures::future::{join, join_all};
 use s3s::Body;
 use s3s::dto::StreamingBlob;
 use serde::{Deserialize, Serialize};
 
-use super::{Node, blocking};
+use super::io::within;
+use super::metrics::Report;
+use super::{Node, TICK, blocking};
 use crate::chunk::ServerId;
 use crate::names::{
     AccessKey, Answer, Change, Command, Condition, Found, Name, Names, PAGE_MAX, Profile, Query,
     Servers,
 };
-use crate::plan::{Census, live_copies, plan};
-use crate::wire::take;
+use crate::plan::{Census, plan};
+use crate::wire::{Request, take};
 use crate::{Error, Result};
 
 #[derive(Serialize, Deserialize)]
@@ -31,6 +36,10 @@ pub enum Order {
     Purge,
     AllowDeletion,
     Backup,
+    CancelDrain(ServerId),
+    PurgeKey(Name),
+    /// Answers with a page of the lost objects after this one.
+    Lost(Name),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -46,11 +55,21 @@ pub struct Status {
     pub chunks: Census,
     /// How many copies were ever found missing or damaged.
     pub bad_copies: u64,
-    /// Up to 1,000 objects with a chunk that has no good copy on a server that answers.
+    /// Up to 1,000 objects with a chunk that has no good copy on a server that answers. None
+    /// are listed while a running server still compares its files with restored names.
     pub unreadable: Vec<Name>,
     /// The servers that answer, and have not finished the scrub that was ordered.
     pub scrubbing: Vec<ServerId>,
     pub is_restored: bool,
+    /// The servers that may have copies which the restored names do not list yet.
+    #[serde(default)]
+    pub awaited: Vec<ServerId>,
+    /// The size of the objects in the trash. Each takes that much on three servers.
+    #[serde(default)]
+    pub trash_bytes: u64,
+    /// From the servers that have answered in time, and are not of an earlier release.
+    #[serde(default)]
+    pub reports: BTreeMap<ServerId, Report>,
 }
 
 fn json(value: &impl Serialize) -> Result<Body> {
@@ -68,7 +87,9 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
                 node.io.member()?.status(),
                 node.cluster,
             );
-            return json(&blocking(move || status(cluster, &names, &raft)).await);
+            let status = blocking(move || status(cluster, &names, &raft));
+            let (status, reports) = join(status, reports(node)).await;
+            return json(&Status { reports, ..status });
         }
         Order::Join(profile) => {
             agent.execute(Command::Join(profile)).await?;
@@ -97,9 +118,17 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
                 agent.query(Query::Trash(name, entry)).await?
             ));
         }
+        Order::Lost(after) => {
+            let names = node.io.names().await?;
+            names.view.ensure_all_counted()?;
+            let page = move || names.unreadable(&after).take(PAGE_MAX).collect::<Vec<_>>();
+            return json(&blocking(page).await);
+        }
         Order::Backup => return backup(node).await.map_err(Error::unavailable),
         Order::Key(id, key) => Change::Key(id, key),
         Order::Drain(server) => Change::Drain(server),
+        Order::CancelDrain(server) => Change::CancelDrain(server),
+        Order::PurgeKey(name) => Change::PurgeKey(name),
         Order::Scrub => Change::Scrub,
         Order::Undelete(name, entry, condition) => Change::Undelete {
             name,
@@ -121,25 +150,27 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
     json(&())
 }
 
+async fn reports(node: &Node) -> BTreeMap<ServerId, Report> {
+    let view = node.agent.view();
+    let others = view
+        .servers
+        .iter()
+        .filter(|it| *it.0 != node.agent.id && it.1.answers());
+    let asked = others.map(|(&id, _)| async move {
+        let ping = node.io.network.call(id, Request::Ping, Bytes::new());
+        let (_, data) = within(2 * TICK, ping).await.ok()?;
+        Some((id, serde_json::from_slice(&data).ok()?))
+    });
+    let others = join_all(asked).await.into_iter().flatten();
+    others.chain([(node.agent.id, Report::of(node))]).collect()
+}
+
 fn status(cluster: u64, names: &Names, raft: &raft_driver::server::Status) -> Status {
     let (view, chunks) = (&names.view, plan(names).1);
-    let is_lost = |id| {
-        names
-            .chunks
-            .get(id)
-            .is_none_or(|it| live_copies(&view.servers, it) == 0)
+    let unreadable = match chunks.by_copies[0] == 0 || view.awaited().any(|it| it.answers()) {
+        true => Vec::new(),
+        false => names.unreadable(&Name::default()).take(PAGE_MAX).collect(),
     };
-    let buckets = names.buckets.iter().filter(|_| chunks.by_copies[0] > 0);
-    let unreadable = buckets.flat_map(|(bucket, it)| {
-        let lost = it
-            .objects
-            .iter()
-            .filter(|it| it.1.content.chunks.iter().any(|it| is_lost(&it.0)));
-        lost.map(|(key, _)| Name {
-            bucket: bucket.clone(),
-            key: key.clone(),
-        })
-    });
     let scrubbing = view.servers.values().filter(|it| {
         it.answers() && (it.scrubbed < view.scrub_ordered || view.unswept.contains(&it.profile.id))
     });
@@ -159,13 +190,20 @@ fn status(cluster: u64, names: &Names, raft: &raft_driver::server::Status) -> St
         trash: names.trash.size(),
         chunks,
         bad_copies: names.bad_copies,
-        unreadable: unreadable.take(PAGE_MAX).collect(),
+        unreadable,
         scrubbing: scrubbing.map(|it| it.profile.id).collect(),
         is_restored: view.is_restored,
+        awaited: view.awaited().map(|it| it.profile.id).collect(),
+        trash_bytes: names.trash_bytes(),
+        reports: BTreeMap::new(),
     }
 }
 
 async fn backup(node: &Node) -> anyhow::Result<Body> {
+    if node.io.names().await?.cluster.is_none() {
+        // During a rolling update this is refused, and the backup is one of the old kind.
+        let _ = node.agent.change(Change::Identify(node.cluster)).await;
+    }
     let folder = tempfile::Builder::new()
         .prefix("backup-")
         .tempdir_in(&node.options.dir)?;
