@@ -17,6 +17,10 @@
 //! [`Error::StartReused`] before it encrypts anything for that peer. If no peer can tell it, the
 //! random parts of its [`Start`] keep the nonces apart.
 //!
+//! A replaced board leaves numbers behind that say nothing about its successor. A node that
+//! [names its incarnation](Sessions::set_incarnation) therefore challenges a peer that names a much
+//! higher number, and believes only the answer, which says whose number the peer remembers.
+//!
 //! [`Sessions`] is the sans-IO core, and [`Sealed`] runs it over a [`Link`]. The cipher is
 //! XChaCha20-Poly1305. `WIRE.md` has the format and the rules.
 
@@ -90,6 +94,18 @@ impl<L: Link, const PEERS: usize, const BYTES: usize> Sealed<L, PEERS, BYTES> {
         self.reports_unauthentic = true;
     }
 
+    /// As [`Sessions::set_incarnation`]. [`receive`](Link::receive) then returns
+    /// [`Error::NotConnected`] once when this node turns out to be
+    /// [outnumbered](Sessions::outnumbered), to wake a caller that has no timer running.
+    pub fn set_incarnation(&mut self, incarnation: u32) {
+        self.sessions.set_incarnation(incarnation);
+    }
+
+    /// As [`Sessions::note_incarnation`], for the message that was just received.
+    pub fn note_incarnation(&mut self, peer: NodeId, incarnation: u32) {
+        self.sessions.note_incarnation(peer, incarnation);
+    }
+
     /// The sessions, for their state and counters.
     pub fn sessions(&self) -> &Sessions<PEERS> {
         &self.sessions
@@ -145,11 +161,15 @@ impl<L: Link, const PEERS: usize, const BYTES: usize> Link for Sealed<L, PEERS, 
             // There is no `await` from here to the return, so cancellation loses no message.
             let frame = self.frame.get_mut(..len).unwrap_or_default();
             let unauthentic = self.sessions.counters().unauthentic;
+            let was_outnumbered = self.sessions.is_outnumbered;
             if let Some(message) = self.sessions.open(from, frame).map_err(Error::widen)? {
                 return Ok((from, deliver(message, buffer)?));
             }
             if self.reports_unauthentic && self.sessions.counters().unauthentic != unauthentic {
                 return Err(Error::Unauthentic { from });
+            }
+            if self.sessions.is_outnumbered != was_outnumbered {
+                return Err(Error::NotConnected);
             }
         }
     }

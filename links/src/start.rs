@@ -15,6 +15,9 @@ pub use directory::next;
 
 /// Half of the numbers that a frame can hold, so that as many remain for messages.
 const FIRST_MESSAGES: u64 = 1 << 39;
+/// A start that has to pass another board's number leaves at least this gap, so that neither takes
+/// the other's numbers for its own.
+const GAP: u32 = 1 << 16;
 
 /// One start of a sealed link. It is not `Clone`, because it must be used only once.
 #[derive(PartialEq, Eq, Debug)]
@@ -38,7 +41,7 @@ impl Start {
         let random = u32::from_le_bytes([a, b, c, d]);
         let skipped = match start_min > NonZeroU32::MIN && start_min >= following {
             // Another peer may remember a slightly later start than the one that has objected.
-            true => random >> 16,
+            true => GAP + (random >> 16),
             false if stored == 0 => random >> 2,
             false => 0,
         };

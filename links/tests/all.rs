@@ -4,6 +4,7 @@ mod can;
 mod congestion;
 mod executor;
 mod fragments;
+mod incarnations;
 mod lora;
 mod sealed;
 mod serial;

@@ -22,7 +22,7 @@ pub(crate) fn fixed_start(start: u32) -> Start {
 }
 
 /// A node with room for one peer.
-pub(crate) struct Node(u64, pub(crate) Sessions<1>);
+pub(crate) struct Node(pub(crate) u64, pub(crate) Sessions<1>);
 
 impl Node {
     pub(crate) fn new(node: u64, start: u32) -> Self {
@@ -43,7 +43,7 @@ impl Node {
         Ok(self.1.open(id(from), &mut frame)?.map(<[u8]>::to_vec))
     }
 
-    fn handshake(&mut self) -> Option<Vec<u8>> {
+    pub(crate) fn handshake(&mut self) -> Option<Vec<u8>> {
         let (to, frame) = self.1.poll_handshake()?;
         self.1.handle_handshake_sent(to);
         Some(frame.to_vec())

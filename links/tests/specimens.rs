@@ -6,7 +6,7 @@ use node_io::testing::SimulatedDirectory;
 
 use crate::sealed::{Node, connect, number};
 
-fn frames(text: &str) -> Vec<Vec<u8>> {
+pub(crate) fn frames(text: &str) -> Vec<Vec<u8>> {
     let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).unwrap(), 16).unwrap();
     let frame = |line: &str| line.as_bytes().chunks(2).map(byte).collect();
     text.lines().map(frame).collect()

@@ -28,6 +28,9 @@ pub(super) enum Kind {
     Hello = 0x11,
     /// A handshake frame that is never answered.
     Welcome = 0x12,
+    /// Answers a challenge. `from_start` and `to_start` are an incarnation of the receiver and its
+    /// latest start, and `number` is the challenge.
+    Objection = 0x13,
 }
 
 /// The ids of the sender and the receiver.
@@ -42,7 +45,8 @@ pub(super) struct Trailer {
     pub(super) from_start: u32,
     /// Zero while the sender has not heard from the receiver.
     pub(super) to_start: u32,
-    /// Of data, its number. Of a handshake, one more than the highest number that was accepted.
+    /// Of data, its number. Of a handshake, one more than the highest number that was accepted, or
+    /// a challenge if `to_start` is zero.
     pub(super) number: u64,
     pub(super) kind: Kind,
 }
@@ -57,7 +61,7 @@ impl Trailer {
 
     fn decode(bytes: &[u8; TRAILER_BYTES]) -> Option<Self> {
         let [a, b, c, d, e, f, g, h, i, j, k, l, m, kind] = *bytes;
-        let mut kinds = [Kind::Data, Kind::Hello, Kind::Welcome].into_iter();
+        let mut kinds = [Kind::Data, Kind::Hello, Kind::Welcome, Kind::Objection].into_iter();
         Some(Self {
             from_start: u32::from_le_bytes([a, b, c, d]),
             to_start: u32::from_le_bytes([e, f, g, h]),

@@ -1,6 +1,6 @@
 //! The state machine of a sealed link.
 
-use core::num::NonZeroU32;
+use core::num::{NonZeroU32, NonZeroU64};
 
 use quorum::NodeId;
 
@@ -9,6 +9,10 @@ use super::window::Window;
 use crate::Error;
 use crate::link::copy;
 use crate::start::Start;
+
+/// A start number at most this far above a node's own is taken for one of its own later starts,
+/// whichever frame names it. The random number of another board is that near once in 2²⁰.
+const NEAR: u32 = 1 << 10;
 
 /// What [`Sessions`] has refused. The counts saturate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -20,7 +24,7 @@ pub struct Counters {
     pub unauthentic: u32,
     /// Messages that were delivered before, or overtaken by 64 or more.
     pub replayed: u32,
-    /// Frames from an earlier start of the peer, and messages for an earlier start of this node.
+    /// Frames from an earlier start of the peer, and messages for another start of this node.
     pub stale: u32,
     /// Handshake frames that the link below did not take.
     pub handshakes_failed: u32,
@@ -42,6 +46,11 @@ pub struct Sessions<const PEERS: usize> {
     peers: [Option<Peer>; PEERS],
     /// Set once a peer has proved that `start` was used before.
     start_min: Option<NonZeroU32>,
+    incarnation: Option<u32>,
+    /// The highest start number of this id that a frame has named, which may be a recorded one.
+    start_named: u32,
+    /// A peer has confirmed that it remembers a higher start number, and not of `incarnation`.
+    pub(super) is_outnumbered: bool,
     counters: Counters,
 }
 
@@ -61,6 +70,15 @@ struct Peer {
     /// It is never forgotten, because then `sent` could repeat or `window` accept a replay.
     is_pinned: bool,
     is_handshake_due: bool,
+    /// The incarnation that the caller has last noted for it, and its start then; or zeros.
+    noted: (u32, u32),
+    /// Its challenge, which the next handshake frame answers with an objection.
+    challenge: Option<NonZeroU64>,
+    /// The next handshake frame is this node's challenge.
+    is_challenge_due: bool,
+    /// It was challenged since the last message for it. A peer of 14c6d6c0 answers a challenge with
+    /// a handshake frame, which must not cause the next challenge.
+    was_challenged: bool,
 }
 
 impl<const PEERS: usize> Sessions<PEERS> {
@@ -80,8 +98,39 @@ impl<const PEERS: usize> Sessions<PEERS> {
             first: start.first_message,
             peers: [None; PEERS],
             start_min: None,
+            incarnation: None,
+            start_named: 0,
+            is_outnumbered: false,
             counters: Counters::default(),
         })
+    }
+
+    /// Names this node's incarnation: a number that its storage keeps, and that a replacement with
+    /// the same id does not share.
+    ///
+    /// Without one, every frame that names a higher start number of this id causes
+    /// [`Error::StartReused`], even a recorded frame for another board. With one, that error means
+    /// that this incarnation has had a later start, so its storage is an older copy. Another
+    /// board's number shows in [`outnumbered`](Self::outnumbered) instead.
+    pub fn set_incarnation(&mut self, incarnation: u32) {
+        self.incarnation = Some(incarnation);
+    }
+
+    /// Notes that the message which was just opened came from this incarnation of `peer`, so that
+    /// an older copy of its storage can be told.
+    pub fn note_incarnation(&mut self, peer: NodeId, incarnation: u32) {
+        let mut peers = self.peers.iter_mut().flatten();
+        if let Some(peer) = peers.find(|it| u64::from(it.id) == peer.value()) {
+            peer.noted = (incarnation, peer.start);
+        }
+    }
+
+    /// The `start_min` for [`Start::next`], if a peer does not hear this node because it remembers
+    /// another board's higher start number. Keep sending for a few round trips before you make the
+    /// new link, because another peer may yet prove an older copy.
+    pub fn outnumbered(&self) -> Option<NonZeroU32> {
+        let is_outnumbered = self.is_outnumbered && self.start_min.is_none();
+        is_outnumbered.then_some(NonZeroU32::MIN.saturating_add(self.start_named))
     }
 
     /// Starts a handshake with `peer`, unless one is complete.
@@ -115,6 +164,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
         let frame = frame.get_mut(..message.len().saturating_add(OVERHEAD_BYTES));
         let frame = frame.ok_or(too_long)?;
         let peer = entry(&mut self.peers, short_id(to)?)?;
+        peer.was_challenged = false;
         if !peer.is_connected {
             peer.is_handshake_due = true;
             return Err(Error::NotConnected);
@@ -160,8 +210,8 @@ impl<const PEERS: usize> Sessions<PEERS> {
 
     /// Acts on an authentic trailer. Returns whether its message is to be delivered.
     fn accept(&mut self, from: u32, trailer: &Trailer) -> Result<bool, Error> {
-        if trailer.to_start > self.start.get() {
-            return Err(self.stop(trailer.to_start));
+        if trailer.kind == Kind::Objection || trailer.to_start > self.start.get() {
+            return self.dispute(from, trailer).map(|()| false);
         }
         let is_for_this_start = trailer.to_start == self.start.get();
         let peer = entry(&mut self.peers, from)?;
@@ -194,8 +244,38 @@ impl<const PEERS: usize> Sessions<PEERS> {
         peer.is_pinned |= is_current;
         if !is_from_latest_start {
             count(&mut self.counters.stale);
+            peer.challenge = NonZeroU64::new(trailer.number).filter(|_| trailer.to_start == 0);
         }
         Ok(false)
+    }
+
+    /// Acts on an objection, or on a frame that names a higher start number of this id. Such a
+    /// frame may be a recorded one, or meant for another board, so its sender is challenged.
+    fn dispute(&mut self, from: u32, trailer: &Trailer) -> Result<(), Error> {
+        let ahead = trailer.to_start.saturating_sub(self.start.get());
+        if trailer.kind != Kind::Objection {
+            if self.incarnation.is_none() || ahead <= NEAR {
+                return Err(self.stop(trailer.to_start));
+            }
+            self.start_named = self.start_named.max(trailer.to_start);
+            let peer = entry(&mut self.peers, from)?;
+            peer.is_challenge_due |= !peer.was_challenged || trailer.kind == Kind::Data;
+            peer.is_handshake_due |= peer.is_challenge_due;
+            peer.was_challenged = true;
+        } else if trailer.number == self.challenge() && self.start_named > 0 {
+            if ahead > 0 && self.incarnation == Some(trailer.from_start) {
+                return Err(self.stop(trailer.to_start));
+            }
+            self.is_outnumbered = true;
+            return Ok(());
+        }
+        count(&mut self.counters.stale);
+        Ok(())
+    }
+
+    /// It is random for each start and not zero, so only a fresh objection can repeat it.
+    fn challenge(&self) -> u64 {
+        self.first + 1
     }
 
     /// The next handshake frame and its receiver. It stays due until it is reported as
@@ -203,15 +283,18 @@ impl<const PEERS: usize> Sessions<PEERS> {
     pub fn poll_handshake(&self) -> Option<(NodeId, [u8; OVERHEAD_BYTES])> {
         self.check_running().ok()?;
         let peer = self.peers.iter().flatten().find(|it| it.is_handshake_due)?;
+        let (starts, next) = ((self.start.get(), peer.start), peer.window.next());
+        let (kind, (from_start, to_start), number) = match peer.challenge {
+            Some(challenge) => (Kind::Objection, peer.noted, challenge.get()),
+            None if peer.is_challenge_due => (Kind::Hello, (starts.0, 0), self.challenge()),
+            None if peer.is_connected => (Kind::Welcome, starts, next),
+            None => (Kind::Hello, starts, next),
+        };
         let trailer = Trailer {
-            from_start: self.start.get(),
-            to_start: peer.start,
-            number: peer.window.next(),
-            kind: if peer.is_connected {
-                Kind::Welcome
-            } else {
-                Kind::Hello
-            },
+            from_start,
+            to_start,
+            number,
+            kind,
         };
         let (from, to) = (self.id, peer.id);
         let mut frame = [0; OVERHEAD_BYTES];
@@ -221,8 +304,10 @@ impl<const PEERS: usize> Sessions<PEERS> {
 
     /// The handshake frame for `to` was sent.
     pub fn handle_handshake_sent(&mut self, to: NodeId) {
-        for peer in self.peers.iter_mut().flatten() {
-            peer.is_handshake_due &= u64::from(peer.id) != to.value();
+        let mut peers = self.peers.iter_mut().flatten();
+        if let Some(peer) = peers.find(|it| u64::from(it.id) == to.value()) {
+            (peer.is_handshake_due, peer.is_challenge_due) = (false, false);
+            peer.challenge = None;
         }
     }
 
@@ -270,6 +355,10 @@ fn entry(peers: &mut [Option<Peer>], id: u32) -> Result<&mut Peer, Error> {
         is_connected: false,
         is_pinned: false,
         is_handshake_due: false,
+        noted: (0, 0),
+        challenge: None,
+        is_challenge_due: false,
+        was_challenged: false,
     }))
 }
 

@@ -1,0 +1,102 @@
+//! Start numbers of several boards with one id. Node 1 is the board, and node 2 its peer.
+
+use links::Error;
+use links::sealed::{Sessions, Start};
+
+use crate::executor::id;
+use crate::sealed::{KEY, Node, connect, number};
+use crate::specimens::frames;
+
+const OLD: u32 = 70;
+const NEW: u32 = 71;
+const HIGH: u32 = 900_000;
+
+fn board(incarnation: u32, start: u32, entropy: u64) -> Node {
+    let sessions = Sessions::new(id(1), &KEY, Start::new(number(start), entropy));
+    let mut board = Node(1, sessions.unwrap());
+    board.1.set_incarnation(incarnation);
+    board
+}
+
+/// A peer that has had a message from this incarnation at the start `HIGH`.
+fn peer_of(incarnation: u32) -> Node {
+    let (mut board, mut peer) = (board(incarnation, HIGH, 5), Node::new(2, 258));
+    connect(&mut board, &mut peer).unwrap();
+    let message = peer.open(1, &board.seal(2, b"vote").unwrap());
+    assert_eq!(message, Ok(Some(b"vote".to_vec())));
+    peer.1.note_incarnation(id(1), incarnation);
+    peer
+}
+
+#[test]
+fn start_number_of_another_incarnation_stopped_the_link() {
+    let (mut new, mut peer) = (board(NEW, 3, 41), peer_of(OLD));
+    let handshake = connect(&mut new, &mut peer).unwrap();
+    let fixture = frames(include_str!("specimens/objection-1.hex"));
+    assert_eq!(handshake, fixture);
+    let start_min = new.1.outnumbered().unwrap();
+    assert_eq!(start_min.get(), HIGH + 1);
+
+    let start = Start::next(3, start_min, 9).unwrap().number().get();
+    let mut new = board(NEW, start, 42);
+    connect(&mut new, &mut peer).unwrap();
+    assert!(peer.open(1, &new.seal(2, b"x").unwrap()).unwrap().is_some());
+}
+
+#[test]
+fn start_that_passes_another_board_is_never_taken_for_a_later_start_of_that_board() {
+    for entropy in 0..300 {
+        let start = Start::next(3, number(HIGH + 1), entropy).unwrap().number();
+        let mut peer = Node::new(2, 1);
+        connect(&mut board(NEW, start.get(), 0), &mut peer).unwrap();
+        assert!(connect(&mut board(OLD, HIGH, 0), &mut peer).is_ok());
+    }
+}
+
+#[test]
+fn recorded_frames_for_another_board_stopped_the_link() {
+    let mut earlier_peer = peer_of(OLD);
+    let mut recorded = connect(&mut board(NEW, 3, 41), &mut earlier_peer).unwrap();
+    recorded.push(earlier_peer.seal(1, b"heartbeat").unwrap());
+    let (mut new, mut peer) = (board(NEW, 4, 42), Node::new(2, 259));
+    connect(&mut new, &mut peer).unwrap();
+    for at in [1, 3, 4].repeat(3) {
+        assert_eq!(new.open(2, &recorded[at]), Ok(None));
+        connect(&mut new, &mut peer).unwrap();
+        assert_eq!(new.1.outnumbered(), None);
+        assert!(peer.open(1, &new.seal(2, b"x").unwrap()).unwrap().is_some());
+    }
+    assert_eq!(new.1.counters().stale, 9);
+}
+
+#[test]
+fn older_copy_of_an_incarnation_stops_however_old_it_is() {
+    for start in [1, HIGH - 1025, HIGH - 1024, HIGH - 1, HIGH] {
+        let mut copy = board(OLD, start, 41);
+        let start_min = number(HIGH + 1);
+        let stop = connect(&mut copy, &mut peer_of(OLD));
+        assert_eq!(stop, Err(Error::StartReused { start_min }));
+        assert_eq!(copy.1.outnumbered(), None);
+    }
+}
+
+/// The frames of `sealed-1.hex` are those of 14c6d6c0, which knows no objections.
+#[test]
+fn released_peer_stops_a_recent_copy_and_is_challenged_once_for_each_message() {
+    // It is from node 1, and names the start 258 of node 2.
+    let welcome = &frames(include_str!("specimens/sealed-1.hex"))[2];
+    let mut copy = Node::new(2, 257);
+    copy.1.set_incarnation(OLD);
+    let start_min = number(259);
+    assert_eq!(copy.open(1, welcome), Err(Error::StartReused { start_min }));
+
+    // It answers a hello and a challenge with the same frame.
+    let welcome = &frames(include_str!("specimens/objection-1.hex"))[1];
+    let mut new = board(NEW, 3, 41);
+    for _ in 0..3 {
+        assert_eq!(new.seal(2, b"x"), Err(Error::NotConnected));
+        let answered = std::iter::from_fn(|| new.handshake().map(|_| new.open(2, welcome)));
+        assert_eq!(answered.take(9).collect::<Vec<_>>(), [Ok(None), Ok(None)]);
+    }
+    assert_eq!(new.1.outnumbered(), None);
+}
