@@ -6,6 +6,7 @@ mod faults;
 mod hardware;
 mod membership;
 mod radio;
+mod replacement;
 mod reports;
 mod sim;
 mod starts;

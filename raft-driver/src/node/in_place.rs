@@ -3,6 +3,7 @@
 
 use clocks::{Instant, Latest};
 use quorum::NodeId;
+use raft_core::error::ChangeError;
 use raft_core::{ConfigBuilder, Raft, Ready, Recovered, Snapshot};
 
 use super::serve::Frames;
@@ -26,6 +27,7 @@ where
         slot.insert(Node {
             machine: Machine::Blank(None, Blanks::new()),
             admission: Admission::without_seeds(NodeId::new(0), 0),
+            admitted: None,
             disk,
             state,
             writing: None,
@@ -52,7 +54,8 @@ where
         now: Instant,
     ) -> Result<(), Failure<D::Error>> {
         let timeout = settings.election_timeout_min();
-        let config = complete(settings, frame_bytes).build();
+        // All boards have the same `MEMBERS` and `FRAME`, so a dead one keeps no newcomer out.
+        let config = complete(settings.members_alike(), frame_bytes).build();
         let config = config.map_err(Failure::Config)?;
         let id = config.id();
         if is_blank {
@@ -93,6 +96,11 @@ where
     /// Whether this incarnation still asks to be admitted, or for its vote.
     pub(crate) fn is_joining(&self) -> bool {
         self.admission.deadline(self.raft()).is_some()
+    }
+
+    /// Takes the newcomer that has asked this leader last, and the result.
+    pub(crate) const fn poll_admission(&mut self) -> Option<(NodeId, Result<(), ChangeError>)> {
+        self.admitted.take()
     }
 
     /// Gives out the next frame of the Raft node, if one is due.

@@ -48,7 +48,11 @@ where
         {
             let level = LogIndex::new(raft.last().index.value().saturating_sub(LAG_MAX));
             // What is refused now is tried again, because the newcomer asks again.
-            let _ = admit::<_, N>(raft, now, newcomer, self.admission.founders(), level);
+            let result = admit::<_, N>(raft, now, newcomer, self.admission.founders(), level);
+            #[cfg(feature = "runner")]
+            self.admitted.replace((newcomer.node, result));
+            #[cfg(not(feature = "runner"))]
+            let _ = result;
         }
         Ok(())
     }

@@ -4,6 +4,7 @@ use core::fmt;
 
 use quorum::NodeId;
 use raft_core::LogIndex;
+use raft_core::error::ChangeError;
 
 use crate::{Failure, Notice};
 
@@ -67,7 +68,7 @@ pub enum Error<D, L> {
     /// [`forget`](super::Runner::forget) is called.
     RolledBack,
     /// The link has failed for good, or does not fit the settings. [`links::Error::StartReused`] means
-    /// that two nodes have this id. Either of them may be the one that stops.
+    /// that two running nodes have this id. Either of them may be the one that stops.
     Link(links::Error<L>),
     /// The node has stopped or did not start.
     Node(Failure<()>),
@@ -194,6 +195,14 @@ pub enum Event {
         /// The seed.
         seed: NodeId,
     },
+    /// This node leads, and cannot add a newcomer or give it a vote. It is reported after 4 election
+    /// timeouts, and then at most once in 20. The newcomer keeps asking.
+    AdmissionRefused {
+        /// The newcomer.
+        node: NodeId,
+        /// If there are too many members, remove a dead one or raise `MEMBERS` on all nodes.
+        reason: ChangeError,
+    },
 }
 
 impl fmt::Display for Event {
@@ -222,6 +231,9 @@ impl fmt::Display for Event {
                 "waiting for seed {}; the first start needs every seed, with the same key",
                 seed.value()
             ),
+            Self::AdmissionRefused { node, reason } => {
+                write!(f, "node {} cannot join: {reason}", node.value())
+            }
         }
     }
 }

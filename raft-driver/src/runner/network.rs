@@ -18,7 +18,13 @@ use super::reports::Reports;
 use super::staging::Staging;
 use super::state::{Lent, is_too_large};
 use super::{CallError, Error, Event, Handle, Settings, StateMachine, membership, superseded};
+use crate::node::earlier;
 use crate::{Failure, Outcome, Output, Place, Why};
+
+/// In election timeouts: how long an outnumbered node waits before it takes a higher start number.
+/// Meanwhile a peer can prove that its storage is an older copy, or tell the other board that it was
+/// superseded.
+const OUTNUMBERED_WAIT: u64 = 4;
 
 type Caller<'a, S> = Client<'a, <S as StateMachine>::Answer>;
 
@@ -186,29 +192,51 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         Ok(())
     }
 
-    /// Tells the sender of a message if it was superseded, and returns whether this node was.
+    /// Tells the link which incarnation has sent a message, and the sender if it was superseded.
+    /// Returns whether this node was.
     #[inline(never)]
-    fn compare_incarnations(&mut self, message: (NodeId, &[u8])) -> bool {
+    fn compare_incarnations<L: Link>(
+        &mut self,
+        link: &mut Sealed<L, MEMBERS, FRAME>,
+        message: (NodeId, &[u8]),
+    ) -> bool {
         self.node.raft().is_some_and(|raft| {
-            superseded::answer(raft, message, &mut self.outbox);
+            if let Some(sender) = superseded::answer(raft, message, &mut self.outbox) {
+                link.note_incarnation(message.0, sender.value());
+            }
             superseded::is_proved(raft, message.1) && !self.node.is_joining()
         })
     }
 
-    /// Returns only when the node or the link has failed.
+    /// Returns only when the node or the link has failed, or the link needs a higher start number.
     pub(super) async fn run<D, L: Link>(
         &mut self,
         link: &mut Sealed<L, MEMBERS, FRAME>,
         settings: &Settings<'_>,
         inbox: &mut [u8],
+        was_blank: bool,
     ) -> Result<Infallible, Error<D, L::DriverError>> {
         let shared = self.handle.shared;
         let timeout = settings.raft.election_timeout_min();
         let mut reports = Reports::new(shared, timeout, self.timer.now());
-        let mut has_receive_failed = false;
+        let (mut has_receive_failed, mut restart_at) = (false, None);
         loop {
             if let Some(index) = shared.skipped() {
                 return Err(Error::UnreadableCommand { index });
+            }
+            // A new board cannot be an older copy, so until it votes it passes any higher number at
+            // once. That also works with peers of 14c6d6c0, which answer no challenge.
+            if let Some(raft) = self.node.raft()
+                && (!was_blank || shared.is_voter.get())
+            {
+                link.set_incarnation(raft.identity().incarnation.value());
+            }
+            if let Some(start_min) = link.sessions().outnumbered() {
+                let now = self.timer.now();
+                let end = now.saturating_add(timeout.saturating_mul(OUTNUMBERED_WAIT));
+                if now >= *restart_at.get_or_insert(end) {
+                    return Err(Error::Link(links::Error::StartReused { start_min }));
+                }
             }
             let is_busy = self.outbox.len > 0;
             for (to, message) in self.outbox.drain() {
@@ -216,10 +244,9 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                     (reports.tolerate(error, self.timer.now())).map_err(Error::Link)?;
                 }
             }
-            let deadline = match (self.node.poll_timeout(), self.retry_at) {
-                _ if is_busy => Some(Instant::ZERO),
-                (Some(one), Some(other)) => Some(one.min(other)),
-                (one, other) => one.or(other),
+            let deadline = match is_busy {
+                true => Some(Instant::ZERO),
+                false => earlier(self.node.poll_timeout(), earlier(self.retry_at, restart_at)),
             };
             let received = self.wait(link.receive(inbox), deadline).await;
             let now = self.timer.now();
@@ -236,10 +263,13 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 }
                 None => None,
             };
-            if message.is_some_and(|message| self.compare_incarnations(message)) {
+            if message.is_some_and(|message| self.compare_incarnations(link, message)) {
                 return Err(Error::Superseded);
             }
             self.turn(message)?;
+            if let Some((node, result)) = self.node.poll_admission() {
+                reports.note_admission(node, result, now);
+            }
             if self.node.raft().is_none() {
                 let is_heard = |seed| seed == settings.node || link.sessions().is_connected(seed);
                 reports.wait_for(

@@ -1,15 +1,16 @@
-//! Turns the troubles of the link into events, at a limited rate.
+//! Turns the troubles of the link and of admission into events, at a limited rate.
 
 use core::mem::{Discriminant, discriminant};
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
+use raft_core::error::ChangeError;
 
 use super::calls::Shared;
 use super::{Event, StateMachine};
 
-/// In election timeouts: the pause between two events of a kind, and the wait for the seeds before
-/// the first.
+/// In election timeouts: the pause between two events of a kind, and the wait for the seeds or
+/// for an admission before the first.
 const PAUSE: u64 = 20;
 const GRACE: u64 = 4;
 
@@ -20,6 +21,7 @@ pub(super) struct Reports<'a, S> {
     /// From when on the next event of each kind may be reported.
     unauthentic_from: Instant,
     waiting_from: Instant,
+    refused: Option<(NodeId, Instant)>,
 }
 
 impl<'a, S: StateMachine> Reports<'a, S> {
@@ -30,6 +32,7 @@ impl<'a, S: StateMachine> Reports<'a, S> {
             link_error: None,
             unauthentic_from: Instant::ZERO,
             waiting_from: now.saturating_add(election_timeout.saturating_mul(GRACE)),
+            refused: None,
         }
     }
 
@@ -55,6 +58,25 @@ impl<'a, S: StateMachine> Reports<'a, S> {
             self.shared.report(Event::Link(error));
         }
         Ok(())
+    }
+
+    /// Reports a refusal that lasts. Every newcomer has to wait for the change before its own.
+    #[inline(never)]
+    pub(super) fn note_admission(
+        &mut self,
+        node: NodeId,
+        result: Result<(), ChangeError>,
+        now: Instant,
+    ) {
+        let Err(reason) = result else {
+            self.refused.take_if(|it| it.0 == node);
+            return;
+        };
+        let first = now.saturating_add(self.pause.saturating_div(PAUSE / GRACE));
+        if now >= self.refused.get_or_insert((node, first)).1 {
+            self.refused = Some((node, now.saturating_add(self.pause)));
+            self.shared.report(Event::AdmissionRefused { node, reason });
+        }
     }
 
     /// The node knows no group yet, and has not heard these seeds.

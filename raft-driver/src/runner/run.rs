@@ -24,6 +24,8 @@ use crate::{Failure, Stored};
 
 /// What the tag and a journal add to a record at most, or the whole record of the start number.
 const OVERHEAD_BYTES_MAX: usize = 128;
+/// In election timeouts. Two running boards with one id end each other's starts sooner.
+const STABLE_START: u64 = 20;
 
 /// Runs a node. [`new`](super::new) makes it.
 pub struct Runner<
@@ -78,12 +80,20 @@ where
         shared.has_failed.set(false);
         let (mut was_blank, mut restarts) = (false, 0);
         loop {
+            let timeout = self.settings.raft.election_timeout_min();
+            let stable_at = (self.timer.now()).saturating_add(timeout.saturating_mul(STABLE_START));
             let Err(error) = self.start(&mut was_blank).await;
+            if self.timer.now() >= stable_at {
+                restarts = 0;
+            }
+            let is_older_copy = !was_blank && !self.starts.is_outnumbered;
             match error {
                 // After an erase, each peer may remember another number.
-                Error::Link(links::Error::StartReused { start_min }) if restarts < MEMBERS => {
+                Error::Link(links::Error::StartReused { start_min })
+                    if is_older_copy || restarts < MEMBERS =>
+                {
                     (self.starts.start_min, restarts) = (start_min, restarts + 1);
-                    self.starts.is_rolled_back = !was_blank;
+                    self.starts.is_rolled_back = is_older_copy;
                 }
                 Error::Node(Failure::Amnesia) => self.starts.is_rolled_back = true,
                 _ => {
@@ -223,9 +233,10 @@ where
             }
             let mut sealed = None;
             let link = seal::<_, MEMBERS, FRAME>(&mut sealed, &mut self.link, settings, start);
-            network
-                .run(link.map_err(Error::Link)?, settings, &mut buffers.inbox)
-                .await
+            let (link, inbox) = (link.map_err(Error::Link)?, &mut buffers.inbox);
+            let result = network.run(link, settings, inbox, *was_blank).await;
+            self.starts.is_outnumbered = link.sessions().outnumbered().is_some();
+            result
         });
         // Only `serving` stages writes, so `storing` needs no waker while it is idle.
         poll_fn(|context| match serving.as_mut().poll(context) {

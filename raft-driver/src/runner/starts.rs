@@ -46,6 +46,8 @@ pub(super) struct Starts {
     entropy: u64,
     /// From the last peer that has objected.
     pub(super) start_min: NonZeroU32,
+    /// That peer remembers another board with this id, which says nothing about this storage.
+    pub(super) is_outnumbered: bool,
     /// A peer has proved it, and the mark may not be stored yet.
     pub(super) is_rolled_back: bool,
 }
@@ -55,6 +57,7 @@ impl Starts {
         Self {
             entropy: fnv1a(Some(entropy), &node.value().to_le_bytes()),
             start_min: NonZeroU32::MIN,
+            is_outnumbered: false,
             is_rolled_back: false,
         }
     }

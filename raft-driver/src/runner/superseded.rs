@@ -20,21 +20,23 @@ use super::network::Outbox;
 
 const SUPERSEDED: u8 = 10;
 
-/// Answers a message if it is a frame of an incarnation that is not the member with its id.
+/// Answers a message if it is a frame of an incarnation that is not the member with its id. Returns
+/// the incarnation that has sent it.
 #[inline(never)]
 pub(super) fn answer<const MEMBERS: usize>(
     raft: &Raft<'_, MEMBERS>,
     (from, message): (NodeId, &[u8]),
     outbox: &mut Outbox<'_>,
-) {
+) -> Option<Incarnation> {
+    let frame = wire::decode(message).ok()?;
     if let Some(member) = incarnation(raft, from)
-        && let Ok(frame) = wire::decode(message)
         && frame.incarnation != member
         && frame.group == raft.group()
         && raft.configuration_index() <= raft.commit()
     {
         let _ = outbox.push(from, &encode(raft.group(), member, raft.commit()));
     }
+    Some(frame.incarnation)
 }
 
 /// Whether a message proves that this incarnation, which has joined, was replaced since.

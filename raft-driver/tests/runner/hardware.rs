@@ -20,7 +20,7 @@ pub(super) fn id(board: usize) -> NodeId {
 /// The sender, the time, the bytes and the receiver of a frame.
 type Sent = (usize, u64, Vec<u8>, NodeId);
 
-/// The network and the clock, in microseconds. The fourth board is a spare.
+/// The network and the clock, in microseconds. The last two boards are spares.
 #[derive(Default)]
 pub(super) struct Ether {
     pub(super) now: Cell<u64>,
@@ -33,7 +33,7 @@ pub(super) struct Ether {
     pub(super) random: Cell<u64>,
     pub(super) alarms: RefCell<BTreeMap<(u64, usize), Waker>>,
     alarms_made: Cell<usize>,
-    pub(super) ports: [RefCell<Port>; 4],
+    pub(super) ports: [RefCell<Port>; 5],
 }
 
 #[derive(Default)]
@@ -53,6 +53,13 @@ impl Drop for Alarm<'_> {
 }
 
 impl Ether {
+    /// Gives a frame of a board to the board with this id.
+    pub(super) fn deliver(&self, (board, to): (usize, NodeId), frame: &[u8], key: (u64, usize)) {
+        let mut port = self.ports[to.value() as usize - 1].borrow_mut();
+        port.frames.insert(key, (id(board), frame.to_vec()));
+        port.waker.take().into_iter().for_each(Waker::wake);
+    }
+
     pub(super) fn random(&self, bound: u64) -> u64 {
         let next = self.random.get().wrapping_mul(6_364_136_223_846_793_005);
         self.random
@@ -106,12 +113,10 @@ impl Link for Hardware {
         let number = ether.sent.borrow().len();
         (ether.sent.borrow_mut()).push((*board, ether.now.get(), message.to_vec(), to));
         ether.sleep(200).await;
-        let mut port = ether.ports[to.value() as usize - 1].borrow_mut();
-        if port.is_on && ether.random(100) >= ether.loss_percent.get() {
+        let is_on = ether.ports[to.value() as usize - 1].borrow().is_on;
+        if is_on && ether.random(100) >= ether.loss_percent.get() {
             let at = ether.now.get() + ether.delay.get() + ether.random(2000);
-            port.frames
-                .insert((at, number), (id(*board), message.to_vec()));
-            port.waker.take().into_iter().for_each(Waker::wake);
+            ether.deliver((*board, to), message, (at, number));
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use super::sim::{RANGE, SEEDS, Sim, Small};
 use super::states::Old;
 
 /// The events of a node in the next 25 s, which is time for three of each kind.
-fn events(sim: &mut Sim, board: usize, node: Handle<'static, Old>) -> Vec<Event> {
+pub(super) fn events(sim: &mut Sim, board: usize, node: Handle<'static, Old>) -> Vec<Event> {
     let events = Rc::new(RefCell::new(Vec::new()));
     let seen = events.clone();
     sim.spawn(board, async move {

@@ -41,12 +41,12 @@ struct Task {
 
 pub(super) struct Sim {
     pub(super) ether: Rc<Ether>,
-    pub(super) chips: [Memory; 4],
+    pub(super) chips: [Memory; 5],
     pub(super) seeds: &'static [NodeId],
     pub(super) election_timeout: Duration,
     pub(super) quiet_after: Option<Duration>,
     /// Why each board's last `run` has returned.
-    pub(super) stops: [Rc<RefCell<Option<Stop>>>; 4],
+    pub(super) stops: [Rc<RefCell<Option<Stop>>>; 5],
     pub(super) polls: u64,
     pub(super) tally: Rc<Tally>,
     tasks: Vec<Task>,
@@ -111,7 +111,7 @@ impl Sim {
         ether.erase_time.set(20_000);
         Self {
             ether,
-            chips: [(); 4].map(|()| Chip::new(Kind::Ecc, PAGES)),
+            chips: [(); 5].map(|()| Chip::new(Kind::Ecc, PAGES)),
             seeds: &SEEDS,
             election_timeout: Duration::from_millis(500),
             quiet_after: None,

@@ -1,0 +1,114 @@
+//! A spare takes the place of a board.
+
+use harness::flash_chips::{Chip, Kind};
+use raft_core::error::{ChangeError, ReconfigureError};
+use raft_driver::runner::{self, AsyncFlash, Event, Handle, Resources};
+use raft_driver::{Duration, NodeId};
+
+use super::hardware::id;
+use super::reports::events;
+use super::sim::{PAGES, RANGE, Sim, each_seed};
+use super::states::Old;
+
+/// The start number of the sender of a frame.
+fn start_number(frame: &[u8]) -> u32 {
+    u32::from_le_bytes(*frame[frame.len() - 30..].first_chunk().unwrap())
+}
+
+fn latest_start(sim: &Sim, board: usize) -> u32 {
+    let sent = sim.ether.sent.borrow();
+    let messages = sent.iter().filter(|it| it.0 == board && it.2.len() > 30);
+    messages.map(|it| start_number(&it.2)).max().unwrap()
+}
+
+fn power_cycle(sim: &mut Sim) -> [Handle<'static, Old>; 3] {
+    let nodes = sim.start_all::<Old>();
+    assert!(sim.run_until(30_000, |_| nodes[2].is_voter()));
+    sim.commit(nodes[2], 1);
+    nodes
+}
+
+/// The old board's frames are also what it sends and receives if it is switched on again.
+#[test]
+fn frames_of_the_old_board_stopped_its_replacement_for_good() {
+    let mut outnumbered = 0;
+    each_seed(8, |seed| {
+        let mut sim = Sim::new(seed);
+        sim.quiet_after = (seed % 2 == 1).then_some(Duration::from_secs(2));
+        power_cycle(&mut sim);
+        let (old, recorded) = (latest_start(&sim, 2), sim.ether.sent.take());
+        let replay = |sim: &mut Sim, is_chosen: &dyn Fn(usize, NodeId) -> bool| {
+            let chosen = recorded.iter().filter(|it| is_chosen(it.0, it.3));
+            for (at, (board, _, frame, to)) in chosen.enumerate() {
+                sim.ether.deliver((*board, *to), frame, (0, at));
+            }
+            sim.run(10_000);
+        };
+        sim.chips[2] = Chip::new(Kind::Ecc, PAGES);
+        power_cycle(&mut sim);
+        let nodes = power_cycle(&mut sim);
+        let new = latest_start(&sim, 2);
+
+        // No peer remembers the number in these frames, so they cost not even a restart.
+        replay(&mut sim, &|_, to| to == id(2));
+        sim.commit(nodes[2], 1);
+        assert_eq!(latest_start(&sim, 2), new);
+
+        // Now the peers do, and the group is quiet in half of the seeds.
+        sim.run(10_000);
+        replay(&mut sim, &|from, _| from == 2);
+        assert_eq!(latest_start(&sim, 2) > new, old > new);
+        outnumbered |= u8::from(old > new) << (seed % 2);
+        sim.commit(nodes[2], 1);
+        power_cycle(&mut sim);
+    });
+    assert!(outnumbered == 0b11 || std::env::var("SEED").is_ok());
+}
+
+#[test]
+fn dead_voter_kept_the_replacement_of_another_out() {
+    const SEEDS: [NodeId; 5] = [
+        NodeId::new(1),
+        NodeId::new(2),
+        NodeId::new(3),
+        NodeId::new(4),
+        NodeId::new(5),
+    ];
+    let mut sim = Sim::new(1);
+    sim.seeds = &SEEDS;
+    for boards in [5, 4] {
+        (0..5).for_each(|board| sim.cut_power(board));
+        sim.chips[3] = Chip::new(Kind::Ecc, PAGES);
+        let start = |board| {
+            let resources = Box::leak(Box::new(Resources::<Old, 1024, 300, 256, 5>::new()));
+            let (settings, hardware) = (sim.settings(board), sim.hardware(board));
+            let flash = AsyncFlash(hardware.clone(), RANGE);
+            let (node, mut runner) =
+                runner::new(settings, flash, hardware.clone(), hardware, resources);
+            sim.spawn(board, async move { panic!("{}", runner.run().await) });
+            node
+        };
+        let nodes: Vec<_> = (0..boards).map(start).collect();
+        assert!(sim.run_until(30_000, |_| nodes.iter().all(Handle::is_voter)));
+        sim.commit(nodes[3], 1);
+    }
+}
+
+#[test]
+fn refused_admission_was_silent() {
+    let mut sim = Sim::new(1);
+    let nodes = sim.start_all::<Old>();
+    let leader = sim.leader(&nodes);
+    let spare = sim.start::<Old>(3);
+    let reason = ChangeError::Refused(ReconfigureError::TooManyMembers { members_max: 3 });
+    let node = id(3);
+    let refusal = Event::AdmissionRefused { node, reason };
+    let mut seen = events(&mut sim, leader, nodes[leader]);
+    seen.retain(|it| !matches!(it, Event::Raft(_)));
+    assert_eq!(seen, [refusal; 3]);
+    assert!(refusal.to_string().starts_with("node 4 cannot join: "));
+
+    let removed = id((leader + 1) % 3);
+    sim.finish(async move { nodes[leader].remove_member(removed).await.unwrap() });
+    assert!(sim.run_until(10_000, |_| spare.is_voter()));
+}
