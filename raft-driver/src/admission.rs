@@ -445,7 +445,7 @@ impl<const N: usize> Admission<N> {
     }
 }
 
-fn newcomer<P: Protocol + ?Sized>(raft: &P, stamp: u32) -> Letter<'static> {
+pub(crate) fn newcomer<P: Protocol + ?Sized>(raft: &P, stamp: u32) -> Letter<'static> {
     Letter::Newcomer {
         group: raft.group(),
         life: raft.identity().incarnation,

@@ -8,6 +8,7 @@ mod membership;
 mod radio;
 mod replacement;
 mod reports;
+mod resets;
 mod sim;
 mod starts;
 mod states;

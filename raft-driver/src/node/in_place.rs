@@ -6,9 +6,10 @@ use quorum::NodeId;
 use raft_core::error::ChangeError;
 use raft_core::{ConfigBuilder, Raft, Ready, Recovered, Snapshot};
 
+use super::forward::send;
 use super::serve::Frames;
 use super::{Buffer, Forward, Forwarding, Loaded, Node, Origin, Out, Shelf, complete, sizes};
-use crate::admission::{Admission, Blanks, Machine};
+use crate::admission::{Admission, Blanks, Machine, newcomer};
 use crate::clients::Clients;
 use crate::disk::low_half;
 use crate::{Disk, Failure, Place, State};
@@ -101,6 +102,25 @@ where
     /// Takes the newcomer that has asked this leader last, and the result.
     pub(crate) const fn poll_admission(&mut self) -> Option<(NodeId, Result<(), ChangeError>)> {
         self.admitted.take()
+    }
+
+    /// The members that this leader could not reach with the last entries before it became
+    /// quiescent. One that was quiescent already does not know that it has missed them.
+    pub(crate) fn lagging_while_quiet(&self) -> impl Iterator<Item = NodeId> {
+        let raft = self.raft().filter(|raft| raft.is_quiet());
+        raft.into_iter().flat_map(|raft| {
+            let nodes = raft.members().map(|seat| seat.identity.node);
+            nodes.filter(|node| raft.matched(*node).is_some_and(|it| it < raft.commit()))
+        })
+    }
+
+    /// Wakes a member, which then wakes the leader. Waking the group instead would cost every board
+    /// energy for as long as one is dead. Nodes of 14c6d6c0 too wake at a request for admission,
+    /// and one without a stamp changes nothing else.
+    pub(crate) fn remind(&self, member: NodeId, out: &mut Out<'_, S, C>) {
+        if let Some(raft) = self.raft() {
+            send::<S, C>(member, newcomer(raft, 0), out);
+        }
     }
 
     /// Gives out the next frame of the Raft node, if one is due.

@@ -39,6 +39,8 @@ pub(super) struct Shared<S> {
     pub(super) state: RefCell<Maybe<S>>,
     pub(super) status: Cell<Maybe<Status>>,
     pub(super) is_voter: Cell<bool>,
+    /// A read or a command has succeeded in this start.
+    pub(super) is_current: Cell<bool>,
     /// `SNAPSHOT`, once there is a runner.
     pub(super) snapshot_bytes_max: Cell<usize>,
     /// The first command that could not be applied, or zero.
@@ -61,6 +63,7 @@ impl<S: StateMachine> Shared<S> {
             state: RefCell::new(Maybe::None),
             status: Cell::new(Maybe::None),
             is_voter: Cell::new(false),
+            is_current: Cell::new(false),
             snapshot_bytes_max: Cell::new(0),
             skipped: Cell::new(LogIndex::ZERO),
             has_failed: Cell::new(false),

@@ -141,9 +141,27 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     }
 
     /// [Peeks](Self::peek) now and after changes of the state, until `look` returns a value. It may
-    /// miss a state that the next command replaces at once.
+    /// miss a state that the next command replaces at once. After a restart it sees old states
+    /// again, so drive outputs from `wait_for_current`.
     pub async fn wait_for<R>(&self, mut look: impl FnMut(&S) -> Option<R>) -> R {
         self.until(|| self.peek(&mut look).flatten()).await
+    }
+
+    /// Like [`wait_for`](Self::wait_for), but it looks only while the state
+    /// [is current](Self::is_current). Feature `reads`.
+    #[cfg(feature = "reads")]
+    pub async fn wait_for_current<R>(&self, mut look: impl FnMut(&S) -> Option<R>) -> R {
+        self.until(|| self.is_current().then(|| self.peek(&mut look)?)?)
+            .await
+    }
+
+    /// Whether the state has every command that was acknowledged anywhere before this node last
+    /// started. That takes a leader. It stays true until the node stops, even if the node is cut off
+    /// and falls behind. Feature `reads`.
+    #[cfg(feature = "reads")]
+    #[must_use]
+    pub fn is_current(&self) -> bool {
+        self.shared.is_current.get()
     }
 
     /// The role, term, leader and commit index, while the node runs and knows its group.

@@ -25,6 +25,8 @@ use crate::{Failure, Outcome, Output, Place, Why};
 /// Meanwhile a peer can prove that its storage is an older copy, or tell the other board that it was
 /// superseded.
 const OUTNUMBERED_WAIT: u64 = 4;
+/// In election timeouts: how often a quiescent leader tries a member that lacks entries.
+const REMINDER_PAUSE: u64 = 120;
 
 type Caller<'a, S> = Client<'a, <S as StateMachine>::Answer>;
 
@@ -110,6 +112,8 @@ pub(super) struct Network<'n, 'a, S: StateMachine, T, const FRAME: usize, const 
     pub(super) retry_at: Option<Instant>,
     /// An election timeout after the first leader of this start was known.
     pub(super) doubt_until: Option<Instant>,
+    /// When this quiescent leader next tries the members that lack entries.
+    pub(super) remind_at: Option<Instant>,
 }
 
 impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
@@ -163,6 +167,20 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 }
             }
         }
+        // Only a read tells when the state is current, so the runner makes one that has no caller.
+        let needs_read = cfg!(feature = "reads")
+            && !handle.shared.is_current.get()
+            && node.raft().is_some_and(|raft| raft.leader().is_some());
+        let [.., call] = handle.calls;
+        if needs_read
+            && !is_in_doubt
+            && self.retry_at.is_none()
+            && call.stage.get() == Stage::Free
+            && let Some(client) = call.submit()
+        {
+            call.stage.set(Stage::Abandoned);
+            node.read(now, client, &mut sink(handle, timer, outbox));
+        }
         node.serve_silently(now, Staging::load, &mut sink(handle, timer, outbox))?;
         if outbox.has_room_for_frame() {
             node.transmit_one(
@@ -171,7 +189,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 &mut sink(handle, timer, outbox),
             )?;
         }
-        if (handle.calls.iter()).any(|call| call.stage.get() == Stage::Refused) {
+        if needs_read || (handle.calls.iter()).any(|call| call.stage.get() == Stage::Refused) {
             let at = now.saturating_add(self.retry_interval);
             self.retry_at.get_or_insert(at);
         }
@@ -189,7 +207,23 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             .shared
             .status
             .set(status.map_or(Maybe::None, Maybe::Some));
+        if cfg!(feature = "quiet") {
+            self.remind_lagging(now);
+        }
         Ok(())
+    }
+
+    /// Keeps the timer running only while a member lacks entries.
+    fn remind_lagging(&mut self, now: Instant) {
+        let next = now.saturating_add(self.retry_interval.saturating_mul(4 * REMINDER_PAUSE));
+        let at = self.remind_at.take().unwrap_or(next);
+        let out = &mut sink(self.handle, &*self.timer, &mut self.outbox);
+        for member in self.node.lagging_while_quiet() {
+            self.remind_at = Some(if at <= now { next } else { at });
+            if at <= now {
+                self.node.remind(member, out);
+            }
+        }
     }
 
     /// Tells the link which incarnation has sent a message, and the sender if it was superseded.
@@ -246,7 +280,10 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             }
             let deadline = match is_busy {
                 true => Some(Instant::ZERO),
-                false => earlier(self.node.poll_timeout(), earlier(self.retry_at, restart_at)),
+                false => earlier(
+                    earlier(self.node.poll_timeout(), self.remind_at),
+                    earlier(self.retry_at, restart_at),
+                ),
             };
             let received = self.wait(link.receive(inbox), deadline).await;
             let now = self.timer.now();
@@ -377,6 +414,9 @@ fn take<'a, S: StateMachine>(
             }
         }
     };
+    if stage == Stage::Done && !matches!(result, Maybe::Some(Err(_))) {
+        shared.is_current.set(true);
+    }
     client.call.settle(stage, result);
     shared.wake_callers();
 }

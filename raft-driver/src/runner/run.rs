@@ -202,6 +202,7 @@ where
             retry_interval: settings.raft.election_timeout_min().saturating_div(4),
             retry_at: None,
             doubt_until: None,
+            remind_at: None,
         };
 
         // The first write is a rewrite, which stores the start number. Nothing is sealed before.
@@ -284,6 +285,7 @@ impl<S: StateMachine> Drop for Running<'_, S> {
         }
         shared.status.set(Maybe::None);
         shared.is_voter.set(false);
+        shared.is_current.set(false);
         shared.skipped.take();
         shared.wake_callers();
     }

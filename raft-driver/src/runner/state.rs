@@ -32,7 +32,7 @@ pub trait StateMachine: Default + Serialize + DeserializeOwned {
 
     /// Applies a committed command. The effect must follow from the state and the command alone.
     /// After a restart, the commands since the last snapshot are applied again, so drive outputs
-    /// from [`Handle::wait_for`](super::Handle::wait_for) and not from here.
+    /// from `Handle::wait_for_current` and not from here.
     fn apply(&mut self, command: Self::Command) -> Self::Answer;
 
     /// Converts a snapshot of an earlier version, which [`Self::decode`] can read as its old type.

@@ -71,12 +71,13 @@ async fn switch(lamp: Handle<'_, Lamp>, mut button: impl Wait) -> Infallible {
     }
 }
 
-/// Outputs follow the state here and not in `apply`, which repeats commands after a restart.
+/// Outputs follow the state here and not in `apply`, which repeats commands after a restart. They
+/// keep their initial level until this board has caught up with a leader.
 async fn show(lamp: Handle<'_, Lamp>, mut set_led: impl FnMut(bool)) -> Infallible {
     let mut shown = None;
     loop {
         let changed = |lamp: &Lamp| (shown != Some(lamp.is_on)).then_some(lamp.is_on);
-        let is_on = lamp.wait_for(changed).await;
+        let is_on = lamp.wait_for_current(changed).await;
         info!("the lamp is on: {}", is_on);
         set_led(is_on);
         shown = Some(is_on);
