@@ -3,11 +3,13 @@
 
 use clocks::{Instant, Latest};
 use quorum::NodeId;
+use raft_core::error::ChangeError;
 use raft_core::{ConfigBuilder, Raft, Ready, Recovered, Snapshot};
 
+use super::forward::send;
 use super::serve::Frames;
 use super::{Buffer, Forward, Forwarding, Loaded, Node, Origin, Out, Shelf, complete, sizes};
-use crate::admission::{Admission, Blanks, Machine};
+use crate::admission::{Admission, Blanks, Machine, newcomer};
 use crate::clients::Clients;
 use crate::disk::low_half;
 use crate::{Disk, Failure, Place, State};
@@ -26,6 +28,7 @@ where
         slot.insert(Node {
             machine: Machine::Blank(None, Blanks::new()),
             admission: Admission::without_seeds(NodeId::new(0), 0),
+            admitted: None,
             disk,
             state,
             writing: None,
@@ -52,7 +55,8 @@ where
         now: Instant,
     ) -> Result<(), Failure<D::Error>> {
         let timeout = settings.election_timeout_min();
-        let config = complete(settings, frame_bytes).build();
+        // All boards have the same `MEMBERS` and `FRAME`, so a dead one keeps no newcomer out.
+        let config = complete(settings.members_alike(), frame_bytes).build();
         let config = config.map_err(Failure::Config)?;
         let id = config.id();
         if is_blank {
@@ -93,6 +97,30 @@ where
     /// Whether this incarnation still asks to be admitted, or for its vote.
     pub(crate) fn is_joining(&self) -> bool {
         self.admission.deadline(self.raft()).is_some()
+    }
+
+    /// Takes the newcomer that has asked this leader last, and the result.
+    pub(crate) const fn poll_admission(&mut self) -> Option<(NodeId, Result<(), ChangeError>)> {
+        self.admitted.take()
+    }
+
+    /// The members that this leader could not reach with the last entries before it became
+    /// quiescent. One that was quiescent already does not know that it has missed them.
+    pub(crate) fn lagging_while_quiet(&self) -> impl Iterator<Item = NodeId> {
+        let raft = self.raft().filter(|raft| raft.is_quiet());
+        raft.into_iter().flat_map(|raft| {
+            let nodes = raft.members().map(|seat| seat.identity.node);
+            nodes.filter(|node| raft.matched(*node).is_some_and(|it| it < raft.commit()))
+        })
+    }
+
+    /// Wakes a member, which then wakes the leader. Waking the group instead would cost every board
+    /// energy for as long as one is dead. Nodes of 14c6d6c0 too wake at a request for admission,
+    /// and one without a stamp changes nothing else.
+    pub(crate) fn remind(&self, member: NodeId, out: &mut Out<'_, S, C>) {
+        if let Some(raft) = self.raft() {
+            send::<S, C>(member, newcomer(raft, 0), out);
+        }
     }
 
     /// Gives out the next frame of the Raft node, if one is due.

@@ -18,7 +18,15 @@ use super::reports::Reports;
 use super::staging::Staging;
 use super::state::{Lent, is_too_large};
 use super::{CallError, Error, Event, Handle, Settings, StateMachine, membership, superseded};
+use crate::node::earlier;
 use crate::{Failure, Outcome, Output, Place, Why};
+
+/// In election timeouts: how long an outnumbered node waits before it takes a higher start number.
+/// Meanwhile a peer can prove that its storage is an older copy, or tell the other board that it was
+/// superseded.
+const OUTNUMBERED_WAIT: u64 = 4;
+/// In election timeouts: how often a quiescent leader tries a member that lacks entries.
+const REMINDER_PAUSE: u64 = 120;
 
 type Caller<'a, S> = Client<'a, <S as StateMachine>::Answer>;
 
@@ -104,6 +112,8 @@ pub(super) struct Network<'n, 'a, S: StateMachine, T, const FRAME: usize, const 
     pub(super) retry_at: Option<Instant>,
     /// An election timeout after the first leader of this start was known.
     pub(super) doubt_until: Option<Instant>,
+    /// When this quiescent leader next tries the members that lack entries.
+    pub(super) remind_at: Option<Instant>,
 }
 
 impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
@@ -157,6 +167,20 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 }
             }
         }
+        // Only a read tells when the state is current, so the runner makes one that has no caller.
+        let needs_read = cfg!(feature = "reads")
+            && !handle.shared.is_current.get()
+            && node.raft().is_some_and(|raft| raft.leader().is_some());
+        let [.., call] = handle.calls;
+        if needs_read
+            && !is_in_doubt
+            && self.retry_at.is_none()
+            && call.stage.get() == Stage::Free
+            && let Some(client) = call.submit()
+        {
+            call.stage.set(Stage::Abandoned);
+            node.read(now, client, &mut sink(handle, timer, outbox));
+        }
         node.serve_silently(now, Staging::load, &mut sink(handle, timer, outbox))?;
         if outbox.has_room_for_frame() {
             node.transmit_one(
@@ -165,7 +189,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 &mut sink(handle, timer, outbox),
             )?;
         }
-        if (handle.calls.iter()).any(|call| call.stage.get() == Stage::Refused) {
+        if needs_read || (handle.calls.iter()).any(|call| call.stage.get() == Stage::Refused) {
             let at = now.saturating_add(self.retry_interval);
             self.retry_at.get_or_insert(at);
         }
@@ -183,32 +207,70 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             .shared
             .status
             .set(status.map_or(Maybe::None, Maybe::Some));
+        if cfg!(feature = "quiet") {
+            self.remind_lagging(now);
+        }
         Ok(())
     }
 
-    /// Tells the sender of a message if it was superseded, and returns whether this node was.
+    /// Keeps the timer running only while a member lacks entries.
+    fn remind_lagging(&mut self, now: Instant) {
+        let next = now.saturating_add(self.retry_interval.saturating_mul(4 * REMINDER_PAUSE));
+        let at = self.remind_at.take().unwrap_or(next);
+        let out = &mut sink(self.handle, &*self.timer, &mut self.outbox);
+        for member in self.node.lagging_while_quiet() {
+            self.remind_at = Some(if at <= now { next } else { at });
+            if at <= now {
+                self.node.remind(member, out);
+            }
+        }
+    }
+
+    /// Tells the link which incarnation has sent a message, and the sender if it was superseded.
+    /// Returns whether this node was.
     #[inline(never)]
-    fn compare_incarnations(&mut self, message: (NodeId, &[u8])) -> bool {
+    fn compare_incarnations<L: Link>(
+        &mut self,
+        link: &mut Sealed<L, MEMBERS, FRAME>,
+        message: (NodeId, &[u8]),
+    ) -> bool {
         self.node.raft().is_some_and(|raft| {
-            superseded::answer(raft, message, &mut self.outbox);
+            if let Some(sender) = superseded::answer(raft, message, &mut self.outbox) {
+                link.note_incarnation(message.0, sender.value());
+            }
             superseded::is_proved(raft, message.1) && !self.node.is_joining()
         })
     }
 
-    /// Returns only when the node or the link has failed.
+    /// Returns only when the node or the link has failed, or the link needs a higher start number.
     pub(super) async fn run<D, L: Link>(
         &mut self,
         link: &mut Sealed<L, MEMBERS, FRAME>,
         settings: &Settings<'_>,
         inbox: &mut [u8],
+        was_blank: bool,
     ) -> Result<Infallible, Error<D, L::DriverError>> {
         let shared = self.handle.shared;
         let timeout = settings.raft.election_timeout_min();
         let mut reports = Reports::new(shared, timeout, self.timer.now());
-        let mut has_receive_failed = false;
+        let (mut has_receive_failed, mut restart_at) = (false, None);
         loop {
             if let Some(index) = shared.skipped() {
                 return Err(Error::UnreadableCommand { index });
+            }
+            // A new board cannot be an older copy, so until it votes it passes any higher number at
+            // once. That also works with peers of 14c6d6c0, which answer no challenge.
+            if let Some(raft) = self.node.raft()
+                && (!was_blank || shared.is_voter.get())
+            {
+                link.set_incarnation(raft.identity().incarnation.value());
+            }
+            if let Some(start_min) = link.sessions().outnumbered() {
+                let now = self.timer.now();
+                let end = now.saturating_add(timeout.saturating_mul(OUTNUMBERED_WAIT));
+                if now >= *restart_at.get_or_insert(end) {
+                    return Err(Error::Link(links::Error::StartReused { start_min }));
+                }
             }
             let is_busy = self.outbox.len > 0;
             for (to, message) in self.outbox.drain() {
@@ -216,10 +278,12 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                     (reports.tolerate(error, self.timer.now())).map_err(Error::Link)?;
                 }
             }
-            let deadline = match (self.node.poll_timeout(), self.retry_at) {
-                _ if is_busy => Some(Instant::ZERO),
-                (Some(one), Some(other)) => Some(one.min(other)),
-                (one, other) => one.or(other),
+            let deadline = match is_busy {
+                true => Some(Instant::ZERO),
+                false => earlier(
+                    earlier(self.node.poll_timeout(), self.remind_at),
+                    earlier(self.retry_at, restart_at),
+                ),
             };
             let received = self.wait(link.receive(inbox), deadline).await;
             let now = self.timer.now();
@@ -236,10 +300,13 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 }
                 None => None,
             };
-            if message.is_some_and(|message| self.compare_incarnations(message)) {
+            if message.is_some_and(|message| self.compare_incarnations(link, message)) {
                 return Err(Error::Superseded);
             }
             self.turn(message)?;
+            if let Some((node, result)) = self.node.poll_admission() {
+                reports.note_admission(node, result, now);
+            }
             if self.node.raft().is_none() {
                 let is_heard = |seed| seed == settings.node || link.sessions().is_connected(seed);
                 reports.wait_for(
@@ -347,6 +414,9 @@ fn take<'a, S: StateMachine>(
             }
         }
     };
+    if stage == Stage::Done && !matches!(result, Maybe::Some(Err(_))) {
+        shared.is_current.set(true);
+    }
     client.call.settle(stage, result);
     shared.wake_callers();
 }
