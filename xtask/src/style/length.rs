@@ -8,6 +8,7 @@ const LONG_FILES: &[&str] = &[
     "clocks/src/sync/synchroniser.rs",
     "hashring/tests/properties/migration/cluster.rs",
     "paxos-core/src/durable/log.rs",
+    "replication-core/src/chain/node.rs",
 ];
 const LONG_FILE_LINES_MAX: usize = 600;
 const README_LINES_MAX: usize = 150;
