@@ -42,7 +42,7 @@ pub async fn board(
             let _ = lamp.execute(&1).await; // After an error, the user presses again.
         }
     };
-    let light = lamp.wait_for(|lamp| {
+    let light = lamp.wait_for_current(|lamp| {
         show(lamp.brightness);
         None::<()>
     });

@@ -127,7 +127,6 @@ fn rolling_update(group: &mut Group) -> Result<()> {
     let goal = group.hub.traffic().sent[old] + CATCH_UP_FRAMES;
     let has_answered = |group: &Group| group.hub.traffic().sent[old] >= goal;
     wait(group, "the old board's frames", &[], has_answered)?;
-    wait(group, "its lamp", &[], |it| it.boards[old].lamp.is_some())?;
     let shown = group.boards[old].lamp.map(|lamp| lamp.brightness);
     ensure!(
         shown != Some(group.checker.applied_min as u8) && shown.map(u64::from) <= Some(known_max),

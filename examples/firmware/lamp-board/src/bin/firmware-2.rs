@@ -83,7 +83,7 @@ async fn application(spawner: Spawner, line: Line) {
         }
     };
     let mut show = lamp_board::light();
-    let light = lamp.wait_for(|lamp| {
+    let light = lamp.wait_for_current(|lamp| {
         show(lamp.brightness, lamp.colour);
         None::<()>
     });
