@@ -4,8 +4,8 @@
 //! votes are built from a [`Durable`] value, which exists only after the driver has returned the
 //! [`Ticket`] of the write.
 //!
-//! An acceptor's state, called the *fact*, is small and always written whole, so storage is either
-//! current or behind. At most one write is outstanding, and changes made meanwhile go into the
+//! An acceptor's state, called the *fact*, is small and always written whole, so a single flag says
+//! whether it is durable. At most one write is outstanding, and changes made meanwhile go into the
 //! next.
 
 pub(crate) mod log;
@@ -91,9 +91,9 @@ impl<F> Write<'_, F> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Durability {
     /// Storage holds the current fact.
-    Current,
+    Durable,
     /// Storage holds an older fact, or part of a failed write.
-    Behind,
+    Dirty,
     /// The outstanding write has the current fact.
     Writing,
     /// The fact has changed since the outstanding write started.
@@ -117,7 +117,7 @@ impl<F> StorageState<F> {
     pub(crate) const fn new(fact: F, start: u32) -> Self {
         Self {
             fact,
-            durability: Durability::Current,
+            durability: Durability::Durable,
             start,
             writes: 0,
         }
@@ -133,8 +133,8 @@ impl<F> StorageState<F> {
     #[inline]
     pub(crate) const fn durable(&self) -> Option<Durable<'_, F>> {
         match self.durability {
-            Durability::Current => Some(Durable(&self.fact)),
-            Durability::Behind | Durability::Writing | Durability::WritingEarlier => None,
+            Durability::Durable => Some(Durable(&self.fact)),
+            Durability::Dirty | Durability::Writing | Durability::WritingEarlier => None,
         }
     }
 
@@ -142,7 +142,7 @@ impl<F> StorageState<F> {
     #[inline]
     pub(crate) const fn change(&mut self) -> &mut F {
         self.durability = match self.durability {
-            Durability::Current | Durability::Behind => Durability::Behind,
+            Durability::Durable | Durability::Dirty => Durability::Dirty,
             Durability::Writing | Durability::WritingEarlier => Durability::WritingEarlier,
         };
         &mut self.fact
@@ -152,8 +152,8 @@ impl<F> StorageState<F> {
     #[inline]
     pub(crate) const fn poll_persist(&mut self) -> Option<Write<'_, F>> {
         match self.durability {
-            Durability::Behind => Some(Write { storage: self }),
-            Durability::Current | Durability::Writing | Durability::WritingEarlier => None,
+            Durability::Dirty => Some(Write { storage: self }),
+            Durability::Durable | Durability::Writing | Durability::WritingEarlier => None,
         }
     }
 
@@ -161,8 +161,8 @@ impl<F> StorageState<F> {
     pub(crate) fn persisted(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.is_outstanding(ticket)? {
             self.durability = match self.durability {
-                Durability::Writing | Durability::Current => Durability::Current,
-                Durability::WritingEarlier | Durability::Behind => Durability::Behind,
+                Durability::Writing | Durability::Durable => Durability::Durable,
+                Durability::WritingEarlier | Durability::Dirty => Durability::Dirty,
             };
         }
         Ok(())
@@ -171,7 +171,7 @@ impl<F> StorageState<F> {
     /// After a failed write the contents of storage are unknown, so the fact is written again.
     pub(crate) fn persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.is_outstanding(ticket)? {
-            self.durability = Durability::Behind;
+            self.durability = Durability::Dirty;
         }
         Ok(())
     }
@@ -182,7 +182,7 @@ impl<F> StorageState<F> {
             self.durability,
             Durability::Writing | Durability::WritingEarlier
         ) {
-            self.durability = Durability::Behind;
+            self.durability = Durability::Dirty;
         }
     }
 

@@ -44,11 +44,12 @@ impl Common {
     }
 }
 
-const NOBODY: Identity = Identity::new(NodeId::new(0), Incarnation::new(0));
+/// Fills the identity fields that only Raft uses.
+const PLACEHOLDER: Identity = Identity::new(NodeId::new(0), Incarnation::new(0));
 
 /// A constant ticket, for a protocol with one write in flight at a time.
 pub const TICKET: Ticket = Ticket {
-    node: NOBODY.node,
+    node: PLACEHOLDER.node,
     group: GroupId::new(0),
     nonce: 0,
     version: 0,
@@ -60,7 +61,7 @@ pub const fn read_ticket(number: u64) -> ReadTicket {
 
 pub const fn piece(snapshot: Snapshot, offset: u64, data: &[u8]) -> Piece<'_> {
     Piece {
-        from: NOBODY,
+        from: PLACEHOLDER,
         snapshot,
         offset,
         data,

@@ -38,7 +38,8 @@ use crate::types::{
     EntryId, GroupId, HardState, Identity, Incarnation, LogIndex, Round, Snapshot, Term,
 };
 
-/// How a canonical form renames arbitrary values, such as node ids, nonces and round numbers.
+/// How a canonical form renames arbitrary values, such as node ids, nonces and heartbeat [`Round`]
+/// numbers.
 ///
 /// The default methods suit a single node with no messages in flight, and keep most values as they
 /// are.

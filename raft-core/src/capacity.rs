@@ -5,7 +5,8 @@
 //! members exchange capabilities in a *handshake* frame, the only frame that later versions may
 //! extend.
 //!
-//! A member that runs protocol version 1 ignores handshakes. It is assumed to have no limits.
+//! Older releases (protocol version 1) ignore handshakes. Such a member is assumed to have no
+//! limits.
 
 use crate::canonical::Form;
 
@@ -26,7 +27,7 @@ pub struct Capacity {
     pub has_witnesses: bool,
     /// The longest entry, in bytes with its header, that fits both its log window and its frames.
     pub entry_bytes_max: u32,
-    /// The bytes of uncommitted entries that its log window is sure to have room for.
+    /// The bytes of uncommitted entries that its log window (in-memory log) can always hold.
     pub uncommitted_bytes_max: u32,
 }
 
@@ -51,7 +52,7 @@ impl Capacity {
         self.version > 1
     }
 
-    /// The capabilities that both have.
+    /// The capabilities that both members have: the lower of each version and limit.
     pub(crate) fn common(self, other: &Capacity) -> Self {
         Capacity {
             version: self.version.min(other.version),

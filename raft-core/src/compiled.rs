@@ -20,7 +20,7 @@ pub(crate) const READS: bool = cfg!(feature = "reads");
 pub(crate) const QUIET: bool = cfg!(feature = "quiet");
 /// Being a witness, or having one in the group.
 pub(crate) const WITNESSES: bool = cfg!(feature = "witnesses");
-/// The fast path for steady-state replication (`node/fast_path.rs`).
+/// The fast path for steady-state replication (`node/fast_path.rs`). Its flag says "lanes".
 pub(crate) const FAST_PATH: bool = !cfg!(raft_core_no_lanes);
 /// Events. Without them `poll_event` returns `None`, so lost proposals are not reported.
 pub(crate) const EVENTS: bool = !cfg!(raft_core_no_events);

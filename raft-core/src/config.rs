@@ -4,6 +4,8 @@
 //! period, for which a node refuses votes after it has heard from a leader, must be the same on all
 //! members, so it is not a setting. It is taken from the bootstrap node's election timeout, and
 //! replicated in the group's configuration.
+//!
+//! The *window* is the fixed-size buffer that holds the uncompacted log.
 
 use core::fmt;
 use core::num::NonZeroU8;
@@ -26,7 +28,8 @@ pub struct Config {
     pub(crate) heartbeat_interval: Duration,
     pub(crate) persist_timeout: Duration,
     pub(crate) frame_bytes_max: usize,
-    /// The fraction of a period, in units of 2^-32, that a lease may use under worst-case drift.
+    /// The fraction of the stickiness period, in units of 2^-32, that a lease may use under
+    /// worst-case clock drift. `None` if leases are off.
     pub(crate) lease_share: Option<u64>,
     pub(crate) in_flight: InFlight,
     pub(crate) uncommitted_bytes_max: u32,
@@ -35,7 +38,7 @@ pub struct Config {
     /// The limits on deferring compaction for a member that catches up from the snapshot.
     pub(crate) hold_longest: Duration,
     pub(crate) hold_percent: u8,
-    /// In heartbeats.
+    /// The idle time before the group quiesces, in heartbeats.
     pub(crate) quiet_after: Option<NonZeroU8>,
     pub(crate) priority: u8,
     pub(crate) commands_version: u8,
@@ -83,7 +86,7 @@ impl Config {
 
     /// The delay that this node's priority adds to its election timeout: one whole timeout range
     /// per level below the highest.
-    pub(crate) fn lag(&self) -> Duration {
+    pub(crate) fn priority_delay(&self) -> Duration {
         let steps = PRIORITY_MAX.saturating_sub(self.priority);
         let range = self
             .election_timeout_max
@@ -282,8 +285,8 @@ impl ConfigBuilder {
     ///
     /// [`change`](crate::Raft::change) then does not wait for each voter to report its
     /// [capabilities](crate::Capacity). The group can grow while a voter is down, and need not wait
-    /// for a voter on protocol version 1, which never reports them. Limits that a member does
-    /// report, such as its window size, still apply.
+    /// for a voter that runs an older release (protocol version 1), which never reports them.
+    /// Limits that a member does report, such as its log window size, still apply.
     pub const fn members_alike(mut self) -> Self {
         self.config.are_members_alike = true;
         self

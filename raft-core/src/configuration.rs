@@ -200,16 +200,16 @@ pub(crate) fn encode<'a>(
     count: usize,
     seats: impl Iterator<Item = Seat>,
 ) -> VarintWriter<'a> {
-    let mut numbers = VarintWriter::new(bytes);
-    numbers.byte(VERSION);
-    numbers.number(stickiness.as_micros());
-    // No member table is too large for a `u16` count, and the decoder checks the count.
-    numbers.number(u64::from(u16::try_from(count).unwrap_or(u16::MAX)));
+    let mut writer = VarintWriter::new(bytes);
+    writer.byte(VERSION);
+    writer.number(stickiness.as_micros());
+    // A group has at most 64 members, so the count always fits in a `u16`.
+    writer.number(u64::from(u16::try_from(count).unwrap_or(u16::MAX)));
     for seat in seats {
-        numbers.identity(seat.identity);
-        numbers.byte(seat.standing.number());
+        writer.identity(seat.identity);
+        writer.byte(seat.standing.number());
     }
-    numbers
+    writer
 }
 
 /// Whether witnesses alone are a majority of the voters that `is_in` selects.
@@ -257,7 +257,7 @@ impl<'a> Encoded<'a> {
             });
         }
         let mut reader = VarintReader(bytes);
-        let prologue = (reader.byte(), reader.number(), reader.short());
+        let prologue = (reader.byte(), reader.number(), reader.u32());
         let (Some(version), Some(stickiness), Some(count)) = prologue else {
             return Err(Refused::Malformed);
         };
@@ -351,7 +351,7 @@ mod tests {
             let all = (VERSION, stickiness.as_micros(), count, seat);
             assert_eq!(postcard::to_slice(&all, other).as_deref(), Ok(&one[..len]));
             let mut reader = VarintReader(&one[..len]);
-            let prologue = (reader.byte(), reader.number(), reader.short());
+            let prologue = (reader.byte(), reader.number(), reader.u32());
             assert_eq!(prologue, (Some(all.0), Some(all.1), Some(u32::from(all.2))));
             assert_eq!(read_member(&mut reader), Some(seat));
             assert_eq!(reader.0, b"");

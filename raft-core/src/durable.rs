@@ -11,6 +11,8 @@
 //!
 //! There is no storage trait. The node owns the log window and hands out borrowed records, which
 //! the driver replays at the next start.
+//!
+//! The *window* is the fixed-size buffer that holds the uncompacted log.
 
 mod canonical;
 mod header;
@@ -81,6 +83,7 @@ impl fmt::Display for ForeignTicket {
 
 impl core::error::Error for ForeignTicket {}
 
+/// What becomes durable when the write in flight completes.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 struct Outstanding {
     hard: HardState,
@@ -94,7 +97,7 @@ struct Outstanding {
 pub(crate) struct StorageState {
     pub(crate) identity: Identity,
     pub(crate) group: GroupId,
-    /// This incarnation is permanently a witness.
+    /// This incarnation is permanently a witness: it votes, but stores no payloads.
     is_witness: bool,
     nonce: u64,
     version: u64,
@@ -105,7 +108,8 @@ pub(crate) struct StorageState {
     log_durable: Durable<LogIndex>,
     /// Storage may hold entries that the log has since dropped or replaced.
     truncated: bool,
-    /// The snapshot and configuration at the window's base are not durable yet.
+    /// The next write must be a full record, one that replaces all earlier records. For example,
+    /// the snapshot's metadata and configuration are not durable yet.
     full_record: bool,
     outstanding: Option<Outstanding>,
 }
@@ -157,7 +161,7 @@ impl StorageState {
     /// entry without payload are stored atomically.
     pub(crate) fn become_witness(&mut self) {
         self.is_witness = true;
-        self.rebase();
+        self.require_full_record();
     }
 
     /// At restart: restores the witness flag.
@@ -233,7 +237,7 @@ impl StorageState {
     }
 
     /// Makes the next write a full record, for example after a compaction.
-    pub(crate) fn rebase(&mut self) {
+    pub(crate) fn require_full_record(&mut self) {
         self.full_record = true;
         if let Some(outstanding) = &mut self.outstanding {
             outstanding.covers_full_record = false;
@@ -244,7 +248,7 @@ impl StorageState {
     /// it.
     pub(crate) fn replace(&mut self, kept: LogIndex) {
         self.truncate(kept);
-        self.rebase();
+        self.require_full_record();
     }
 
     pub(crate) const fn has_outstanding(&self) -> bool {
@@ -261,6 +265,7 @@ impl StorageState {
         self.full_record
     }
 
+    /// Marks a write of the log up to `last` as in flight, and returns its ticket.
     fn take(&mut self, last: LogIndex) -> Ticket {
         self.version = self.version.wrapping_add(1);
         self.outstanding = Some(Outstanding {

@@ -165,7 +165,8 @@ impl<'a> Entries<'a> {
     }
 }
 
-/// The term and size of a command or no-op. `None` for other kinds, which the fast path skips.
+/// The term and encoded size of a command or no-op. `None` for other kinds of entry, which the
+/// replication fast path does not handle.
 pub(crate) fn fast_entry_header(head: [u8; ENTRY_HEADER_BYTES]) -> Option<(Term, u32)> {
     let both = u64::from_le_bytes(head);
     let word = low_half(both >> 32);

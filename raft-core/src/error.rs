@@ -24,7 +24,7 @@ pub use start::{RecoverError, RestoreError};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Fault {
-    /// The log window's memory no longer holds what the node wrote to it.
+    /// The buffer of the log window (the in-memory log) no longer holds what the node wrote to it.
     WindowDamaged,
     /// The node was about to overwrite a committed entry.
     CommitOverwritten,

@@ -1,8 +1,10 @@
 //! Notifications for the application.
 //!
-//! There is one slot per kind of event, so nothing can overflow and a driver need not fetch them. A
-//! new event is merged with an unfetched one of the same kind: the newest values win, counts add
-//! up, and the lowest lost index is kept.
+//! At most one event of each kind is pending, so nothing can overflow and a driver need not fetch
+//! them. A new event is merged with an unfetched one of the same kind: the newest values win,
+//! counts add up, and the lowest lost index is kept.
+//!
+//! The *window* is the fixed-size buffer that holds the uncompacted log.
 
 use quorum::NodeId;
 
@@ -103,7 +105,7 @@ pub enum DropReason {
     SecondLeader,
     /// It would overwrite a committed entry.
     ConflictBelowCommit,
-    /// It refers to entries or rounds that do not exist.
+    /// It refers to entries or heartbeat rounds that do not exist.
     BeyondLog,
     /// It contains an invalid entry, term, configuration or snapshot.
     Malformed,
@@ -168,14 +170,15 @@ impl Events {
         if !compiled::EVENTS {
             return;
         }
-        let kind = self.keep(event);
+        let kind = self.merge(event);
         if !self.waiting.contains(&kind) {
-            // Cannot fail: there is one slot per kind.
+            // Cannot fail: the list has room for every kind.
             let _ = self.waiting.push(kind);
         }
     }
 
-    fn keep(&mut self, event: Event) -> Kind {
+    /// Merges the event's fields with those of a pending event of the same kind.
+    fn merge(&mut self, event: Event) -> Kind {
         match event {
             Event::RoleChanged { role, term } => {
                 (self.role, self.role_term) = (Some(role), term);

@@ -37,8 +37,8 @@ impl Fetch {
         self.last
     }
 
-    /// The size limit for the encoded entries. A single entry may exceed it, as long as it fits in
-    /// a frame and the member can hold it.
+    /// The size limit for the encoded entries. A single entry may exceed the limit, as long as that
+    /// entry fits in a frame and in the member's in-memory log.
     pub const fn bytes_max(&self) -> u32 {
         self.bytes_max
     }

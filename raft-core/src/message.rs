@@ -5,6 +5,9 @@
 //!
 //! Messages do not name the receiver's incarnation. A request meant for an earlier incarnation is
 //! harmless: the reply carries the new one, and counts only if the configuration lists it.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo. The *window* is the fixed-size
+//! buffer that holds the uncompacted log.
 
 use crate::durable::Durable;
 use crate::entry::Entries;
@@ -133,8 +136,8 @@ pub struct PreVoteReply {
 pub struct Vote {
     /// The end of the candidate's log.
     pub last: EntryId,
-    /// The election began with a leadership transfer, so leader stickiness does not apply,
-    /// `[Ongaro14 §4.2.3]`.
+    /// The election began with a leadership transfer, so a voter may grant its vote even if it has
+    /// just heard from a leader, `[Ongaro14 §4.2.3]`.
     pub is_transfer: bool,
 }
 

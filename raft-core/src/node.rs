@@ -13,6 +13,9 @@
 //!
 //! The member table is the last field of [`Node`] and is unsized behind a reference, so the code is
 //! compiled once for all group sizes.
+//!
+//! The *window* is the fixed-size buffer that holds the uncompacted log. A *slot* is a member's row
+//! in the member table.
 
 mod broadcast;
 mod canonical;
@@ -114,7 +117,7 @@ pub(crate) struct LeaderState {
     /// The latest round that was sent to any member.
     pub(crate) round_sent_max: Round,
     /// The start times of recent rounds.
-    opened: Rounds,
+    round_starts: Rounds,
     /// Set once this leader is no longer a voter. It steps down when a majority has acknowledged
     /// this round, and so knows that the change is committed.
     pub(crate) step_down_round: Option<Round>,
@@ -128,7 +131,7 @@ pub(crate) struct LeaderState {
     /// The number of consecutive heartbeats without activity.
     pub(crate) idle_beats: u8,
     /// The current round is a request to quiesce.
-    pub(crate) is_asking: bool,
+    pub(crate) is_quiescing: bool,
 }
 
 impl LeaderState {
@@ -137,14 +140,14 @@ impl LeaderState {
             term_start,
             round: Round::ZERO,
             round_sent_max: Round::ZERO,
-            opened: Rounds::new(),
+            round_starts: Rounds::new(),
             step_down_round: None,
             transfer: None,
             has_sent_timeout_now: false,
             sending_since: None,
             seen: 0,
             idle_beats: 0,
-            is_asking: false,
+            is_quiescing: false,
         };
         leader.open_round(now);
         leader
@@ -153,7 +156,7 @@ impl LeaderState {
     /// Starts the next round and records its start time.
     fn open_round(&mut self, now: Instant) {
         self.round = self.round.next();
-        self.opened.note(self.round, now);
+        self.round_starts.record(self.round, now);
     }
 }
 
@@ -351,11 +354,11 @@ impl Node {
     pub(crate) fn is_electable(&self) -> bool {
         let votes =
             self.is_voter() || (self.membership.was_voter && self.membership.index > self.commit);
-        let is_out = !self
+        let is_removed = !self
             .window
             .last()
             .is_up_to_date_with(self.membership.removed_below);
-        votes && !is_out && !self.is_witness()
+        votes && !is_removed && !self.is_witness()
     }
 
     /// Every member but this node.
@@ -390,6 +393,7 @@ impl Node {
         }
     }
 
+    /// Records the time of the current call.
     #[inline(never)]
     fn observe(&mut self, now: Instant) {
         // A clock that goes back is treated as stopped.
@@ -446,6 +450,7 @@ impl Node {
         fault
     }
 
+    /// Fails if the node has stopped after a fault.
     pub(crate) fn live(&self) -> Result<(), Fault> {
         match self.fault {
             None => Ok(()),

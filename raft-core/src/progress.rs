@@ -17,8 +17,8 @@ pub struct MemberProgress {
     pub room: u32,
     /// Its replication state.
     pub catching_up: CatchingUp,
-    /// When the latest heartbeat round that it acknowledged began; before its first answer, when
-    /// the leader was elected.
+    /// When the leader started the latest heartbeat that the member has acknowledged. Until the
+    /// member's first answer, this is when the leader was elected.
     #[doc(alias = "heartbeat")]
     pub contact: Instant,
 }

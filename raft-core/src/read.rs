@@ -8,6 +8,8 @@
 //! confirmation share a [`Batch`]: a range of ticket numbers and a stage. The last batch collects
 //! new reads until its request is sent, and then a new batch starts. So [`BATCHES`] batches serve
 //! any number of reads. `Full` occurs only if outcomes are not fetched, or the state machine lags.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo.
 
 mod outcome;
 
@@ -221,7 +223,7 @@ impl Reads {
 
     /// Whether there is room for another batch, or will be once outcomes are fetched. If not, the
     /// last batch stays open, so that new reads always have one to join.
-    pub(crate) fn has_free_slot(&self, delivered: LogIndex) -> bool {
+    pub(crate) fn has_batch_room(&self, delivered: LogIndex) -> bool {
         !self.is_full() || self.batches().iter().any(|batch| !batch.is_open(delivered))
     }
 

@@ -10,8 +10,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{Config, ConfigBuilder, Entries, InFlight};
 
-/// The lease share for zero drift, see [`ConfigBuilder::lease`]. With more, a lease would outlast
-/// the period in which the followers refuse to vote.
+/// The largest `lease_share`: the whole period in which followers refuse to vote, in units of
+/// 2^-32. It corresponds to zero drift in [`ConfigBuilder::lease`]. A longer lease would outlast
+/// that period.
 const LEASE_SHARE_MAX: u64 = 1 << 32;
 
 /// Reads the fields of a [`Config`], in the order in which its derive writes them.

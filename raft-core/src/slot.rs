@@ -1,6 +1,8 @@
 //! The member table: one slot per member, with its replication progress and pending replies.
 //!
 //! There are at most 64 members, so that a set of them fits in a `u64`.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo.
 
 use core::num::NonZeroU32;
 
@@ -73,8 +75,9 @@ impl Replies {
 
 /// A follower's replication state (`ProgressState` in etcd).
 ///
-/// `overdue` holds the low 32 bits of the first round after an unacknowledged send. A response to
-/// that round or a later one shows that the data was lost, and it is sent again.
+/// When stored entries or a chunk are unacknowledged, `overdue` holds the low 32 bits of the first
+/// round after they were sent. A response to that round or a later one shows that the data was
+/// lost, and the leader sends it again.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Flow {
     /// Looking for the index where the logs match, one append at a time, without advancing `next`.

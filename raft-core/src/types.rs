@@ -161,8 +161,8 @@ impl EntryId {
     }
 }
 
-/// The cluster id, drawn once at bootstrap. Frames carry it, so that traffic of another group on
-/// the same network is recognised.
+/// The cluster id, chosen at random at bootstrap. Frames carry it, so that traffic of another group
+/// on the same network is recognised.
 #[doc(alias = "cluster_id")]
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
@@ -188,8 +188,8 @@ impl fmt::Display for GroupId {
     }
 }
 
-/// Tells the incarnations of one node apart. A node that lost its storage draws a new one, and is a
-/// non-member until the configuration names it again.
+/// Tells the incarnations of one node apart. A node that lost its storage picks a new random one,
+/// and is a non-member until the configuration lists it again.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
 )]

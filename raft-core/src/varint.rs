@@ -40,11 +40,12 @@ impl<'s> VarintWriter<'s> {
         let [low, ..] = number.to_le_bytes();
         match number {
             0..0x80 => self.byte(low),
-            0x80.. => self.long(number),
+            0x80.. => self.multi_byte(number),
         }
     }
 
-    fn long(&mut self, mut number: u64) {
+    /// Writes a number that needs more than one byte.
+    fn multi_byte(&mut self, mut number: u64) {
         while number >= 0x80 {
             let [low, ..] = number.to_le_bytes();
             self.byte(low | 0x80);
@@ -102,13 +103,13 @@ impl<'s> VarintReader<'s> {
     }
 
     /// Reads a varint that must fit in a `u32`.
-    pub(crate) fn short(&mut self) -> Option<u32> {
+    pub(crate) fn u32(&mut self) -> Option<u32> {
         u32::try_from(self.number()?).ok()
     }
 
     pub(crate) fn identity(&mut self) -> Option<Identity> {
         let node = NodeId::new(self.number()?);
-        Some(Identity::new(node, Incarnation::new(self.short()?)))
+        Some(Identity::new(node, Incarnation::new(self.u32()?)))
     }
 
     pub(crate) fn index(&mut self) -> Option<LogIndex> {
@@ -116,6 +117,6 @@ impl<'s> VarintReader<'s> {
     }
 
     pub(crate) fn term(&mut self) -> Option<Term> {
-        self.short().map(Term::new)
+        self.u32().map(Term::new)
     }
 }

@@ -252,6 +252,7 @@ impl Window {
         self.offsets as usize * 4 + offset
     }
 
+    /// Where in the buffer the offset of the entry at `index` is stored.
     fn offset_slot(&self, index: LogIndex) -> usize {
         let slot = low_half(index.value()) & self.offsets.wrapping_sub(1);
         slot as usize * 4

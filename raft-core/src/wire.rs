@@ -18,6 +18,8 @@
 //! 16..20 term
 //! 20..   body
 //! ```
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo.
 
 mod broadcast;
 mod capabilities;

@@ -15,13 +15,13 @@ use crate::entry::{Entry, Slot};
 
 pub use write::{Recovered, Write};
 
-/// Whether a record or the promise is durable (`Current`), unwritten (`Behind`) or being written.
+/// Whether a vote or the promise is durable, unwritten (`Dirty`) or being written.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Durability {
     #[default]
-    Current,
-    Behind,
+    Durable,
+    Dirty,
     /// The outstanding write has the current value.
     Writing,
 }
@@ -40,7 +40,7 @@ impl<V> Record<V> {
     const EMPTY: Self = Self {
         ballot: Ballot::pack(None),
         entry: Entry::Noop,
-        durability: Durability::Current,
+        durability: Durability::Durable,
     };
 
     #[inline]
@@ -95,14 +95,14 @@ pub(crate) struct Log<V, const W: usize> {
     end: u64,
     records: [Record<V>; W],
     /// The slots for the next write. `writing` has those of the outstanding one.
-    behind: Span,
+    dirty: Span,
     writing: Span,
     is_writing: bool,
     /// Election rounds that have ended with unwritten changes since the last successful write.
     /// `rounds_waited_max` is the persist timeout, in rounds.
     rounds_waited: u16,
     rounds_waited_max: u16,
-    /// Identifies this incarnation in tickets.
+    /// A random number that differs at each restart, so that older tickets are recognised.
     start: u32,
     writes: u32,
 }
@@ -116,14 +116,14 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     pub(crate) const fn blank(start: u32) -> Self {
         Self {
             promised: None,
-            promise: Durability::Current,
+            promise: Durability::Durable,
             base: 0,
             chosen: 0,
             leader_chosen: 0,
             stored: 0,
             end: 0,
             records: [const { Record::EMPTY }; W],
-            behind: Span(0, 0),
+            dirty: Span(0, 0),
             writing: Span(0, 0),
             is_writing: false,
             rounds_waited: 0,
@@ -138,9 +138,10 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         self.promised
     }
 
-    /// The first slot to keep if the application has applied everything before `applied`. A stop is
-    /// kept, so that nothing is proposed after it even if all members restart.
-    pub(crate) fn kept(&self, applied: Slot) -> Slot {
+    /// The first slot to keep if the application has applied everything before `applied`. A stop
+    /// command, which ends the epoch, is kept so that nothing is proposed after it even if all
+    /// members restart.
+    pub(crate) fn first_to_keep(&self, applied: Slot) -> Slot {
         let last = Slot::new(applied.number().saturating_sub(1));
         match self.vote(last) {
             Some((_, Entry::Stop(_))) => last,
@@ -163,7 +164,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             stored,
             end,
             records: _,
-            behind,
+            dirty,
             writing: _,
             is_writing,
             rounds_waited,
@@ -176,16 +177,16 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             promise,
             is_writing,
             rounds_waited,
-            behind.is_empty(),
+            dirty.is_empty(),
         )
             .hash(form);
         // `leader_chosen` matters only if it is ahead of `chosen`, for entries that arrive later.
         (base, chosen, leader_chosen.max(chosen), stored, end).hash(form);
         (*base..*end).for_each(|slot| self.record(slot).hash(form));
-        // The record after the last slot may hold a stop command that `hold_back` parked.
-        let kept = usize::try_from(*end & Self::MASK);
-        let kept = kept.ok().and_then(|index| self.records.get(index));
-        kept.map(|record| &record.entry).hash(form);
+        // The record after the last slot may hold a stop command that `park_stop` parked.
+        let parked = usize::try_from(*end & Self::MASK);
+        let parked = parked.ok().and_then(|index| self.records.get(index));
+        parked.map(|record| &record.entry).hash(form);
     }
 
     /// The first slot of the window.
@@ -230,7 +231,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     pub(crate) fn promise(&mut self, ballot: Ballot) {
         if self.promised < Some(ballot) {
             self.promised = Some(ballot);
-            self.promise = Durability::Behind;
+            self.promise = Durability::Dirty;
             // Earlier votes, and the earlier leader's reports, do not count for the new ballot.
             (self.stored, self.leader_chosen) = (self.chosen, self.chosen);
         }
@@ -259,23 +260,23 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             *record = Record {
                 ballot: Ballot::pack(Some(ballot)),
                 entry,
-                durability: Durability::Behind,
+                durability: Durability::Dirty,
             };
-            self.behind.add(slot);
+            self.dirty.add(slot);
         }
         true
     }
 
     /// Parks a stop command in the free record after the last slot, until all earlier slots are
     /// chosen. That is not a vote: it is neither stored nor sent.
-    pub(crate) fn hold_back(&mut self, entry: Entry<V>) {
+    pub(crate) fn park_stop(&mut self, entry: Entry<V>) {
         if let Some(record) = record_at(&mut self.records, self.end & Self::MASK) {
             record.entry = entry;
         }
     }
 
-    /// Removes and returns the entry that `hold_back` parked.
-    pub(crate) fn take_back(&mut self) -> Entry<V> {
+    /// Removes and returns the entry that `park_stop` parked.
+    pub(crate) fn take_parked_stop(&mut self) -> Entry<V> {
         record_at(&mut self.records, self.end & Self::MASK).map_or(Entry::Noop, |record| {
             core::mem::replace(&mut record.entry, Entry::Noop)
         })
@@ -297,7 +298,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     fn advance(&mut self) {
         while let Some(record) = self.record(self.stored)
             && record.ballot() == self.promised
-            && record.durability == Durability::Current
+            && record.durability == Durability::Durable
         {
             self.stored += 1;
         }
@@ -319,7 +320,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     #[inline]
     pub(crate) fn durable_promise(&self) -> Option<Durable<'_, Ballot>> {
         match (&self.promised, self.promise) {
-            (Some(ballot), Durability::Current) => Some(Durable(ballot)),
+            (Some(ballot), Durability::Durable) => Some(Durable(ballot)),
             _ => None,
         }
     }
@@ -332,12 +333,12 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
 
     /// A bitmap of the 64 slots after [`stored`](Self::stored), set where the slot is durably
     /// accepted in the promised ballot.
-    pub(crate) fn beyond(&self) -> u64 {
+    pub(crate) fn accepted_bitmap(&self) -> u64 {
         let first = self.stored.saturating_add(1);
         let last = self.end.min(first.saturating_add(64));
         (first..last).fold(0, |beyond, slot| {
             let has = self.record(slot).is_some_and(|record| {
-                record.ballot() == self.promised && record.durability == Durability::Current
+                record.ballot() == self.promised && record.durability == Durability::Durable
             });
             beyond | u64::from(has) << (slot - first)
         })
@@ -351,7 +352,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         if base > self.base {
             self.forget(base);
             // Time spent waiting for a snapshot does not count against the next write.
-            if self.promise == Durability::Current && !self.has_unstored() {
+            if self.promise == Durability::Durable && !self.has_unstored() {
                 self.rounds_waited = 0;
             }
         }
@@ -376,7 +377,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             self.chosen = slot;
             self.stored = self.stored.max(slot);
             self.end = self.end.max(slot);
-            self.promise = Durability::Behind;
+            self.promise = Durability::Dirty;
             self.advance();
         }
     }
@@ -384,8 +385,8 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// The next write, if one is needed and none is in flight.
     #[inline]
     pub(crate) fn poll_persist(&mut self) -> Option<Write<'_, V, W>> {
-        let is_behind = self.promise == Durability::Behind || !self.behind.is_empty();
-        (is_behind && !self.is_writing).then_some(Write { log: self })
+        let is_dirty = self.promise == Durability::Dirty || !self.dirty.is_empty();
+        (is_dirty && !self.is_writing).then_some(Write { log: self })
     }
 
     /// A full record of the window, unless a write is in flight.
@@ -399,7 +400,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         if !self.finish_write(ticket)? {
             return Ok(false);
         }
-        self.settle(Durability::Current);
+        self.settle(Durability::Durable);
         self.rounds_waited = 0;
         let votes = core::mem::take(&mut self.writing);
         self.advance();
@@ -409,14 +410,14 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// Whether some votes are not durable yet.
     #[inline]
     pub(crate) const fn has_unstored(&self) -> bool {
-        !self.behind.is_empty() || !self.writing.is_empty()
+        !self.dirty.is_empty() || !self.writing.is_empty()
     }
 
     /// Queues the contents of a failed write for the next one.
     pub(crate) fn persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.finish_write(ticket)? {
-            self.settle(Durability::Behind);
-            self.behind.join(core::mem::take(&mut self.writing));
+            self.settle(Durability::Dirty);
+            self.dirty.join(core::mem::take(&mut self.writing));
         }
         Ok(())
     }
@@ -457,7 +458,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
                 *record = Record {
                     ballot: Ballot::pack(Some(ballot)),
                     entry,
-                    durability: Durability::Current,
+                    durability: Durability::Durable,
                 };
             }
         }
@@ -469,6 +470,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         self.advance();
     }
 
+    /// Ends the outstanding write if the ticket belongs to it, and returns whether it does.
     fn finish_write(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
         if ticket.start != self.start {
             return Err(ForeignTicket);

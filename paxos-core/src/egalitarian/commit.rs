@@ -2,6 +2,9 @@
 //!
 //! A coordinator counts its own vote at once. That is safe because its request is sent only when
 //! the vote is durable, and every quorum needs a reply to that request.
+//!
+//! An *instance* is one position in the command sequence of one member, its *owner*. A *slot* holds
+//! this member's state for one instance.
 
 use quorum::{Member, MemberSet};
 
@@ -17,6 +20,7 @@ pub(super) const fn others<const N: usize>(me: Member) -> MemberSet {
 }
 
 impl<C: Command, const N: usize> Slot<C, N> {
+    /// Starts the pre-accept phase for this member's own command.
     pub(super) fn propose(&mut self, me: Member, value: Value<'_, C, N>) -> Step {
         let deps = self.learn(&value);
         self.proposed = Some(*deps);
@@ -36,7 +40,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
         value: &Value<'_, C, N>,
         conflicts: &mut Vector<N>,
     ) -> Step {
-        if self.promised != Ballot::OWNERS || self.phase == Phase::Accepted {
+        if self.promised != Ballot::INITIAL || self.phase == Phase::Accepted {
             return Step::Nothing;
         }
         self.role = Role::AnswersPreAccept;

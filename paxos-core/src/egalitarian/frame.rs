@@ -4,6 +4,9 @@
 //! what its sender has executed, and the owners for which it has made no progress for a timeout.
 //! The receiver replies with the missing commits of those owners, or with a snapshot if it no
 //! longer has them.
+//!
+//! An *instance* is one position in the command sequence of one member, its *owner*. A *slot* holds
+//! this member's state for one instance.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError, Instant};
 use quorum::{Member, MemberSet};
@@ -195,8 +198,8 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         let known = Vector::from_bytes(reader.0)?;
         self.window.learn_of(&known, &self.state.executed);
         for owner in stalled {
-            // A merge can leave a hole behind a commit that is still held. A ring holds `W`
-            // commits, so this ends after at most `W + 1` steps.
+            // After a snapshot is merged, an instance can be missing although an earlier commit is
+            // still held. A ring holds `W` commits, so this ends after at most `W + 1` steps.
             let mut missing = (executed.at(owner)..self.state.executed.at(owner)).map(|it| it + 1);
             let is_forgotten = |number| self.window.committed(Instance { owner, number }).is_none();
             if missing.any(is_forgotten) {

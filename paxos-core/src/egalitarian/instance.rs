@@ -20,7 +20,7 @@ pub(super) fn members(count: usize) -> impl Iterator<Item = Member> {
     (0..count).filter_map(Member::new)
 }
 
-/// A majority of `members`: n − f.
+/// The size of a majority: n − f, for n members of which f may fail.
 pub(super) const fn quorum(members: usize) -> usize {
     members / 2 + 1
 }
@@ -106,7 +106,7 @@ pub(super) struct Ballot(pub(super) u32);
 
 impl Ballot {
     /// The only ballot of round 0. It belongs to the owner of the instance.
-    pub(super) const OWNERS: Self = Self(0);
+    pub(super) const INITIAL: Self = Self(0);
 
     pub(super) const fn round(self) -> u32 {
         self.0 / 8

@@ -1,4 +1,7 @@
 //! The EPaxos node: proposals, execution and accessors.
+//!
+//! An *instance* is one position in the command sequence of one member, its *owner*. A *part* is an
+//! independent piece of the replicated state, the unit of conflict.
 
 use core::hash::{Hash, Hasher};
 
@@ -26,9 +29,8 @@ pub struct Config {
     /// The same for all members, and different for each group. Frames and journals carry it.
     pub cluster: u32,
     /// A few round trips, each including a write. A request is repeated after one to two timeouts,
-    /// and
-    /// another member recovers the instance after three or more. Each member sends its status to
-    /// the others once per timeout.
+    /// and another member recovers the instance after three or more. Each member sends its status
+    /// to the others once per timeout.
     pub timeout: Duration,
 }
 
@@ -117,7 +119,8 @@ pub struct Egalitarian<C: Command, const N: usize, const W: usize, const K: usiz
     pub(super) state: State<C::Part, N, K>,
     pub(super) journal: Journal<N>,
     pub(super) peers: Peers<N>,
-    /// Indexed like the ring of this member. `finished` has a bit for each that has an outcome.
+    /// This member's pending commands, indexed by instance number modulo `W`. `finished` has a bit
+    /// for each that has an outcome.
     pending: [Option<Pending<C, C::Output>>; W],
     finished: u64,
     pub(super) timeout: Duration,

@@ -6,9 +6,10 @@
 //! a conflicting instance that is not a dependency of the proposal, and does not depend on it.
 //!
 //! The paper breaks cycles of recoveries that wait for each other with a `Waiting` message. It is
-//! left out here. Two rivals wait for long only if both owners are down and both have more than
-//! n − f − e supporters. No member supports both, so that takes 2 + 2(n − f − e + 1) members:
-//! 6, 6 and 8 for groups of 3, 5 and 7.
+//! left out here. Let n members tolerate f failures, and e on the fast path. A *supporter* is a
+//! member that agreed to a proposal unchanged. Two rivals wait for long only if both owners are
+//! down and both have more than n − f − e supporters. No member supports both, so that takes 2 +
+//! 2(n − f − e + 1) members: 6, 6 and 8 for groups of 3, 5 and 7.
 
 use quorum::{Member, MemberSet};
 
@@ -125,6 +126,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
 }
 
 impl<const N: usize> Recovery<N> {
+    /// Counts the promise of `from`, with the vote or the support that it reports.
     fn count(&mut self, from: Member, kind: &Kind<'_, N>, deps: Option<Vector<N>>) {
         self.answered.insert(from);
         if let Kind::Voted(ballot) = *kind {

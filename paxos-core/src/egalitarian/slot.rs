@@ -2,6 +2,9 @@
 //!
 //! Messages are not queued. The window records which members are due a message about a slot, and
 //! the message is built from the slot once that is durable.
+//!
+//! An *instance* is one position in the command sequence of one member, its *owner*. A *rival* of a
+//! proposal is a conflicting instance that neither depends on it nor is among its dependencies.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use quorum::{Member, MemberSet};
@@ -100,8 +103,8 @@ impl<C: Command, const N: usize> Slot<C, N> {
     pub(super) const fn empty(number: u64) -> Self {
         Self {
             number,
-            promised: Ballot::OWNERS,
-            voted: Ballot::OWNERS,
+            promised: Ballot::INITIAL,
+            voted: Ballot::INITIAL,
             phase: Phase::Empty,
             is_noop: false,
             command: None,
@@ -165,7 +168,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
         let instance = Instance { owner, number };
         let (kind, deps) = match &self.role {
             Role::Idle if self.phase == Phase::Committed => {
-                ballot = Ballot::OWNERS;
+                ballot = Ballot::INITIAL;
                 (Kind::Commit, self.deps())
             }
             Role::Idle => return None,

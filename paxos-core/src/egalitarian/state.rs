@@ -4,6 +4,9 @@
 //! the other, and neither snapshot can replace the other. But the writers of one part all conflict,
 //! so both members have executed a prefix of the same sequence. A merge takes each part from the
 //! side with the longer prefix.
+//!
+//! An *instance* is one position in the command sequence of one member, its *owner*. A *part* is an
+//! independent piece of the replicated state, the unit of conflict.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 

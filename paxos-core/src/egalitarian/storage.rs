@@ -3,6 +3,9 @@
 //! A record holds the slots that have changed. A *full* record holds a snapshot of the state and
 //! all slots after it, and replaces the earlier records. One is written when a changed slot lies
 //! beyond the window of the stored snapshot, so the window advances without a call to compact it.
+//!
+//! An *instance* is one position in the command sequence of one member, its *owner*. A *slot* holds
+//! this member's state for one instance.
 
 use core::hash::{Hash, Hasher};
 
@@ -18,7 +21,8 @@ use super::window::{Ring, Window};
 use super::wire::{Header, Reader, check_header, header, member_byte, put_instance};
 use crate::durable::{ForeignTicket, Ticket};
 
-/// The status of the journal. Each owner's ring of slots tracks which of them are unwritten.
+/// The status of the journal. Which slots are unwritten is tracked with the slots, in
+/// `window::Ring`.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Journal<const N: usize> {
@@ -218,7 +222,7 @@ pub struct Recovered<C: Command, const N: usize, const W: usize, const K: usize>
     pub(super) state: State<C::Part, N, K>,
     /// The header and the member index that all records so far carry, or the reason why one was
     /// refused.
-    author: Result<Option<(Header, u8)>, InputError>,
+    origin: Result<Option<(Header, u8)>, InputError>,
 }
 
 impl<C: Command, const N: usize, const W: usize, const K: usize> Recovered<C, N, W, K> {
@@ -235,7 +239,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Recovered<C, N,
         Self {
             window: Window::new(),
             state: State::new(),
-            author: Ok(None),
+            origin: Ok(None),
         }
     }
 
@@ -246,8 +250,8 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Recovered<C, N,
     /// [`InputError`]. The member must not start then, so all later calls return the same error,
     /// and so does [`Egalitarian::restore`].
     pub fn replay(&mut self, record: &[u8]) -> Result<(), InputError> {
-        self.author = self.read(self.author?, Reader(record)).map(Some);
-        self.author.map(|_| ())
+        self.origin = self.read(self.origin?, Reader(record)).map(Some);
+        self.origin.map(|_| ())
     }
 
     fn read(
@@ -255,11 +259,11 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Recovered<C, N,
         earlier: Option<(Header, u8)>,
         mut reader: Reader<'_>,
     ) -> Result<(Header, u8), InputError> {
-        let author: (Header, u8) = (reader.read()?, reader.read()?);
-        let [.., a, b, c, d] = author.0;
+        let origin: (Header, u8) = (reader.read()?, reader.read()?);
+        let [.., a, b, c, d] = origin.0;
         let cluster = u32::from_be_bytes([a, b, c, d]);
-        let expected = earlier.unwrap_or((header::<N, W, K>(cluster), author.1));
-        check_author(author, expected)?;
+        let expected = earlier.unwrap_or((header::<N, W, K>(cluster), origin.1));
+        check_origin(origin, expected)?;
         if reader.flag()? {
             self.state = State::new();
             State::read(&mut reader, Some(&mut self.state))?;
@@ -280,7 +284,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Recovered<C, N,
                 *target = slot;
             }
         }
-        Ok(author)
+        Ok(origin)
     }
 
     pub(super) fn check(&self, config: &Config) -> Result<(), InputError> {
@@ -288,11 +292,11 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Recovered<C, N,
             return Err(InputError::NonMember);
         }
         let expected = (header::<N, W, K>(config.cluster), member_byte(config.me));
-        check_author(self.author?.unwrap_or(expected), expected)
+        check_origin(self.origin?.unwrap_or(expected), expected)
     }
 }
 
-fn check_author(found: (Header, u8), expected: (Header, u8)) -> Result<(), InputError> {
+fn check_origin(found: (Header, u8), expected: (Header, u8)) -> Result<(), InputError> {
     check_header(found.0, expected.0)?;
     if found.1 != expected.1 {
         return Err(InputError::OtherMember);

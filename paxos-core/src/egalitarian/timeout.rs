@@ -1,4 +1,6 @@
 //! A member's only timer, which retransmits requests, starts recoveries and sends the status.
+//!
+//! An *instance* is one position in the command sequence of one member, its *owner*.
 
 use clocks::{Instant, Reading};
 use quorum::Member;
@@ -50,6 +52,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         }
     }
 
+    /// Counts a timeout for an unexecuted instance, and retransmits or recovers if that is due.
     fn age(&mut self, instance: Instance) {
         // Track its dependencies, so that they get recovered: possibly no other member knows of
         // them. They enter the window one by one.

@@ -4,6 +4,10 @@
 //! Each owner has a ring of `W` slots. A member takes part in the `W` instances after the last one
 //! that it has executed. An executed instance stays until its slot is reused, to answer members
 //! that are behind.
+//!
+//! An *instance* is one position in the command sequence of one member, its *owner*. A *slot* holds
+//! this member's state for one instance. A *rival* of a proposal is a conflicting instance that
+//! neither depends on it nor is among its dependencies.
 
 use quorum::{Member, MemberSet};
 

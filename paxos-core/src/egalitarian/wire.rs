@@ -1,4 +1,6 @@
 //! Messages about one instance, and the header of frames and records. `docs/WIRE.md` has the bytes.
+//!
+//! An *instance* is one position in the command sequence of one member, its *owner*.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use quorum::{Member, MemberSet};
@@ -9,6 +11,7 @@ use super::instance::{Ballot, Instance, Vector};
 /// The protocol and the version of its format.
 const FORMAT: u8 = 0xe1;
 
+/// The format byte, `N`, `W`, `K` and the cluster id.
 pub(super) type Header = [u8; 8];
 
 #[expect(clippy::cast_possible_truncation, reason = "all three are at most 64")]
@@ -17,6 +20,7 @@ pub(super) const fn header<const N: usize, const W: usize, const K: usize>(clust
     [FORMAT, N as u8, W as u8, K as u8, a, b, c, d]
 }
 
+/// Compares two headers. The first byte that differs decides the error.
 #[inline]
 pub(super) fn check_header(found: Header, expected: Header) -> Result<(), InputError> {
     match (u64::from_be_bytes(found) ^ u64::from_be_bytes(expected)).leading_zeros() {
@@ -65,8 +69,8 @@ impl Reader<'_> {
         require(word == 0 || (word >= 8 && word as usize % 8 < N)).map(|()| Ballot(word))
     }
 
-    /// Decodes the dependencies of `instance`. Among the instances of its own owner, they must
-    /// cover all earlier ones and no others.
+    /// Decodes the dependencies of `instance`: the highest instance number for each member. For the
+    /// owner of `instance`, that number must be the one just before `instance`.
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
         inline(always)
@@ -135,7 +139,7 @@ pub(super) struct Value<'a, C, const N: usize> {
 pub(super) struct Verdict {
     /// A committed instance proves that the value was not committed on the fast path.
     pub(super) is_refuted: bool,
-    /// The owners of instances that may yet prove that.
+    /// The owners of conflicting instances that may still prove that, once they are committed.
     pub(super) rivals: MemberSet,
 }
 
@@ -151,9 +155,10 @@ pub(super) enum Kind<'a, const N: usize> {
     Accepted,
     Commit,
     Recover,
-    /// A promise. If it has a value, the sender agreed to that value in the pre-accept phase.
+    /// A reply to `Recover`. It carries a value if the sender answered `PreAccept` with `Agreed`.
     Promised,
-    /// A promise of a sender that has accepted the value in this earlier ballot.
+    /// A reply to `Recover` from a member that has accepted the message's value in this earlier
+    /// ballot.
     Voted(Ballot),
     Validate,
     Validated(Verdict),
@@ -220,7 +225,7 @@ impl<'m, C: Canonical, const N: usize> Message<'m, C, N> {
     ) -> Result<Self, InputError> {
         let tag: u8 = reader.read()?;
         let (instance, ballot) = (reader.instance::<N>()?, reader.ballot::<N>()?);
-        let (has_value, is_recovery) = (tag & HAS_VALUE != 0, ballot != Ballot::OWNERS);
+        let (has_value, is_recovery) = (tag & HAS_VALUE != 0, ballot != Ballot::INITIAL);
         let mut kind = match (tag & !HAS_VALUE, has_value, is_recovery) {
             (1, true, false) => Kind::PreAccept,
             (2, false, false) => Kind::Agreed,

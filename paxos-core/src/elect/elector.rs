@@ -1,5 +1,8 @@
 //! The election algorithm. It borrows the configuration, so that `Multi` need not store a second
 //! copy.
+//!
+//! A *round* is one period of heartbeats and replies. A member is *content* if it knows a leader
+//! that reaches a quorum.
 
 use clocks::{Duration, Instant, Jitter, Latest};
 use quorum::{Member, MemberSet, System};
@@ -215,6 +218,7 @@ impl<const N: usize> Elector<N> {
         self.leader.is_some_and(|leader| leader.member() == me)
     }
 
+    /// Evaluates the round's replies, and campaigns if no working leader is known.
     fn end_round<P: System, A: System>(&mut self, config: &Config<P, A>, can_lead: bool) {
         let round = self.round;
         let leads = can_lead && self.leads(config.me) && round.endorsed <= self.leader;

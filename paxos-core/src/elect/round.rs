@@ -1,4 +1,7 @@
 //! The replies of one election round.
+//!
+//! A *round* is one period of heartbeats and replies. A member is *content* if it knows a leader
+//! that reaches a quorum.
 
 use quorum::{Member, MemberSet};
 

@@ -28,21 +28,21 @@ impl<V: Canonical + Clone + Eq + Hash, P: System, A: System, const N: usize, con
             gap,
             elector,
             applied,
-            is_over,
+            is_stopped,
             round,
             is_round_open,
             next_heartbeat: _,
             others: _,
-            unserved,
+            request_due,
             last_served: _,
-            survey,
+            quorum_reads,
             lease,
             clock: _,
         } = self;
         log.canonical(form);
-        (phase, pending, gap, applied, is_over).hash(form);
+        (phase, pending, gap, applied, is_stopped).hash(form);
         (round, is_round_open).hash(form);
-        (elector, unserved, survey, lease).hash(form);
+        (elector, request_due, quorum_reads, lease).hash(form);
         match phase {
             Phase::Following => self.first_requested_slot().hash(form),
             Phase::Preparing { .. } | Phase::Leading { .. } => peers.hash(form),

@@ -155,7 +155,7 @@ impl Chain {
             let refused = ProposeError::NotLeader(value, node.leader());
             return Err(ChainError::Refused(refused));
         };
-        // A no-op for a waiting `Survey` may have been appended since. Then a new chain starts.
+        // A no-op for a waiting quorum read may have been appended since. Then a new chain starts.
         let is_first = self.begun != Some((ballot, node.log.end()));
         if is_first && !is_sealed && node.applied < node.log.end() {
             return Err(ChainError::Beginning(value));

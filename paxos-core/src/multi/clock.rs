@@ -1,4 +1,5 @@
-//! Recovery from a wrong clock reading, by the rule of [`clocks::Latest`].
+//! Recovery from a wrong clock reading. [`clocks::Latest`] decides when an earlier reading is
+//! accepted as a correction.
 //!
 //! Timers are set from the reading of each call, because an early timer only repeats a request.
 //! Leases need more care: a follower counts its lease from the latest reading, and a leader gives

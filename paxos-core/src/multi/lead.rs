@@ -1,4 +1,7 @@
 //! The leader: heartbeats, retransmission, and counting votes to find the chosen slots.
+//!
+//! An *epoch* is a period of fixed membership, which a *stop* command ends. The *window* holds the
+//! uncompacted log slots.
 
 use core::num::NonZeroU8;
 
@@ -24,8 +27,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
         self.read_clock(now);
         if self.elector.poll_timeout() <= now {
-            // The gap expires, because the member that reported it may be down or faulty. The next
-            // campaign finds out.
+            // Eventually forget that another member was ahead, because it may be down or faulty.
+            // The next campaign shows whether this member still lags.
             self.gap = self.gap.and_then(|gap| {
                 let rounds = NonZeroU8::new(gap.rounds.get() - 1)?;
                 Some(Gap { rounds, ..gap })
@@ -45,7 +48,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             peer.is_silent = true;
             peer.is_due = true;
         }
-        self.unserved = self.others;
+        self.request_due = self.others;
         self.next_heartbeat = now.saturating_add(self.config.patience);
         if matches!(self.phase, Phase::Leading { .. }) {
             self.extend_lease();
@@ -174,7 +177,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.confirm_lease();
         if is_progress {
             if is_waiting {
-                self.unserved.insert(from);
+                self.request_due.insert(from);
             }
             // Only an acknowledgement beyond the chosen prefix can extend it.
             if end > self.log.chosen() || beyond != 0 {
@@ -228,11 +231,12 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
         if self.log.learn(chosen) {
             // Tell the followers, so that they can apply the new slots.
-            self.unserved = self.others;
+            self.request_due = self.others;
             self.maybe_stop();
         }
     }
 
+    /// The members that have durably accepted `slot` in this leader's ballot.
     fn holders(&self, slot: Slot) -> MemberSet {
         let mut holders: MemberSet = self
             .config

@@ -123,7 +123,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.become_following();
         self.elector.resign();
         if has_lease {
-            self.unserved = self.others;
+            self.request_due = self.others;
         }
     }
 

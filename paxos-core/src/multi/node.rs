@@ -1,4 +1,6 @@
 //! The Multi-Paxos node: its state, its accessors, proposals, and the dispatch of incoming frames.
+//!
+//! An *epoch* is a period of fixed membership, which a *stop* command ends.
 
 use core::ops::Range;
 
@@ -99,7 +101,7 @@ pub struct Multi<V, P, A, const N: usize, const W: usize> {
     /// The next slot that `poll_chosen` returns.
     pub(super) applied: Slot,
     /// The last applied entry was a stop.
-    pub(super) is_over: bool,
+    pub(super) is_stopped: bool,
     /// The current heartbeat round, which reads wait for. It is open until its first frame is sent.
     pub(super) round: u32,
     pub(super) is_round_open: bool,
@@ -108,11 +110,11 @@ pub struct Multi<V, P, A, const N: usize, const W: usize> {
     /// All voters and learners except this member.
     pub(super) others: MemberSet,
     /// The members that are due a request, whether new or retransmitted.
-    pub(super) unserved: MemberSet,
+    pub(super) request_due: MemberSet,
     /// The last recipient of a request, for round-robin sending.
     pub(super) last_served: Member,
     /// The pending queries of quorum reads.
-    pub(super) survey: PendingQueries<N>,
+    pub(super) quorum_reads: PendingQueries<N>,
     pub(super) lease: Lease,
     pub(super) clock: Latest,
 }
@@ -160,8 +162,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
         log.set_timeout(PERSIST_TIMEOUT, config.patience);
         log.begin(seed as u32);
-        let kept = log.kept(applied);
-        let is_over = kept < applied && applied <= log.chosen();
+        let kept = log.first_to_keep(applied);
+        let is_stopped = kept < applied && applied <= log.chosen();
         // The slots that the application has applied are chosen, even if the local votes differ.
         log.install(kept);
         // The application recovered this state, so it is durable. Without this, a crash between a
@@ -170,7 +172,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(Self {
             elector,
             applied,
-            is_over,
+            is_stopped,
             round: 0,
             is_round_open: false,
             log,
@@ -180,9 +182,9 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             gap: None,
             next_heartbeat: Instant::ZERO,
             others: config.others(),
-            unserved: MemberSet::EMPTY,
+            request_due: MemberSet::EMPTY,
             last_served: config.me,
-            survey: PendingQueries::EMPTY,
+            quorum_reads: PendingQueries::EMPTY,
             lease: Lease::default(),
             clock: Latest::new(now),
             config,
@@ -256,7 +258,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     #[inline]
     #[must_use]
     pub const fn is_over(&self) -> bool {
-        self.is_over
+        self.is_stopped
     }
 
     /// Proposes a command and returns its slot. [`poll_chosen`](Self::poll_chosen) later shows
@@ -290,7 +292,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             return Err(ProposeError::WindowFull(value));
         }
         self.log.accept(slot, ballot, kind(value));
-        self.unserved = self.others;
+        self.request_due = self.others;
         Ok(slot)
     }
 
@@ -298,19 +300,20 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     #[inline]
     pub fn poll_chosen(&mut self) -> Option<Chosen<'_, V>> {
         let slot = self.applied;
-        if slot >= self.log.chosen() || self.is_over {
+        if slot >= self.log.chosen() || self.is_stopped {
             return None;
         }
         let (_, entry) = self.log.vote(slot)?;
         self.applied = slot.plus(1);
-        self.is_over = matches!(entry, Entry::Stop(_));
+        self.is_stopped = matches!(entry, Entry::Stop(_));
         Some(Chosen { slot, entry })
     }
 
     /// Reports that the application's durable state covers all slots before `slot`, so that the
     /// window can advance. Returns the new start of the window.
     pub fn compact(&mut self, slot: Slot) -> Slot {
-        self.log.compact(slot.min(self.log.kept(self.applied)))
+        self.log
+            .compact(slot.min(self.log.first_to_keep(self.applied)))
     }
 
     /// Handles a received frame. A late or duplicate one is harmless and returns `Ok`.
@@ -466,7 +469,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         } = self.phase
         {
             // Discard the stop, which was never sent.
-            self.log.take_back();
+            self.log.take_parked_stop();
         }
         self.phase = Phase::Following;
         self.pending = PendingReplies {
@@ -474,7 +477,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             ..PendingReplies::default()
         };
         self.set_first_requested_slot(Slot::ZERO);
-        self.unserved = MemberSet::EMPTY;
+        self.request_due = MemberSet::EMPTY;
     }
 
     /// The slot from which a candidate has asked for votes. A follower keeps it in its own entry of

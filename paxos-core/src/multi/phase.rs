@@ -20,7 +20,7 @@ pub(super) enum Phase {
         ballot: Ballot,
         /// The end of the log when this member became leader.
         tail: Slot,
-        /// Nothing may be proposed after a stop.
+        /// The log ends with a stop command, which ends the epoch, so nothing more may be proposed.
         is_sealed: bool,
         /// The stop is not proposed yet: it waits until everything before it is chosen.
         is_stopping: bool,

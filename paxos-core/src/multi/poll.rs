@@ -83,7 +83,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             return Ok(Some(Frame { to, bytes }));
         }
         let size = buffer.len();
-        if let Some((to, round)) = self.survey.pop() {
+        if let Some((to, round)) = self.quorum_reads.pop() {
             // The end may include votes that are not durable or acknowledged yet, which is
             // harmless.
             let (own, end) = (self.own_ballot(), self.log.end());
@@ -158,11 +158,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         ready: MemberSet,
         buffer: &mut [u8],
     ) -> Result<Option<(Member, usize)>, BufferTooSmall> {
-        let to = self.unserved.intersection(ready).iter().next();
+        let to = self.request_due.intersection(ready).iter().next();
         let (Some(to), Some(ballot)) = (to, self.log.promised()) else {
             return Ok(None);
         };
-        self.unserved.remove(to);
+        self.request_due.remove(to);
         let left = Head::Resigned.put(ballot, buffer)?.len();
         Ok(Some((to, left)))
     }
@@ -195,7 +195,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             return Ok(Some((ballot.member(), left)));
         }
         self.pending.accepted = false;
-        let (end, beyond) = (self.log.stored(), self.log.beyond());
+        let (end, beyond) = (self.log.stored(), self.log.accepted_bitmap());
         let round = self.pending.round;
         let rest = Head::Accepted { end, beyond, round }.put(ballot, buffer)?;
         Ok(Some((ballot.member(), rest.len())))
@@ -233,7 +233,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         ready: MemberSet,
         buffer: &mut [u8],
     ) -> Result<Option<(Member, usize)>, BufferTooSmall> {
-        let waiting = self.unserved.intersection(ready);
+        let waiting = self.request_due.intersection(ready);
         if waiting.is_empty() || self.is_silenced() {
             return Ok(None);
         }
@@ -247,7 +247,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         let Some(to) = next.or_else(|| waiting.iter().next()) else {
             return Ok(None);
         };
-        self.unserved.remove(to);
+        self.request_due.remove(to);
         self.last_served = to;
         let left = match self.phase {
             Phase::Leading { .. } => self.propose_to(to, ballot, buffer)?,
@@ -297,7 +297,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             (peer.next, peer.is_due) = (slot, false);
         }
         if first < slot && slot < end {
-            self.unserved.insert(to);
+            self.request_due.insert(to);
         }
         Ok(left)
     }

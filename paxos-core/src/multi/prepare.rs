@@ -8,6 +8,9 @@
 //! it. That is safe: a vote in a promise asserts that nothing higher was accepted, which stays
 //! true, and its value is the one that its ballot proposed. Phase 2b acknowledges only what the
 //! member accepted itself.
+//!
+//! An *epoch* is a period of fixed membership, which a *stop* command ends. The *window* holds the
+//! uncompacted log slots.
 
 use clocks::{Canonical, Instant};
 use quorum::{Member, MemberSet, System};
@@ -77,7 +80,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             is_due: true,
             ..Peer::default()
         }; N];
-        self.unserved = self.others;
+        self.request_due = self.others;
         self.next_heartbeat = now.saturating_add(self.config.patience);
     }
 
@@ -133,7 +136,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             peer.next = slot;
         }
         if slot < end {
-            self.unserved.insert(from);
+            self.request_due.insert(from);
         }
         if slot >= end
             && let Phase::Preparing { promised, .. } = &mut self.phase
@@ -168,7 +171,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         if !self.config.rule.read().is_quorum(promised) || !promised.contains(self.config.me) {
             return;
         }
-        let (mut slot, mut is_sealed) = (self.log.chosen(), self.is_over || self.is_ending());
+        let (mut slot, mut is_sealed) = (self.log.chosen(), self.is_stopped || self.is_ending());
         while slot < self.log.end() {
             let entry = self
                 .log
@@ -191,7 +194,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             is_due: true,
             ..Peer::default()
         }; N];
-        self.unserved = self.others;
+        self.request_due = self.others;
         self.next_heartbeat = now.saturating_add(self.config.patience);
         self.extend_lease();
     }

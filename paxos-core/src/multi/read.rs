@@ -90,7 +90,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             for peer in &mut self.peers {
                 peer.is_due = true;
             }
-            self.unserved = self.others;
+            self.request_due = self.others;
         }
     }
 

@@ -45,7 +45,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
                 return self.append(next, Entry::Stop);
             }
         }
-        self.log.hold_back(Entry::Stop(next));
+        self.log.park_stop(Entry::Stop(next));
         self.maybe_stop();
         Ok(slot)
     }
@@ -82,11 +82,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             && self.log.chosen() == slot
         {
             *is_stopping = false;
-            let stop = self.log.take_back();
+            let stop = self.log.take_parked_stop();
             // The stop is gone if the window moved past it after another leader took over.
             if matches!(stop, Entry::Stop(_)) {
                 self.log.accept(slot, *ballot, stop);
-                self.unserved = self.others;
+                self.request_due = self.others;
             }
         }
     }
@@ -94,7 +94,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// Whether the application's state may contain this epoch's stop, in which case the next epoch
     /// may have newer writes. A member that restarted with such a state learns only later whether
     /// its own vote for the stop was the chosen entry.
-    pub(super) fn may_be_over(&self) -> bool {
-        self.is_over || self.log.kept(self.applied) < self.applied
+    pub(super) fn may_be_stopped(&self) -> bool {
+        self.is_stopped || self.log.first_to_keep(self.applied) < self.applied
     }
 }

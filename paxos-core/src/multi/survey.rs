@@ -152,7 +152,7 @@ impl Survey {
             let least = ticket.slot.map_or(self.known, |slot| slot.min(self.known));
             ticket.slot = Some(least);
         }
-        if node.may_be_over() {
+        if node.may_be_stopped() {
             return ReadState::Lost;
         }
         match ticket.slot {
@@ -308,7 +308,7 @@ impl Survey {
         }
     }
 
-    /// Whether the latest question came after this one.
+    /// Whether the latest query came after the query numbered `round`.
     const fn is_later(&self, round: u32) -> bool {
         let ahead = self.round.wrapping_sub(round);
         ahead != 0 && ahead < 1 << 31
@@ -326,7 +326,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
 
     /// Handles a query from a reader that is waiting for the slots before `end`.
     pub(super) fn on_ask(&mut self, from: Member, round: u32, end: Slot) {
-        self.survey.add(from, round);
+        self.quorum_reads.add(from, round);
         self.fill(end);
     }
 
@@ -344,7 +344,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         while self.log.end() < end.min(self.log.limit()) {
             let slot = self.log.end();
             self.log.accept(slot, ballot, Entry::Noop);
-            self.unserved = self.others;
+            self.request_due = self.others;
         }
     }
 }

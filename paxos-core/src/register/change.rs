@@ -1,4 +1,7 @@
 //! The proposer of a register: takes a request through both phases to its outcome.
+//!
+//! A *turn* is the caller's chance to choose the next value, after phase 1. An *epoch* is a period
+//! of fixed membership, which a *stop* command ends.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, System};

@@ -1,4 +1,6 @@
 //! The CASPaxos node, which is both proposer and acceptor.
+//!
+//! A *turn* is the caller's chance to choose the next value, after phase 1.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, System};
@@ -443,6 +445,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         }
     }
 
+    /// The accept request for `to`, which also asks it to promise this member's next ballot.
     fn ask(&self, learner: &Learner<State<V>>, to: Member) -> Message<State<V>> {
         let ballot = learner.vote().ballot;
         let next = ballot.next(self.config.me).unwrap_or(ballot);

@@ -86,7 +86,7 @@ impl RecordHeader {
                     snapshot: Snapshot {
                         last: EntryId::new(head.index()?, head.term()?),
                         size: head.number()?,
-                        checksum: head.short()?,
+                        checksum: head.u32()?,
                     },
                     configuration_len: u16::try_from(head.number()?).ok()?,
                     is_witness: head.flag()?,
@@ -94,7 +94,7 @@ impl RecordHeader {
                 false => None,
             },
             after: head.index()?,
-            entries_len: head.short()?,
+            entries_len: head.u32()?,
         };
         Some((header, head.0))
     }

@@ -1,4 +1,6 @@
 //! A stored record, read back without replaying it.
+//!
+//! The *window* is the fixed-size buffer that holds the uncompacted log.
 
 use core::fmt;
 
@@ -80,13 +82,13 @@ impl<'a> Record<'a> {
         'a: 's,
     {
         let mut header = self.header;
-        let renamed = header.full_record.zip(snapshot);
-        if renamed.is_some_and(|(full, snapshot)| full.snapshot.last != snapshot.last) {
+        let replaced = header.full_record.zip(snapshot);
+        if replaced.is_some_and(|(full, snapshot)| full.snapshot.last != snapshot.last) {
             // Make replay refuse the record: no entries have this length.
             header.entries_len = u32::MAX;
         }
-        header.full_record = renamed.map(|(full, snapshot)| FullRecord { snapshot, ..full });
-        let configuration = renamed.map_or(&[][..], |_| self.configuration);
+        header.full_record = replaced.map(|(full, snapshot)| FullRecord { snapshot, ..full });
+        let configuration = replaced.map_or(&[][..], |_| self.configuration);
         [header.encode(scratch), configuration, self.entries]
     }
 }

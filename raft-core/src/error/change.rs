@@ -38,7 +38,8 @@ pub enum ChangeError {
         /// The smallest `frame_bytes_max` that works.
         needed: usize,
     },
-    /// The stickiness period is shorter than two of this leader's heartbeat intervals.
+    /// The stickiness period, for which a node refuses votes after it has heard from a leader, is
+    /// shorter than two of this leader's heartbeat intervals.
     StickinessTooShort {
         /// The shortest period that this leader accepts.
         needed: Duration,

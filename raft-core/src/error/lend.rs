@@ -5,8 +5,9 @@ use core::fmt;
 use super::Fault;
 use crate::types::LogIndex;
 
-/// Why entries served from storage were refused. Nothing changed, and the fetch is still open
-/// unless the variant says otherwise.
+/// Why the leader refused compacted entries that the driver read from storage in answer to a
+/// [`Fetch`](crate::Fetch). Nothing changed, and the fetch can still be answered unless the variant
+/// says otherwise.
 #[doc(alias = "ServeEntriesError")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -34,8 +35,9 @@ pub enum LendError {
         /// The first entry that cannot be read.
         index: LogIndex,
     },
-    /// An entry's term is below its predecessor's, above the base's, or different from the
-    /// window's. The driver's storage is corrupt, or belongs to another group.
+    /// An entry's term is below its predecessor's, above that of the last compacted entry, or
+    /// different from the in-memory log's. The driver's storage is corrupt, or belongs to another
+    /// group.
     Contradiction {
         /// The first inconsistent entry.
         index: LogIndex,

@@ -1,4 +1,7 @@
 //! Errors at startup.
+//!
+//! The *window* is the fixed-size buffer that holds the uncompacted log. A *full record* is a
+//! stored record that replaces all earlier ones.
 
 use core::fmt;
 

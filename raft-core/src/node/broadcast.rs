@@ -16,6 +16,8 @@
 //!
 //! Internally a broadcast is an append plus a member set, so no other module handles it. It takes
 //! O(members) work, one frame and no extra state.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, NodeId};

@@ -1,5 +1,8 @@
 //! The canonical form of a node, by which a model checker recognises equivalent states. It holds
 //! only the state that can affect behaviour, see [`crate::canonical`].
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo. The *window* is the fixed-size
+//! buffer that holds the uncompacted log. A *slot* is a member's row in the member table.
 
 use core::num::NonZeroU32;
 
@@ -31,8 +34,10 @@ impl Node {
         form.flag(self.membership.was_voter);
         form.entry_id(self.membership.removed_below);
         form.time(self.membership.stickiness);
-        let is_open = matches!(self.role, Role::PreCandidate(_));
-        form.put(u64::from(form.names.own_attempt(self.attempt, is_open)));
+        let is_pre_candidate = matches!(self.role, Role::PreCandidate(_));
+        form.put(u64::from(
+            form.names.own_attempt(self.attempt, is_pre_candidate),
+        ));
         form.option(self.incoming.as_ref(), |form, incoming| {
             incoming.canonical(form);
             form.configuration(self.window.staged_configuration(memory));
@@ -94,8 +99,8 @@ impl Node {
         }
     }
 
-    /// The member that follows `previous` when members are sorted by their ids after renaming for
-    /// symmetry reduction.
+    /// The member after `previous`, in the order of the ids that `form.names` maps the members to.
+    /// A model checker permutes ids in this way to merge symmetric states.
     fn next_member(&self, form: &Form<'_>, previous: &mut Option<NodeId>) -> Option<Member> {
         let slots = (0..).zip(self.slots.iter());
         let slots = slots.map(|(position, slot)| (position, slot.identity.node));
@@ -115,9 +120,10 @@ impl Node {
         }
     }
 
+    /// The role, and the state that exists only in that role.
     fn canonical_role(&self, form: &mut Form<'_>) {
-        let is_asking = matches!(self.role, Role::PreCandidate(_) | Role::Candidate(_));
-        if is_asking && !form.names.keeps(Detail::Asking) {
+        let is_campaigning = matches!(self.role, Role::PreCandidate(_) | Role::Candidate(_));
+        if is_campaigning && !form.names.keeps(Detail::Asking) {
             form.put(RoleName::Follower as u64);
             self.canonical_wait(form);
             return form.flag(false);
@@ -200,7 +206,7 @@ impl Node {
         if let Some(after) = self.config.quiet_after {
             form.flag(leader.seen == self.activity());
             form.put(u64::from(leader.idle_beats.min(after.get())));
-            form.flag(leader.is_asking);
+            form.flag(leader.is_quiescing);
         }
         for timer in [Timer::Heartbeat, Timer::Quorum, Timer::Transfer] {
             form.option(self.timers.deadline(timer), |form, deadline| {
@@ -214,9 +220,9 @@ impl Node {
             is_peer.then_some(slot.progress.round_acked)
         });
         let mut round = acked.min().unwrap_or(leader.round);
-        while let Some((noted, at)) = leader.opened.noted_after(round) {
-            round = noted;
-            form.round(noted);
+        while let Some((recorded, at)) = leader.round_starts.recorded_after(round) {
+            round = recorded;
+            form.round(recorded);
             self.age(at, form);
         }
     }

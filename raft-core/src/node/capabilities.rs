@@ -20,6 +20,9 @@
 //! voters fail, the group waits for them. Give all voters equal windows where you can.
 //!
 //! Handshakes are sent only if the driver's API can carry them ([`Node::sends_handshakes`]).
+//!
+//! The *window* is the fixed-size buffer that holds the uncompacted log. A *slot* is a member's row
+//! in the member table.
 
 use core::mem::take;
 

@@ -7,6 +7,9 @@
 //!
 //! The members' [capabilities](super::capabilities) are checked even for a forced change, because a
 //! change that exceeds them would never commit.
+//!
+//! The *window* is the fixed-size buffer that holds the uncompacted log. A *slot* is a member's row
+//! in the member table.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -21,7 +24,7 @@ use crate::types::{EntryId, LogIndex, Round};
 use crate::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES};
 
 /// The group that would result from a change, and what the leader knows about its voters.
-pub(super) struct After {
+pub(super) struct ResultingGroup {
     pub(super) members: usize,
     pub(super) voters: usize,
     /// The number of voters that are witnesses.
@@ -47,7 +50,7 @@ impl Node {
         changes: &[Change],
     ) -> Result<EntryId, ChangeError> {
         self.check_may_change()?;
-        let after = self.after(now.max(self.now), changes);
+        let after = self.evaluate_change(now.max(self.now), changes);
         let room = self.check_room(changes, &after)?;
         let (heard, needed) = (after.heard, after.voters / 2 + 1);
         if heard < needed {
@@ -74,13 +77,13 @@ impl Node {
         changes: &[Change],
     ) -> Result<EntryId, ChangeError> {
         self.check_may_change()?;
-        self.check_room(changes, &self.after(self.now, changes))?;
+        self.check_room(changes, &self.evaluate_change(self.now, changes))?;
         Ok(self.append_change(memory, self.membership.stickiness, changes)?)
     }
 
     /// Checks that the change is valid and that snapshots can still be sent afterwards. Returns the
     /// length of the configuration entry.
-    fn check_room(&self, changes: &[Change], after: &After) -> Result<usize, ChangeError> {
+    fn check_room(&self, changes: &[Change], after: &ResultingGroup) -> Result<usize, ChangeError> {
         let len = self.check_changes(changes, after)?;
         // A chunk carries the configuration and at least one byte of data.
         let needed = CHUNK_HEADER_BYTES + len + 1;
@@ -107,11 +110,11 @@ impl Node {
 
     /// Evaluates the configuration that `changes` would produce.
     #[inline(never)]
-    pub(super) fn after(&self, now: Instant, changes: &[Change]) -> After {
+    pub(super) fn evaluate_change(&self, now: Instant, changes: &[Change]) -> ResultingGroup {
         let timeout = self.quorum_timeout();
         // If the group grows, each voter's member limit must be known.
         let grows = changes.iter().any(Change::adds);
-        let mut after = After {
+        let mut after = ResultingGroup {
             members: 0,
             voters: 0,
             witnesses: 0,
@@ -156,9 +159,9 @@ impl Node {
                 || !self.sends_handshakes
                 || self.config.are_members_alike
                 || (has_answered && self.is_quiet());
-            // A new voter cannot respond to anyone until it has the configuration. It also needs
-            // the entries compacted here, because another leader may have no snapshot that covers
-            // them.
+            // A new voter cannot respond to any node until it has the configuration. It also needs
+            // the entries that this leader has compacted, because another leader may have no
+            // snapshot that covers them.
             let needed = self.membership.index.max(self.window.base().index);
             let is_caught_up = standing != Standing::Incoming || progress.matched >= needed;
             if is_caught_up && has_answered && is_fresh && is_known {

@@ -1,8 +1,10 @@
-//! Recovery from a wrong clock, by the rule of [`clocks::Latest`].
+//! Recovery from a wrong clock. [`clocks::Latest`] decides when a reading that is earlier than the
+//! previous ones is accepted as a correction.
 //!
 //! After a correction it is unknown how much time has passed, so all timers restart and a leader
-//! steps down. The stickiness period is also honoured by the old time: if that was the right one
-//! after all, this node has not helped to elect a leader too early.
+//! steps down. A node refuses votes for the *stickiness period* after it has heard from a leader,
+//! and it also measures that period by the old clock. If the old clock was right after all, this
+//! node has not helped to elect a leader too early.
 //!
 //! The fast path stores a bare [`Instant`], and the node consults [`Latest`] only for an earlier
 //! reading. Only `handle_timeout` applies a correction, because other calls have checked the node's

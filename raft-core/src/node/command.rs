@@ -1,4 +1,6 @@
 //! Calls from the application: `propose` and `campaign`. A refused proposal changes no state.
+//!
+//! The *window* is the fixed-size buffer that holds the uncompacted log.
 
 use clocks::Instant;
 use quorum::MemberSet;
@@ -73,17 +75,19 @@ impl Node {
         }
         self.observe(now);
         if let Role::PreCandidate(votes) | Role::Candidate(votes) = &mut self.role {
-            // A voter that refused may have timed out on its leader since.
+            // A voter that refused because it had a leader may have lost that leader since.
             votes.refused = MemberSet::EMPTY;
             self.resend_vote_requests();
             return Ok(());
         }
-        // Stickiness also applies to the node's own vote, because the leader's lease relies on it.
+        // A node that has just heard from a leader does not vote even for itself, because the
+        // leader's lease relies on that.
         let may_campaign = self.is_electable() && !self.is_sticky();
         if may_campaign && !self.is_stalled {
             self.arm_election();
             self.become_pre_candidate();
-            // If the log has no room for a leader's first entry, it is still a follower. Wake it.
+            // If the log has no room for a leader's first entry, this node is still a follower, and
+            // must leave quiescence.
             self.wake_up(WakeReason::Activity);
         }
         Ok(())

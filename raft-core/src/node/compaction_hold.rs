@@ -13,6 +13,8 @@
 //! a hold can last until the next call that passes a later time.
 //!
 //! The state is one timestamp per leader and one flag per member. A check is O(members).
+//!
+//! The *window* is the fixed-size buffer that holds the uncompacted log.
 
 use clocks::{Duration, Instant};
 use quorum::{Member, NodeId};
@@ -34,11 +36,11 @@ impl Node {
         if self.now >= until || self.window.is_filled(self.config.hold_percent) {
             return None;
         }
-        let outrun = self
+        let lagging = self
             .slots
             .iter()
             .find(|slot| slot.progress.got_chunks && slot.progress.matched < index)?;
-        Some((outrun.identity.node, until))
+        Some((lagging.identity.node, until))
     }
 
     /// Records that a snapshot chunk is being sent to this member.

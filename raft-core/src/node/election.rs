@@ -12,9 +12,10 @@
 //! campaigning until a leader adds it again. This costs 12 bytes in a rare message.
 //!
 //! A learner never campaigns, even if it has the newest log, so a group may need one node more than
-//! a majority. A node that is a learner by its own log, and a voter by the others', refuses its
-//! vote to candidates that lack its entries until their leader returns. Raft guarantees no progress
-//! in this case; see the test `learner_with_the_newest_log_blocks_an_election`.
+//! a majority. Suppose that a node is a learner by its own log, and a voter by the others' logs. It
+//! refuses its vote to candidates that lack its entries, so the group waits until the leader that
+//! wrote those entries returns. Raft guarantees no progress in this case; see the test
+//! `learner_with_the_newest_log_blocks_an_election`.
 //!
 //! A group of one is not a special case: its own vote and entries count once they are durable.
 //!
@@ -63,7 +64,7 @@ impl Node {
             .config
             .election_timeout_min
             .max(self.membership.stickiness)
-            .saturating_add(self.config.lag());
+            .saturating_add(self.config.priority_delay());
         let spread = self
             .config
             .election_timeout_max

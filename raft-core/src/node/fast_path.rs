@@ -7,6 +7,9 @@
 //!
 //! Optimised 64-bit builds inline it into the driver's loop, because calls would add a quarter to
 //! its work. It costs 3 KB of flash, and firmware can [leave it out](crate::compiled).
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo. The *window* is the fixed-size
+//! buffer that holds the uncompacted log.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, NodeId};
@@ -79,7 +82,7 @@ impl Node {
             self.window.append_run(memory, append.entries, term)?;
         }
         let end = self.window.last().index;
-        let is_news = end > follower.verified || append.round > follower.round;
+        let is_progress = end > follower.verified || append.round > follower.round;
         follower.round = follower.round.max(append.round);
         follower.verified = end;
         let uncommitted = before.index.since(self.commit).cast_signed();
@@ -93,7 +96,7 @@ impl Node {
         if end > before.index {
             self.mark_dirty();
         }
-        self.nothing_to_send.0 &= !is_news;
+        self.nothing_to_send.0 &= !is_progress;
         Some(())
     }
 
@@ -132,8 +135,8 @@ impl Node {
         if ack.round > progress.round_acked {
             progress.round_acked = ack.round;
             progress.has_answered = true;
-            if let Some(opened) = leader.opened.opened(ack.round) {
-                progress.contact = progress.contact.max(opened);
+            if let Some(started) = leader.round_starts.start_time(ack.round) {
+                progress.contact = progress.contact.max(started);
             }
         }
         let has_news =
@@ -147,7 +150,8 @@ impl Node {
             progress.matched = ack.verified;
             if ack.verified > self.commit {
                 self.nothing_to_send = Hint(false);
-                // On a fault the node stops. The general path then gets the frame and returns it.
+                // On a fault the node stops. The general path then handles the frame, and returns
+                // the fault.
                 self.maybe_commit(memory)
                     .map_err(|fault| self.fail(fault))
                     .ok()?;

@@ -8,6 +8,9 @@
 //! carries less than one frame per heartbeat, and then resending only lengthens the queue. So an
 //! unresponsive follower gets only empty appends. Earlier data is resent once the follower responds
 //! to one of these heartbeats. As a result, a lost frame costs one more round trip.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo. The *window* is the fixed-size
+//! buffer that holds the uncompacted log.
 
 use core::mem::take;
 use core::num::NonZeroU32;
@@ -30,8 +33,9 @@ pub(super) struct SentAppend {
     pub(super) end: LogIndex,
     pub(super) commit: LogIndex,
     pub(super) round: Round,
-    /// The space that its entries take in the follower's window. `None` for a trial append, which
-    /// does not count as sent: the response shows whether it was accepted.
+    /// The space that its entries take in the follower's window. `None` for a trial append: one
+    /// entry that exceeds the follower's reported free space. A trial does not count as sent, and
+    /// the response shows whether it was accepted.
     pub(super) bytes: Option<u32>,
 }
 
@@ -140,11 +144,12 @@ impl Node {
         let damaged = ProposeError::Faulted(Fault::WindowDamaged);
         let bytes = self.uncommitted_bytes(memory).ok_or(damaged)?;
         let size = u32::try_from(size).unwrap_or(u32::MAX);
-        // If a voter's window sets the limit, short entries exhaust its index before its bytes.
+        // If a voter's window sets the limit, short entries reach that window's maximum entry count
+        // before they fill its bytes.
         let count = self.window.last().index.since(self.commit);
-        let is_crowded = limit < self.config.uncommitted_bytes_max
+        let has_too_many_entries = limit < self.config.uncommitted_bytes_max
             && count.saturating_mul(BYTES_PER_OFFSET_MAX) >= u64::from(limit);
-        if bytes > 0 && (is_crowded || bytes.saturating_add(size) > limit) {
+        if bytes > 0 && (has_too_many_entries || bytes.saturating_add(size) > limit) {
             return Err(ProposeError::Uncommitted { bytes });
         }
         Ok(())

@@ -4,6 +4,10 @@
 //! that are already present are kept, so a delayed append cannot truncate what a later one added.
 //! The first conflicting entry and all after it are removed. An append verifies the log only up to
 //! its own last entry, so the leader's commit index is capped at that entry.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo. The *window* holds the
+//! uncompacted log, and its *base* is the last compacted entry. The *stickiness period* is how long
+//! a node refuses votes after it has heard from a leader.
 
 use super::handle::Refusal;
 use super::{FollowerState, Node, Role};

@@ -14,7 +14,7 @@ use crate::types::{Identity, Term};
 use crate::wire::{decode_handshake, decode_into, is_handshake};
 
 /// A term that is further ahead than this is forged or corrupt. No group holds that many elections
-/// while one member is away.
+/// while one member is offline.
 const TERM_JUMP_MAX: u32 = 1 << 24;
 
 /// Why a message was refused, in whole or in part.
@@ -130,6 +130,7 @@ impl Node {
         }
     }
 
+    /// Drops a message from another group, from this node's own id, or with an implausible term.
     pub(super) fn admit(&self, from: NodeId, message: &Message<'_>) -> Result<(), DropReason> {
         if message.group != self.storage.group {
             return Err(DropReason::WrongGroup);
@@ -155,7 +156,8 @@ impl Node {
                 false
             }
             Body::PreVoteReply(reply) if reply.is_granted => false,
-            // Leader stickiness, [Ongaro14 §4.2.3].
+            // Leader stickiness: ignore the request if a leader was heard from recently,
+            // [Ongaro14 §4.2.3].
             Body::Vote(vote) if self.is_sticky() && !self.is_transfer_candidate(sender, vote) => {
                 self.wake_up(WakeReason::Activity);
                 false

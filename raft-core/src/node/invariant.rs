@@ -1,4 +1,7 @@
 //! The invariants of a single node. Tests and the simulator check them after every step.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo. The *window* holds the
+//! uncompacted log, and its *base* is the last compacted entry.
 
 use super::{Node, Role};
 use crate::flight::Flight;
@@ -9,12 +12,12 @@ use crate::types::LogIndex;
 impl Node {
     /// Checks all invariants.
     pub(crate) fn check_invariants(&self, memory: &[u8]) -> Result<(), &'static str> {
-        self.check_numbers()?;
+        self.check_without_log_scan()?;
         self.check_log(memory)
     }
 
     /// Checks the invariants that need no scan of the log, in O(members).
-    pub(crate) fn check_numbers(&self) -> Result<(), &'static str> {
+    pub(crate) fn check_without_log_scan(&self) -> Result<(), &'static str> {
         let (base, last) = (self.window.base(), self.window.last());
         let check =
             |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
@@ -68,7 +71,7 @@ impl Node {
                 entry.id.index == previous.index.next(),
                 "indexes are consecutive",
             )?;
-            self.check_hollow(entry.kind)?;
+            self.check_payload(entry.kind)?;
             (previous, count) = (entry.id, count + 1);
         }
         check(
@@ -83,8 +86,8 @@ impl Node {
         check(is_latest, "the configuration in force is the latest")
     }
 
-    /// Checks the batches of pending reads, which the messages below call records. A batch
-    /// "gathers" while it still collects new reads.
+    /// Checks the batches of pending reads (`crate::read`). In the error strings, a "record" is a
+    /// batch, and a batch "gathers" while new reads can still join it.
     fn check_reads(&self) -> Result<(), &'static str> {
         let check =
             |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
@@ -109,6 +112,7 @@ impl Node {
         Ok(())
     }
 
+    /// Checks a follower's in-flight appends against the flow control limits.
     fn check_flight(&self, progress: &Progress) -> Result<(), &'static str> {
         let check =
             |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };

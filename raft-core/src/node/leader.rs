@@ -9,13 +9,17 @@
 //!
 //! A leader steps down if no quorum responds for an election timeout (check-quorum). Otherwise a
 //! leader that can send but not receive would block the group.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo. The *window* holds the
+//! uncompacted log, and its *base* is the last compacted entry. The *stickiness period* is how long
+//! a node refuses votes after it has heard from a leader.
 
 use clocks::Duration;
 use quorum::{Joint, Member, MemberSet};
 
 use super::handle::Refusal;
 use super::quiescence::WakeReason;
-use super::witness::hollow_flight;
+use super::witness::witness_bytes;
 use super::{LeaderState, Node, Role, Timer};
 use crate::compiled;
 use crate::entry::EntryKind;
@@ -77,7 +81,7 @@ impl Node {
             self.timers.clear(Timer::Heartbeat);
         } else {
             // Followers wait for the group's stickiness period, which may be shorter than this
-            // node's settings assume. Zero means that the group has none.
+            // node's settings assume. Zero means that the group has no such period.
             let own = self.config.heartbeat_interval;
             let interval = match self.membership.stickiness.as_micros() / 2 {
                 0 => own,
@@ -124,7 +128,7 @@ impl Node {
             && let Some(transfer) = &mut leader.transfer
         {
             transfer.sent = false;
-            self.mark_transfer();
+            self.queue_timeout_now();
         }
         if self.reads.is_waiting() {
             self.advance_reads();
@@ -246,8 +250,8 @@ impl Node {
         if is_next_round {
             progress.round_acked = ack.round;
             progress.has_answered = true;
-            if let Some(opened) = leader.opened.opened(ack.round) {
-                progress.contact = progress.contact.max(opened);
+            if let Some(started) = leader.round_starts.start_time(ack.round) {
+                progress.contact = progress.contact.max(started);
             }
         }
         let advanced = ack.verified > progress.matched;
@@ -261,7 +265,7 @@ impl Node {
         let (sent, mut bytes) = (progress.next.previous(), 0);
         if sent > after {
             bytes = if is_witness {
-                hollow_flight(after, sent)
+                witness_bytes(after, sent)
             } else {
                 let flight = self.window.entries(memory, after, sent);
                 let len = flight.ok_or(Fault::WindowDamaged)?.len();
@@ -293,7 +297,7 @@ impl Node {
         }
         if is_ending {
             self.maybe_step_down();
-            self.mark_transfer();
+            self.queue_timeout_now();
         }
         if is_next_round && self.reads.is_waiting() {
             self.advance_reads();
@@ -322,7 +326,8 @@ impl Node {
             && reject.prev <= progress.matched
             && matches!(progress.flow, Flow::Lend { asked: true, .. })
         {
-            // The entries that it got from storage do not belong to this log. Send the snapshot.
+            // The follower was served stored entries that conflict with this log. Send the
+            // snapshot.
             progress.flow = Flow::Probe { sent: false };
             progress.fall_behind(base.index, false);
         }
@@ -380,12 +385,12 @@ impl Node {
     /// Steps down if this leader is no longer a voter and a majority knows that to be committed.
     #[inline(never)]
     fn maybe_step_down(&mut self) {
-        let is_back = self.is_voter();
+        let is_voter_again = self.is_voter();
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        if is_back {
-            // It became a voter again before it stepped down.
+        if is_voter_again {
+            // This leader became a voter again before it stepped down.
             leader.step_down_round = None;
             return;
         }
@@ -437,6 +442,7 @@ fn slot_needs_append(slots: &Slots, member: Member, last: LogIndex, commit: LogI
 }
 
 impl Progress {
+    /// Updates the replication state for a follower whose log matches up to `verified`.
     fn on_verified(&mut self, verified: LogIndex, is_refusal: bool, base: LogIndex) {
         // A rejection repeats the old verified index, and may answer any of several appends in
         // flight. Only a higher index shows that the probe succeeded.

@@ -22,6 +22,8 @@
 //!
 //! Nothing is copied, and the only state is the follower's [`Flow`]. Validation is linear in the
 //! batch's size, and `poll_fetch` is O(members).
+//!
+//! The *window* holds the uncompacted log, and its *base* is the last compacted entry.
 
 use clocks::Instant;
 use quorum::{Member, NodeId};
@@ -64,8 +66,8 @@ impl Node {
             {
                 *asked = true;
                 let room = match progress.room {
-                    // It will refuse the entries, but learn the commit index and be able to
-                    // compact.
+                    // The follower will refuse the entries, but it learns the commit index and can
+                    // then compact.
                     0 => u32::MAX,
                     room => room,
                 };

@@ -7,11 +7,14 @@
 //!
 //! A leader proposes no configuration until it has committed an entry of its own term,
 //! `[Ongaro15]`. Otherwise uncommitted configurations from two leaders could both reach a quorum.
+//!
+//! The *stickiness period* is how long a node refuses votes after it has heard from a leader. A
+//! *slot* is a member's row in the member table.
 
 use clocks::Duration;
 use quorum::{Joint, Member, MemberSet};
 
-use super::change::After;
+use super::change::ResultingGroup;
 use super::election::push_non_member;
 use super::next_members::NextMembers;
 use super::quiescence::WakeReason;
@@ -43,7 +46,8 @@ impl Node {
         self.membership.was_voter = was_voter;
         self.events.push(Event::ConfigurationChanged { index });
         if !self.is_leader() {
-            // The leader was just heard from. Apply this configuration's stickiness period to that.
+            // The leader was just heard from, so restart the stickiness period with this
+            // configuration's length.
             self.mark_heard();
             self.arm_election();
         } else if !self.timers.is_set(Timer::Heartbeat) {
@@ -91,6 +95,7 @@ impl Node {
         Ok(())
     }
 
+    /// Whether this node is a voter, and not a witness, in the encoded configuration.
     fn votes_in(&self, bytes: &[u8]) -> Result<bool, Fault> {
         let encoded =
             Encoded::decode(bytes, self.slots.capacity()).map_err(|_| Fault::WindowDamaged)?;
@@ -130,12 +135,12 @@ impl Node {
                 continue;
             }
             let Seat { identity, standing } = seat;
-            // Move any replies that were pending while it was a non-member.
-            let is_it = |non_member: &NonMember| non_member.identity == identity;
+            // Keep any replies that were queued for this node before it became a member.
+            let is_same_node = |non_member: &NonMember| non_member.identity == identity;
             let non_member = self
                 .non_members
                 .iter()
-                .position(is_it)
+                .position(is_same_node)
                 .and_then(|position| {
                     move_to_end(&mut self.non_members, position);
                     self.non_members.pop()
@@ -191,7 +196,7 @@ impl Node {
         changes: &[Change],
     ) -> Result<EntryId, ReconfigureError> {
         self.check_may_change()?;
-        self.check_changes(changes, &self.after(self.now, changes))?;
+        self.check_changes(changes, &self.evaluate_change(self.now, changes))?;
         self.append_change(memory, self.membership.stickiness, changes)
     }
 
@@ -220,7 +225,7 @@ impl Node {
     pub(super) fn check_changes(
         &self,
         changes: &[Change],
-        after: &After,
+        after: &ResultingGroup,
     ) -> Result<usize, ReconfigureError> {
         self.check_each(changes)?;
         let members_max = usize::from(after.common.members_max);
@@ -263,6 +268,7 @@ impl Node {
             .ok_or(ReconfigureError::Full)
     }
 
+    /// Checks each change against the current role of the node that it names.
     fn check_each(&self, changes: &[Change]) -> Result<(), ReconfigureError> {
         if changes.is_empty() {
             return Err(ReconfigureError::Malformed);
@@ -309,7 +315,8 @@ impl Node {
     /// step down if this leader is no longer a voter.
     pub(super) fn on_configuration_committed(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
         if self.membership.voters.is_joint() {
-            // If there is no room, which the reserve makes rare, the next commit retries.
+            // Proposals leave room for this entry. If it still does not fit, the next commit
+            // retries.
             self.append_settled(memory)?;
         } else if !self.is_voter() {
             self.begin_step_down();

@@ -1,4 +1,6 @@
 //! Computes the members of the next configuration, without allocating.
+//!
+//! A *slot* is a member's row in the member table.
 
 use quorum::NodeId;
 
@@ -54,6 +56,7 @@ impl Iterator for NextMembers<'_> {
     }
 }
 
+/// One node's role after the change, or `None` if it is then not a member.
 fn member_after(slot: Option<&Slot>, change: Option<&Change>) -> Option<Seat> {
     match (slot, change) {
         (Some(slot), None) => Some(Seat {

@@ -2,6 +2,8 @@
 //!
 //! A message is about 100 bytes, and returning it through several functions costs more than
 //! deciding what to send. So it is built in place, through an `out` parameter.
+//!
+//! The *window* is the fixed-size buffer that holds the uncompacted log.
 
 use core::mem::replace;
 

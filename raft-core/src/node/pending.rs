@@ -1,4 +1,6 @@
 //! Checks for pending output, made before a message is built.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo.
 
 use super::{Node, Role};
 

@@ -10,6 +10,9 @@
 //! rule needs a single comparison, and the write completes long before an election timeout. A
 //! leader does send entries before its own write completes, because its own copy counts only
 //! afterwards.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo. The *window* holds the
+//! uncompacted log, and its *base* is the last compacted entry.
 
 use quorum::Member;
 
@@ -300,7 +303,7 @@ impl Node {
     ) -> Option<()> {
         let slot = self.slot(member)?;
         if slot.is_witness() {
-            return self.hollow_to(memory, member, frame_bytes, out);
+            return self.append_to_witness(memory, member, frame_bytes, out);
         }
         match slot.progress.flow {
             Flow::Snapshot { sent: false, .. } => self.chunk_to(memory, member, frame_bytes, out),

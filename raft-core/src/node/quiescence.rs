@@ -3,6 +3,9 @@
 //! This saves energy on battery devices that are idle for hours. The leader cannot simply stop
 //! sending, because followers cannot tell silence from a dead leader.
 //!
+//! A *round* is a numbered heartbeat, whose number followers echo. The *stickiness period* is how
+//! long a node refuses votes after it has heard from a leader.
+//!
 //! # Quiescing
 //!
 //! After an idle period the leader sends [`Quiet`] in place of a heartbeat. A follower agrees and
@@ -12,7 +15,8 @@
 //! frame only causes a delay.
 //!
 //! The leader does not wait for an unreachable member that is known to have the configuration. A
-//! member without it may not know that it is a member, and only the leader would tell it.
+//! node that lacks the configuration may not know that it is a member, and only the leader can tell
+//! it.
 //!
 //! # Waking
 //!
@@ -102,7 +106,7 @@ impl Node {
                 }
             }
             (Role::Leader(leader), WakeReason::Activity | WakeReason::Request) => {
-                (leader.is_asking, leader.idle_beats) = (false, 0);
+                (leader.is_quiescing, leader.idle_beats) = (false, 0);
                 if is_quiet {
                     self.resume_leading();
                 }
@@ -175,7 +179,7 @@ impl Node {
         let activity = self.activity();
         out.message.body = match (signal, &self.role) {
             (QuietSignal::Ask, Role::Leader(leader))
-                if leader.is_asking && leader.seen == activity =>
+                if leader.is_quiescing && leader.seen == activity =>
             {
                 let round = leader.round;
                 Body::Quiet(Quiet { commit, round })
@@ -219,14 +223,14 @@ impl Node {
         let Some(after) = self.config.quiet_after else {
             return false;
         };
-        let (seen, can_be) = (self.activity(), self.leader_can_be_quiet());
+        let (seen, can_quiesce) = (self.activity(), self.leader_can_be_quiet());
         let Role::Leader(leader) = &mut self.role else {
             return false;
         };
         // An attempt ends with the next heartbeat. That resets the election timers of followers
         // that did not agree, and wakes those that did.
-        if leader.is_asking || !can_be || leader.seen != seen {
-            (leader.seen, leader.idle_beats, leader.is_asking) = (seen, 0, false);
+        if leader.is_quiescing || !can_quiesce || leader.seen != seen {
+            (leader.seen, leader.idle_beats, leader.is_quiescing) = (seen, 0, false);
             return false;
         }
         leader.idle_beats = leader.idle_beats.saturating_add(1);
@@ -234,7 +238,7 @@ impl Node {
             return false;
         }
         leader.open_untimed_round();
-        leader.is_asking = true;
+        leader.is_quiescing = true;
         // An append in this round would wake the followers that agree.
         self.append_due = MemberSet::EMPTY;
         for slot in self.slots.iter_mut() {
@@ -254,11 +258,11 @@ impl Node {
     /// The peers that have responded within the check-quorum timeout.
     fn reachable(&self) -> MemberSet {
         let timeout = self.quorum_timeout();
-        let is_near = |member: &Member| {
+        let is_reachable = |member: &Member| {
             let contact = self.slot(*member).map(|slot| slot.progress.contact);
             contact.is_some_and(|contact| self.now < contact.saturating_add(timeout))
         };
-        self.peers().iter().filter(is_near).collect()
+        self.peers().iter().filter(is_reachable).collect()
     }
 
     /// Whether nothing is pending, and all reachable members have the whole log and its commit
@@ -281,12 +285,12 @@ impl Node {
             let slot = self.slot(member);
             slot.is_some_and(|slot| slot.progress.matched >= self.membership.index)
         };
-        let is_asking = |slot: &Slot| slot.progress.forwarded_read.get().is_some();
+        let has_pending_read = |slot: &Slot| slot.progress.forwarded_read.get().is_some();
         leader.step_down_round.is_none()
             && leader.transfer.is_none()
             && self.is_voter()
             && self.is_idle(last)
-            && !self.slots.iter().any(is_asking)
+            && !self.slots.iter().any(has_pending_read)
             && self.reachable().iter().all(is_caught_up)
             && self.peers().iter().all(knows_members)
     }
@@ -345,7 +349,7 @@ impl Node {
             return None;
         }
         if let Role::Leader(leader) = &self.role
-            && leader.is_asking
+            && leader.is_quiescing
             && leader.round == reply.round
             && !self.is_quiet()
         {
@@ -362,7 +366,7 @@ impl Node {
         self.mark_awake();
         let (now, seen) = (self.now, self.activity());
         if let Role::Leader(leader) = &mut self.role {
-            (leader.seen, leader.idle_beats, leader.is_asking) = (seen, 0, false);
+            (leader.seen, leader.idle_beats, leader.is_quiescing) = (seen, 0, false);
         }
         let deadline = now.saturating_add(self.quorum_timeout());
         self.timers.set(Timer::Quorum, deadline);
@@ -378,11 +382,11 @@ impl Node {
             return None;
         }
         if !compiled::QUIET {
-            // It was sent in place of a heartbeat.
+            // The request was sent in place of a heartbeat, so it counts as one.
             self.mark_heard();
             return None;
         }
-        let can_be =
+        let can_quiesce =
             self.config.quiet_after.is_some() && self.is_idle(quiet.commit) && !self.is_receiving();
         let follower = self.follower()?;
         // Ignore a request that is duplicated, overtaken by an append, or from before this node
@@ -392,7 +396,7 @@ impl Node {
             return None;
         }
         follower.quiet_round = quiet.round;
-        if can_be && follower.verified >= quiet.commit {
+        if can_quiesce && follower.verified >= quiet.commit {
             self.become_quiet();
             self.queue_quiet_signal(sender, QuietSignal::Agree);
         } else {

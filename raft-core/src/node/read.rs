@@ -1,5 +1,7 @@
 //! Linearizable reads without a log entry: ReadIndex and leases, `[Ongaro14 §6.4]`.
 //!
+//! A *slot* is a member's row in the member table.
+//!
 //! # ReadIndex
 //!
 //! A leader may have been replaced without knowing it. So it records its commit index, and confirms
@@ -19,12 +21,13 @@
 //!
 //! # Leases
 //!
-//! A lease confirms a read at once, `[Ongaro14 §6.4.1]`. A follower refuses votes for the
-//! stickiness period after it receives a round. So no other leader can be elected within that
-//! period from the start of a round that a quorum acknowledged, provided that clocks stay within
-//! the declared drift. A follower counts only if it has stored this leader's first entry and the
-//! active configuration: it then knows the length of the period, and began a new period when it
-//! learnt that length. [`campaign`](crate::Raft::campaign) respects the period too.
+//! A lease confirms a read at once, `[Ongaro14 §6.4.1]`. After a follower receives a round, it
+//! refuses votes for a time that the group's configuration sets, the *stickiness period*. So no
+//! other leader can be elected within that period from the start of a round that a quorum
+//! acknowledged, provided that clocks stay within the declared drift. A follower counts only if it
+//! has stored this leader's first entry and the active configuration. Only then is it known to use
+//! the right period, because a node restarts the period when it adopts a configuration.
+//! [`campaign`](crate::Raft::campaign) respects the period too.
 //!
 //! Requests from other nodes are never answered by lease, because the clock could not be checked
 //! again after the read.
@@ -134,11 +137,11 @@ impl Node {
             // A leader that is the only voter needs no acknowledgement.
             self.confirm_reads();
         }
-        let is_asking = |slot: &Slot| {
+        let has_unconfirmed_read = |slot: &Slot| {
             let stage = slot.progress.forwarded_read.stage();
             stage.is_some_and(|stage| stage != ForwardedStage::Confirmed)
         };
-        let is_waiting = self.slots.iter().any(is_asking)
+        let is_waiting = self.slots.iter().any(has_unconfirmed_read)
             || self
                 .reads
                 .batches()
@@ -183,15 +186,15 @@ impl Node {
             .value()
             .saturating_sub(self.quorum_round(leader.round).value());
         let can_open = leader.round_sent_max < leader.round || ahead < ROUNDS_AHEAD_MAX;
-        let gathers =
+        let needs_round =
             |slot: &Slot| slot.progress.forwarded_read.stage() == Some(ForwardedStage::Gathering);
-        let is_own = self.reads.has_free_slot(self.delivered)
+        let is_own = self.reads.has_batch_room(self.delivered)
             && self
                 .reads
                 .batches()
                 .iter()
                 .any(|batch| batch.stage == Stage::Gathering);
-        if !is_established || !can_open || !(is_own || self.slots.iter().any(gathers)) {
+        if !is_established || !can_open || !(is_own || self.slots.iter().any(needs_round)) {
             return false;
         }
         let Role::Leader(leader) = &mut self.role else {
@@ -259,10 +262,10 @@ impl Node {
     fn requeue_read_request(&mut self) {
         let is_following = matches!(self.role, Role::Follower(Some(_)));
         // The last batch keeps collecting reads until there is room for another batch.
-        let has_free_slot = self.reads.has_free_slot(self.delivered);
+        let has_batch_room = self.reads.has_batch_room(self.delivered);
         let waits = |stage: &Stage| match stage {
             Stage::Asked => true,
-            Stage::Gathering => has_free_slot,
+            Stage::Gathering => has_batch_room,
             Stage::Round { .. } | Stage::Confirmed { .. } | Stage::Failed(_) => false,
         };
         let mut batches = self.reads.batches().iter();

@@ -11,12 +11,14 @@
 //! before then leaves the node in the old group.
 //!
 //! Committed entries that the survivor lacks are lost, even if they were acknowledged to clients.
-//! Entries that it has become committed, even if the old group had overwritten them. The survivor
-//! with the most up-to-date log ([`Survivor::is_better_than`]) has every committed entry that any
-//! survivor has, by Leader Completeness, `[Ongaro14 §3.6.3]`.
+//! Every entry in its log becomes committed, even one that the old group had overwritten. The
+//! survivor with the most up-to-date log ([`Survivor::is_better_than`]) has every committed entry
+//! that any survivor has, by Leader Completeness, `[Ongaro14 §3.6.3]`.
 //!
 //! This procedure is not from a paper. Other implementations overwrite the configuration by hand,
 //! which is `[Ongaro14 §4]` without its safety.
+//!
+//! A *full record* is a stored record that replaces all earlier ones.
 
 use super::restore::{Recovered, Scratch, single_voter_configuration};
 use super::snapshot::SNAPSHOT_INDEX_MAX;

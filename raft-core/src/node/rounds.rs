@@ -1,4 +1,4 @@
-//! The start times of the leader's recent rounds.
+//! The start times of the leader's recent *rounds* (numbered heartbeats).
 //!
 //! A follower that acknowledges a round was still following at that round's start. Leases and
 //! check-quorum rely on this time. Only the latest round and [`EARLIER`] before it are kept, and an
@@ -37,7 +37,7 @@ impl Rounds {
     }
 
     /// Records a new round, and evicts the oldest.
-    pub(super) fn note(&mut self, round: Round, now: Instant) {
+    pub(super) fn record(&mut self, round: Round, now: Instant) {
         let rounds = round.value().saturating_sub(self.latest.value());
         let age = now.saturating_since(self.at).as_micros();
         match (u32::try_from(rounds), u32::try_from(age)) {
@@ -53,33 +53,35 @@ impl Rounds {
     }
 
     /// The start time of the latest recorded round at or before `round`.
-    pub(super) fn opened(&self, round: Round) -> Option<Instant> {
+    pub(super) fn start_time(&self, round: Round) -> Option<Instant> {
         if round >= self.latest {
             return (self.latest > Round::ZERO).then_some(self.at);
         }
-        self.opened_before(round)
+        self.earlier_start_time(round)
     }
 
     #[inline(never)]
-    fn opened_before(&self, round: Round) -> Option<Instant> {
-        let (_, at) = self.notes().find(|(noted, _)| *noted <= round)?;
+    fn earlier_start_time(&self, round: Round) -> Option<Instant> {
+        let (_, at) = self.recorded().find(|(recorded, _)| *recorded <= round)?;
         Some(at)
     }
 
     /// The first recorded round after `round`, and its start time.
-    pub(super) fn noted_after(&self, round: Round) -> Option<(Round, Instant)> {
-        self.notes().take_while(|(noted, _)| *noted > round).last()
+    pub(super) fn recorded_after(&self, round: Round) -> Option<(Round, Instant)> {
+        self.recorded()
+            .take_while(|(recorded, _)| *recorded > round)
+            .last()
     }
 
     /// The recorded rounds, newest first.
-    fn notes(&self) -> impl Iterator<Item = (Round, Instant)> {
+    fn recorded(&self) -> impl Iterator<Item = (Round, Instant)> {
         let latest = (self.latest > Round::ZERO).then_some((self.latest, self.at));
         let mut steps = self.earlier.iter();
-        core::iter::successors(latest, move |(noted, at)| {
+        core::iter::successors(latest, move |(recorded, at)| {
             let (rounds, age) = *steps.next()?;
-            let noted = Round::new(noted.value().saturating_sub(u64::from(rounds)));
+            let recorded = Round::new(recorded.value().saturating_sub(u64::from(rounds)));
             let at = at.saturating_sub(Duration::from_micros(u64::from(age)));
-            (rounds > 0).then_some((noted, at))
+            (rounds > 0).then_some((recorded, at))
         })
     }
 }
@@ -96,7 +98,7 @@ mod tests {
     fn every_third(count: u64) -> Rounds {
         let mut rounds = Rounds::new();
         for number in 1..=count {
-            rounds.note(Round::new(3 * number), at(30 * number));
+            rounds.record(Round::new(3 * number), at(30 * number));
         }
         rounds
     }
@@ -104,10 +106,10 @@ mod tests {
     #[test]
     fn round_uses_the_latest_recorded_time_at_or_before_it() {
         let rounds = every_third(3);
-        let opened = |round| rounds.opened(Round::new(round)).map(Instant::as_micros);
-        assert_eq!([0, 2].map(opened), [None; 2]);
+        let start_time = |round| rounds.start_time(Round::new(round)).map(Instant::as_micros);
+        assert_eq!([0, 2].map(start_time), [None; 2]);
         assert_eq!(
-            [3, 5, 6, 8, 9, 100].map(opened),
+            [3, 5, 6, 8, 9, 100].map(start_time),
             [30, 30, 60, 60, 90, 90].map(Some)
         );
     }
@@ -115,26 +117,26 @@ mod tests {
     #[test]
     fn oldest_round_is_evicted() {
         let rounds = every_third(EARLIER as u64 + 2);
-        assert_eq!(rounds.opened(Round::new(5)), None);
-        assert_eq!(rounds.opened(Round::new(6)), Some(at(60)));
+        assert_eq!(rounds.start_time(Round::new(5)), None);
+        assert_eq!(rounds.start_time(Round::new(6)), Some(at(60)));
     }
 
     #[test]
     fn delta_overflow_forgets_earlier_rounds() {
         let mut rounds = every_third(2);
         let late = at(60 + u64::from(u32::MAX));
-        rounds.note(Round::new(9), late);
-        assert_eq!(rounds.opened(Round::new(8)), Some(at(60)));
+        rounds.record(Round::new(9), late);
+        assert_eq!(rounds.start_time(Round::new(8)), Some(at(60)));
         let later = at(late.as_micros() + u64::from(u32::MAX) + 1);
-        rounds.note(Round::new(10), later);
-        assert_eq!(rounds.opened(Round::new(9)), None);
-        assert_eq!(rounds.opened(Round::new(10)), Some(later));
+        rounds.record(Round::new(10), later);
+        assert_eq!(rounds.start_time(Round::new(9)), None);
+        assert_eq!(rounds.start_time(Round::new(10)), Some(later));
     }
 
     #[test]
-    fn noted_after_returns_the_next_recorded_round() {
+    fn recorded_after_returns_the_next_round() {
         let rounds = every_third(3);
-        let after = |round| rounds.noted_after(Round::new(round));
+        let after = |round| rounds.recorded_after(Round::new(round));
         assert_eq!(after(0), Some((Round::new(3), at(30))));
         assert_eq!(after(3), Some((Round::new(6), at(60))));
         assert_eq!(after(9), None);

@@ -1,5 +1,7 @@
-//! Support for slow links: heartbeats that overtake queued entries, and signs of life that the
-//! transport reports. See `raft/slow_link.rs`.
+//! Support for slow links: heartbeats that overtake queued entries, and the transport's reports
+//! that a peer is still reachable. `raft/slow_link.rs` documents the calls.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -11,6 +13,7 @@ use crate::slot::{Flow, Slot, find};
 use crate::types::{EntryId, LogIndex, Term};
 
 impl Node {
+    /// The heartbeat that is due to `to`, in a form that no log can reject.
     pub(crate) fn overtaking_heartbeat(&mut self, to: NodeId) -> Option<Message<'static>> {
         let member = find(&self.slots, to).filter(|it| self.peers().contains(*it))?;
         let may_send = self.storage.is_term_durable() && self.fault.is_none();
@@ -47,6 +50,7 @@ impl Node {
         }
     }
 
+    /// Postpones check-quorum, counting the reported contact times like responses.
     pub(crate) fn on_contacts(&mut self, contacts: &[(NodeId, Instant)]) {
         if !self.is_leader() || !self.timers.is_set(Timer::Quorum) {
             return;

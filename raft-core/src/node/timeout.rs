@@ -1,8 +1,9 @@
 //! Timer dispatch, and the write timeout.
 //!
-//! A message from the leader only records its time. The election timer is not moved: it checks that
-//! time when it fires, and re-arms itself. The disk timer works the same way. So an append needs no
-//! new random timeout, and an idle node wakes at most once more.
+//! A message from the leader does not move the election timer. The node only records when the
+//! message arrived; the timer checks that time when it fires, and re-arms itself. The disk timer
+//! works the same way. So an append needs no new random timeout, at the cost of at most one extra
+//! wake-up.
 //!
 //! The write timeout starts when state first needs persisting, and further changes do not restart
 //! it. When it expires, a leader steps down, and the node does not campaign until a write

@@ -1,8 +1,9 @@
 //! Leadership transfer, `[Ongaro14 §3.10]`.
 //!
 //! The leader brings the target up to date and sends it `TimeoutNow`. The target skips the pre-vote
-//! and marks its vote requests as a transfer, which overrides leader stickiness. Only `TimeoutNow`
-//! sets that mark, and only for one term. A leader that has removed itself can transfer too.
+//! and sets `is_transfer` in its vote requests, so that voters grant them even if they have just
+//! heard from the leader. Only `TimeoutNow` sets that flag, and only for one term. A leader that
+//! has removed itself can transfer too.
 //!
 //! Proposals are refused during a transfer, or the target might never catch up. `TimeoutNow` is
 //! resent with each heartbeat. If the target has not taken over within the longest election
@@ -12,7 +13,7 @@
 //!
 //! `TimeoutNow` may reach a node that has since been removed and does not know it. Two rules keep
 //! such a node from deposing a leader: a node ignores `TimeoutNow` unless it has heard from its
-//! leader recently, and a voter honours the mark only from voters in its own configuration.
+//! leader recently, and a voter honours `is_transfer` only from voters in its own configuration.
 
 use clocks::Instant;
 use quorum::{Member, NodeId};
@@ -49,11 +50,11 @@ impl Node {
         if to == self.config.id {
             return Err(TransferError::ToItself);
         }
-        let seat = self.slots.iter().find(|slot| slot.identity.node == to);
-        if seat.is_some_and(|slot| slot.is_witness()) {
+        let target = self.slots.iter().find(|slot| slot.identity.node == to);
+        if target.is_some_and(|slot| slot.is_witness()) {
             return Err(TransferError::Witness(to));
         }
-        if !seat.is_some_and(|slot| slot.standing.is_in_incoming()) {
+        if !target.is_some_and(|slot| slot.standing.is_in_incoming()) {
             return Err(TransferError::NotAVoter(to));
         }
         if !compiled::TRANSFER {
@@ -96,16 +97,16 @@ impl Node {
         let transfer = leader
             .transfer
             .filter(|transfer| compiled::TRANSFER && !transfer.sent)?;
-        let is_it = |slot: &crate::slot::Slot| {
+        let is_ready_target = |slot: &crate::slot::Slot| {
             slot.identity.node == transfer.to
                 && slot.progress.matched >= self.window.last().index
                 && slot.standing.is_in_incoming()
         };
-        Member::new(self.slots.iter().position(is_it)?)
+        Member::new(self.slots.iter().position(is_ready_target)?)
     }
 
     /// Queues `TimeoutNow` once the target has caught up.
-    pub(super) fn mark_transfer(&mut self) {
+    pub(super) fn queue_timeout_now(&mut self) {
         if let Some(member) = self.caught_up_transfer_target() {
             // Not moved to a helper: the call would add an instruction to every acknowledgement.
             self.reply_due.insert(member);

@@ -27,11 +27,11 @@ pub(super) const NO_CONFIGURATION: Membership = Membership {
 /// would return it on the stack.
 #[inline(always)]
 pub(crate) fn vacant<const N: usize>() -> Node<Vec<Slot, N>> {
-    let nobody = Identity::new(NodeId::new(0), Incarnation::new(0));
+    let placeholder = Identity::new(NodeId::new(0), Incarnation::new(0));
     let now = Instant::ZERO;
     Node {
-        config: Config::defaults(nobody.node),
-        storage: StorageState::restored(nobody, GroupId::default(), 0, HardState::default()),
+        config: Config::defaults(placeholder.node),
+        storage: StorageState::restored(placeholder, GroupId::default(), 0, HardState::default()),
         window: Window::NONE,
         snapshot: Snapshot::default(),
         commit: LogIndex::ZERO,

@@ -28,6 +28,9 @@
 //! still compacts to free space. No payload is copied for it.
 //!
 //! Voting with witnesses is from `[Paris86]`. Its integration with Raft is our own.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo. The *window* holds the
+//! uncompacted log, and its *base* is the last compacted entry.
 
 use quorum::Member;
 
@@ -163,7 +166,7 @@ impl Node {
     }
 
     /// Builds the append for a witness, without payloads.
-    pub(super) fn hollow_to<'m>(
+    pub(super) fn append_to_witness<'m>(
         &mut self,
         memory: &'m [u8],
         member: Member,
@@ -179,7 +182,7 @@ impl Node {
         progress.fall_behind(self.window.base().index, false);
         let left = match &progress.flow {
             Flow::Snapshot { .. } | Flow::Lend { .. } => {
-                return self.hollow_chunk_to(memory, member, out);
+                return self.snapshot_to_witness(memory, member, out);
             }
             Flow::Probe { .. } | Flow::Replicate(_) => progress.left(self.config.in_flight)?,
         };
@@ -229,7 +232,8 @@ impl Node {
         Some(())
     }
 
-    fn hollow_chunk_to<'m>(
+    /// Builds the snapshot message for a witness, which carries no data.
+    fn snapshot_to_witness<'m>(
         &mut self,
         memory: &'m [u8],
         member: Member,
@@ -269,7 +273,7 @@ impl Node {
 
     /// Checks that a witness stores payloads only for configurations, and a full member for all
     /// entries.
-    pub(super) fn check_hollow(&self, kind: EntryKind) -> Result<(), &'static str> {
+    pub(super) fn check_payload(&self, kind: EntryKind) -> Result<(), &'static str> {
         match kind {
             EntryKind::Configuration => Ok(()),
             EntryKind::Hollow if self.storage.is_witness() => Ok(()),
@@ -283,7 +287,7 @@ impl Node {
 /// The space that the entries in `(after, last]` take in a witness's window. Configurations take
 /// more; the free space is then overestimated until the next acknowledgement.
 #[inline(never)]
-pub(super) fn hollow_flight(after: LogIndex, last: LogIndex) -> u32 {
+pub(super) fn witness_bytes(after: LogIndex, last: LogIndex) -> u32 {
     let bytes = last.since(after).saturating_mul(ENTRY_HEADER_BYTES as u64);
     u32::try_from(bytes).unwrap_or(u32::MAX)
 }

@@ -1,4 +1,6 @@
 //! Read-only accessors of [`Raft`], and its `Clone`, `Eq`, `Hash` and `Debug`.
+//!
+//! The *window* holds the uncompacted log, and its *base* is the last compacted entry.
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
@@ -327,7 +329,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ///
     /// A description of the violated invariant.
     pub fn check_numbers(&self) -> Result<(), &'static str> {
-        self.view().check_numbers()
+        self.view().check_without_log_scan()
     }
 
     fn logical(&self) -> impl Iterator<Item = Entry<'_>> {

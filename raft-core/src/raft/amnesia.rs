@@ -5,7 +5,8 @@
 //!
 //! The leader cannot be sure of the loss, because a rejection may be an old, delayed one. So it
 //! only tells the member what the member acknowledged, and the member checks its own log. That
-//! statement stays true however late it arrives. The driver carries it in a message of its own.
+//! statement stays true however late it arrives. It is not a Raft message: the driver defines its
+//! own message to carry it.
 //!
 //! Only the leader that received the acknowledgement can notice the loss. A new leader, or one that
 //! has compacted the entry, treats the member as slow and lets it catch up.

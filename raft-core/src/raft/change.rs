@@ -68,8 +68,9 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
 
     /// The capabilities that a member has reported.
     ///
-    /// `None` for a non-member, and for a member that has reported nothing: it runs the first
-    /// version, or its driver uses [`poll_transmit`](Raft::poll_transmit), which cannot send them.
+    /// `None` for a non-member, and for a member that has reported nothing: it runs an older
+    /// release (protocol version 1), or its driver uses [`poll_transmit`](Raft::poll_transmit),
+    /// which cannot send capabilities.
     pub fn capacity(&self, member: NodeId) -> Option<Capacity> {
         self.view().capacity(member)
     }

@@ -1,4 +1,6 @@
 //! The API for serving compacted entries and older snapshots from the driver's storage.
+//!
+//! The *window* is the fixed-size buffer that holds the uncompacted log.
 
 use clocks::Instant;
 use quorum::NodeId;

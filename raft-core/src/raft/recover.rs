@@ -22,8 +22,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ///   entry that any of them has. Recover only one, or there will be two groups.
     /// - **Committed entries that this node lacks are lost**, even if clients saw them acknowledged
     ///   or read them.
-    /// - **All entries that this node has become committed**, even those that the old group never
-    ///   committed or overwrote, and whose clients got no reply or were told of a loss.
+    /// - **Every entry in this node's log becomes committed**, even one that the old group never
+    ///   committed or overwrote, and whose client got no reply or was told of a loss.
     /// - Reads, tickets and leases of the old group are void, and its other members are not members
     ///   of the new one.
     /// - Client sessions are part of the state and survive, unless their registration is lost. A

@@ -6,7 +6,7 @@
 //! instead.
 //!
 //! The driver can also report peers that are in the middle of a long frame, which postpones
-//! elections. That is safe, because leases and reads still rely only on acknowledged rounds.
+//! elections. That is safe, because leases and reads still rely only on acknowledged heartbeats.
 
 use clocks::Instant;
 use quorum::NodeId;

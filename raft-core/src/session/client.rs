@@ -31,7 +31,7 @@ impl<const ANSWER_BYTES: usize> Answer<ANSWER_BYTES> {
     }
 }
 
-/// The slot for the answer to a fresh command.
+/// Where the state machine records its reply to a command that runs for the first time.
 #[doc(alias = "slot")]
 #[derive(PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -116,24 +116,25 @@ impl<const OUTSTANDING: usize, const ANSWER_BYTES: usize> Session<OUTSTANDING, A
         self.first = self.first.max(first);
     }
 
-    /// Stores a reply that was at index `position` in a ring of `places` slots, at most
+    /// Stores a reply that was at index `position` in a ring of `ring_len` slots, at most
     /// `OUTSTANDING`. Returns `None` if its command number would overflow.
     pub(super) fn put(
         &mut self,
         position: usize,
-        places: usize,
+        ring_len: usize,
         answer: Answer<ANSWER_BYTES>,
     ) -> Option<()> {
-        let first = slot_of(self.first, places);
+        let first = slot_of(self.first, ring_len);
         let ahead = match position.checked_sub(first) {
             Some(ahead) => ahead,
-            None => places.saturating_sub(first).saturating_add(position),
+            None => ring_len.saturating_sub(first).saturating_add(position),
         };
         let number = self.first.checked_add(ahead as u64)?;
         *self.answers.get_mut(slot_of(number, OUTSTANDING))? = Some(answer);
         Some(())
     }
 
+    /// Decides whether the command with this number is new, a retry, or out of range.
     pub(super) fn begin(&mut self, number: u64) -> Outcome<'_, ANSWER_BYTES> {
         let Some(ahead) = number.checked_sub(self.first) else {
             return Outcome::Forgotten;
@@ -151,8 +152,8 @@ impl<const OUTSTANDING: usize, const ANSWER_BYTES: usize> Session<OUTSTANDING, A
     }
 }
 
-/// The slot for the reply to `number`, in a ring of `places` slots.
-fn slot_of(number: u64, places: usize) -> usize {
-    let position = number.checked_rem(places as u64).unwrap_or(0);
-    usize::try_from(position).unwrap_or(places)
+/// The slot for the reply to `number`, in a ring of `ring_len` slots.
+fn slot_of(number: u64, ring_len: usize) -> usize {
+    let position = number.checked_rem(ring_len as u64).unwrap_or(0);
+    usize::try_from(position).unwrap_or(ring_len)
 }

@@ -1,5 +1,7 @@
 //! The two configurations stored after the entries: the one active at the base, and that of an
 //! incoming snapshot.
+//!
+//! The *window* holds the uncompacted log, and its *base* is the last compacted entry.
 
 use super::{NoRoom, Window};
 use crate::slices::copy;

@@ -1,4 +1,6 @@
 //! Searches in the log: the entries that fit in a frame, term boundaries, and configurations.
+//!
+//! The *window* holds the uncompacted log, and its *base* is the last compacted entry.
 
 use super::Window;
 use crate::entry::{Entries, Entry, EntryKind};

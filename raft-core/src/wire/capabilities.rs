@@ -1,4 +1,5 @@
-//! The encoding of the capability handshake, the only frame of version 2.
+//! The encoding of the handshake in which members exchange their versions and size limits. It is
+//! the only frame with format version 2.
 
 use super::codec::{Codec, read, write};
 use super::*;
@@ -35,8 +36,8 @@ impl Codec<'_, '_> {
             capacity.members_max,
             _,
         ] = numbers;
-        self.short(&mut capacity.entry_bytes_max);
-        self.short(&mut capacity.uncommitted_bytes_max);
+        self.u32(&mut capacity.entry_bytes_max);
+        self.u32(&mut capacity.uncommitted_bytes_max);
         self.flag(&mut capacity.has_witnesses, FLAG_WITNESSES);
         self.flag(&mut handshake.wants_reply, FLAG_WANTS_REPLY);
     }

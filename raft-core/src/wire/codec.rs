@@ -1,6 +1,8 @@
 //! A two-way codec: a message's layout is written once, and the same code encodes and decodes it.
 //!
 //! Errors are recorded and checked at the end, so that no field needs its own error branch.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo.
 
 use super::*;
 use crate::message::Sender;
@@ -135,14 +137,14 @@ impl<'f> Codec<'f, '_> {
     }
 
     #[cfg_attr(target_pointer_width = "32", inline(never))]
-    pub(super) fn short(&mut self, number: &mut u32) {
+    pub(super) fn u32(&mut self, number: &mut u32) {
         let mut bytes = number.to_le_bytes();
         self.bytes(&mut bytes);
         *number = u32::from_le_bytes(bytes);
     }
 
     #[cfg_attr(target_pointer_width = "32", inline(never))]
-    pub(super) fn long(&mut self, number: &mut u64) {
+    pub(super) fn u64(&mut self, number: &mut u64) {
         let mut bytes = number.to_le_bytes();
         self.bytes(&mut bytes);
         *number = u64::from_le_bytes(bytes);
@@ -150,13 +152,13 @@ impl<'f> Codec<'f, '_> {
 
     pub(super) fn index(&mut self, index: &mut LogIndex) {
         let mut number = index.value();
-        self.long(&mut number);
+        self.u64(&mut number);
         *index = LogIndex::new(number);
     }
 
     fn term(&mut self, term: &mut Term) {
         let mut number = term.value();
-        self.short(&mut number);
+        self.u32(&mut number);
         *term = Term::new(number);
     }
 
@@ -174,7 +176,7 @@ impl<'f> Codec<'f, '_> {
         let number = round.value();
         self.round_high |= low_half(number >> 32);
         let mut low = low_half(number);
-        self.short(&mut low);
+        self.u32(&mut low);
         *round = Round::new((u64::from(self.round_high) << 32) | u64::from(low));
     }
 
@@ -202,10 +204,10 @@ impl<'f> Codec<'f, '_> {
 
     fn sender(&mut self, sender: &mut Sender) {
         let mut incarnation = sender.incarnation.value();
-        self.short(&mut incarnation);
+        self.u32(&mut incarnation);
         sender.incarnation = Incarnation::new(incarnation);
         let mut group = sender.group.value();
-        self.long(&mut group);
+        self.u64(&mut group);
         sender.group = GroupId::new(group);
         self.term(&mut sender.term);
     }

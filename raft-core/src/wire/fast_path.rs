@@ -2,6 +2,8 @@
 //!
 //! It covers an append with a commit index, and an acknowledgement without a rejection or snapshot
 //! progress, both with a round below 2^32. All other frames go through `fields.rs`.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo.
 
 use super::*;
 use crate::durable::Durable;

@@ -223,10 +223,10 @@ impl<'f> Codec<'f, '_> {
         match body {
             Body::PreVote(it) => {
                 self.entry_id(&mut it.last);
-                self.short(&mut it.attempt);
+                self.u32(&mut it.attempt);
             }
             Body::PreVoteReply(it) => {
-                self.short(&mut it.attempt);
+                self.u32(&mut it.attempt);
                 self.flag(&mut it.is_granted, FLAG_GRANTED);
                 // A grant never carries a removal notice.
                 if (!it.is_granted || it.removed_at.is_some())
@@ -244,12 +244,12 @@ impl<'f> Codec<'f, '_> {
             Body::Ack(it) => self.ack(it),
             Body::Chunk(it) => self.chunk(it),
             Body::ReadRequest(it) => {
-                self.long(&mut it.nonce);
-                self.long(&mut it.number);
+                self.u64(&mut it.nonce);
+                self.u64(&mut it.number);
             }
             Body::ReadReply(it) => {
-                self.long(&mut it.nonce);
-                self.long(&mut it.number);
+                self.u64(&mut it.nonce);
+                self.u64(&mut it.number);
                 self.index(&mut it.index);
             }
             Body::Hollow(it) => self.hollow(it),
@@ -273,7 +273,7 @@ impl<'f> Codec<'f, '_> {
         let ahead = commit.value().checked_signed_diff(prev.index.value());
         let ahead = ahead.and_then(|ahead| i32::try_from(ahead).ok());
         let mut ahead = ahead.unwrap_or(COMMIT_UNSTATED).cast_unsigned();
-        self.short(&mut ahead);
+        self.u32(&mut ahead);
         *commit = match ahead.cast_signed() {
             COMMIT_UNSTATED => LogIndex::ZERO,
             ahead => LogIndex::new(prev.index.value().saturating_add_signed(ahead.into())),
@@ -310,7 +310,7 @@ impl<'f> Codec<'f, '_> {
 
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn ack(&mut self, ack: &mut Ack) {
-        self.short(&mut ack.room);
+        self.u32(&mut ack.room);
         self.index(&mut ack.verified);
         self.round(&mut ack.round);
         if let Some(reject) = self.option(&mut ack.reject, FLAG_REJECT, NO_REJECT) {
@@ -319,7 +319,7 @@ impl<'f> Codec<'f, '_> {
         }
         if let Some(chunk) = self.option(&mut ack.chunk, FLAG_CHUNK, NO_CHUNK) {
             self.index(&mut chunk.index);
-            self.long(&mut chunk.stored);
+            self.u64(&mut chunk.stored);
         }
     }
 
@@ -327,11 +327,11 @@ impl<'f> Codec<'f, '_> {
     fn chunk(&mut self, chunk: &mut Chunk<'f>) {
         self.entry_id(&mut chunk.snapshot.last);
         self.round(&mut chunk.round);
-        self.short(&mut chunk.snapshot.checksum);
-        self.long(&mut chunk.snapshot.size);
-        self.long(&mut chunk.offset);
+        self.u32(&mut chunk.snapshot.checksum);
+        self.u64(&mut chunk.snapshot.size);
+        self.u64(&mut chunk.offset);
         let mut len = u32::try_from(chunk.configuration.len()).unwrap_or(u32::MAX);
-        self.short(&mut len);
+        self.u32(&mut len);
         let mut is_hollow = chunk.data == ChunkData::Hollow;
         self.flag(&mut is_hollow, FLAG_HOLLOW);
         if self.is_reading {

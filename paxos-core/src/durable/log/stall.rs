@@ -1,7 +1,7 @@
 //! Detects stalled storage.
 //!
-//! The wait is counted in election rounds, not read from the clock. So neither a paused process nor
-//! a wrong reading makes healthy storage look stalled.
+//! The wait is counted in election rounds (the heartbeat periods of `crate::elect`), not read from
+//! the clock. So neither a paused process nor a wrong reading makes healthy storage look stalled.
 
 use clocks::Duration;
 
@@ -38,14 +38,14 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// snapshot that lets it compact. That wait restarts each time it times out, because the member
     /// can still vote.
     pub(crate) fn count_round(&mut self, role: Role) -> bool {
-        let is_writing = self.promise != Durability::Current || self.has_unstored();
+        let is_writing = self.promise != Durability::Durable || self.has_unstored();
         let is_full = role == Role::Leader && self.chosen() >= self.limit();
         self.rounds_waited = self.rounds_waited.saturating_add(1);
-        let is_over = self.is_stalled();
-        if !is_writing && (is_over || !is_full) {
+        let has_timed_out = self.is_stalled();
+        if !is_writing && (has_timed_out || !is_full) {
             self.rounds_waited = 0;
         }
-        is_over && (is_writing || is_full)
+        has_timed_out && (is_writing || is_full)
     }
 
     /// Whether no write has succeeded for a whole round, although one was needed.

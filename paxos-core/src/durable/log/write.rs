@@ -40,7 +40,7 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
 
     /// The changed slots in order, each with the ballot and the entry of its vote.
     pub fn slots(&self) -> impl Iterator<Item = (Slot, Ballot, &Entry<V>)> {
-        let Span(from, to) = self.log.behind;
+        let Span(from, to) = self.log.dirty;
         (from.max(self.log.base)..to).filter_map(|slot| {
             let slot = Slot::new(slot);
             let (ballot, entry) = self.log.vote(slot)?;
@@ -52,11 +52,11 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
     #[doc(alias = "full_record")]
     pub fn everything(self) -> Self {
         let (base, end) = (self.log.base, self.log.end);
-        self.log.behind = Span(base, end);
+        self.log.dirty = Span(base, end);
         for slot in base..end {
             if let Some(record) = super::record_at(&mut self.log.records, slot & Log::<V, W>::MASK)
             {
-                record.durability = Durability::Behind;
+                record.durability = Durability::Dirty;
             }
         }
         self
@@ -89,15 +89,15 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
     /// Marks the write as started. Return the ticket once the record is durable.
     pub fn into_ticket(self) -> Ticket {
         let log = self.log;
-        let span = core::mem::take(&mut log.behind);
+        let span = core::mem::take(&mut log.dirty);
         for slot in span.0.max(log.base)..span.1 {
             if let Some(record) = super::record_at(&mut log.records, slot & Log::<V, W>::MASK)
-                && record.durability == Durability::Behind
+                && record.durability == Durability::Dirty
             {
                 record.durability = Durability::Writing;
             }
         }
-        if log.promise == Durability::Behind {
+        if log.promise == Durability::Dirty {
             log.promise = Durability::Writing;
         }
         log.writing = span;
