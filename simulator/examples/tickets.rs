@@ -1,4 +1,5 @@
-//! A state of one's own, examined in whole groups: in storms, with crashes wherever something is being written, and among liars.
+//! Tests a custom state machine in whole clusters: with random faults, with a crash at every write,
+//! and with Byzantine input.
 //!
 //! ```text
 //! cargo run --release -p simulator --example tickets
@@ -10,7 +11,7 @@ use proof_kit::Random;
 use raft_driver::{Entry, Sink, Source, State};
 use simulator::drivers::{Asked, Driven, Laws};
 
-/// Whoever asks again at once keeps the ticket.
+/// A client that asks twice in a row keeps its ticket.
 #[derive(Clone, Default, Debug)]
 struct Tickets {
     sold: u32,

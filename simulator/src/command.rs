@@ -1,7 +1,7 @@
-//! What can be run, a module for each word.
+//! The subcommands, one module each.
 
 pub(crate) mod coverage;
-// Whoever stops reading, as `| head` does, has seen enough: no reason to panic.
+// A closed pipe, as with `| head`, must not cause a panic.
 macro_rules! println {
     ($($words:tt)*) => {{
         use std::io::Write as _;

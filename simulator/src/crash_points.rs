@@ -1,35 +1,33 @@
 //! Crash-point testing of Raft: scripted runs with a crash at every write.
 //!
-//! A storm of random faults crashes nodes at moments that it finds by chance. What a crash can
-//! break is broken between the moment at which a write begins and the moment at which its outcome
-//! is known, and by what of it is on the medium then: so those points can be listed. Each
-//! [`Script`] shows one thing that a group does. At every step of it at which a node's disk has
-//! something else to do than before, the world is copied for each thing that a power cut may leave
-//! (nothing, some of the operations, all of them, the next record torn at any byte), the node is
-//! crashed, alone and together with each other node, and the copy goes on until the group is well
-//! again, under the eyes of all oracles. Two more copies crash all nodes at once.
+//! Random simulation crashes nodes at arbitrary moments. But what a crash breaks depends only on
+//! which write is in flight and how much of it has reached storage, so the relevant points can be
+//! enumerated. Each [`Script`] exercises one cluster operation. Whenever a disk's pending work
+//! changes, the cluster is copied once for each outcome of a power cut: nothing, some or all
+//! operations kept, or the next record torn at any byte. The node is crashed, alone and together
+//! with each other node, and the copy runs with all oracles until it has recovered. Two more copies
+//! crash all nodes at once.
 //!
-//! At the end of a history stored records decay, see `decay`.
+//! At the end of a run, stored records are corrupted; see `decay`.
 //!
 //! # What is guaranteed, and what is not
 //!
-//! A power cut, whatever it leaves of what was not synced, loses nothing that left a node. A
-//! damaged record is refused when its driver keeps a checksum of each, and as long as a minority
-//! is damaged nothing that was acknowledged is lost.
+//! Whatever a power cut does to unsynced writes, a node keeps every promise that it has sent. A
+//! corrupt record is rejected if the driver checksums each record, and no acknowledged write is
+//! lost while only a minority is corrupt.
 //!
-//! Not guaranteed: anything after damage that a checksum misses, after a majority was wiped, or on
-//! a medium that lies about syncs. The *latest* record, damaged after its sync, looks like a torn
-//! one unless its format tells them apart, as that of [`contract::Journal`](crate::contract::Journal)
-//! does for a flipped bit; where a medium loses a page in the middle of an unsynced record such a
-//! format refuses, which is safe, and the node has to join anew.
+//! Nothing is guaranteed after corruption that a checksum misses, after a majority is wiped, or on
+//! storage that lies about syncs. If the *latest* record is corrupted after its sync, it looks torn
+//! unless the format can tell the difference, as [`contract::Journal`](crate::contract::Journal)
+//! can for a flipped bit. Such a format also refuses to open if storage loses a page in the middle
+//! of an unsynced record. That is safe, but the node has to rejoin.
 //!
 //! # Bounds
 //!
-//! One power cut in each copy (of one node, two, or all). Records of up to
-//! [`Settings::exact_bytes_max`] bytes are torn at every byte, longer ones at their borders and at
-//! some places between; of two nodes that crash together each is torn in the middle. The disk
-//! keeps the order of its operations: subsets that are no prefix are for
-//! [`contract`](crate::contract).
+//! Each copy has one power cut, of one node, two or all. Records of up to
+//! [`Settings::exact_bytes_max`] bytes are torn at every byte, longer ones at their ends and at
+//! some offsets between. When two nodes crash together, both records are torn in the middle. The
+//! disk does not reorder operations; [`contract`](crate::contract) tests reordering.
 
 mod decay;
 mod script;
@@ -52,7 +50,7 @@ use script::Act;
 /// What is tried.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// Records of at most so many bytes are torn at every byte.
+    /// Records up to this size are torn at every byte.
     pub exact_bytes_max: usize,
     /// Run this point alone, and say what happens.
     pub only: Option<u64>,
@@ -90,7 +88,7 @@ pub struct Tally {
     pub blackouts: u64,
     /// Stored records that were damaged.
     pub decays: u64,
-    /// Damaged nodes that were refused, removed, wiped, and let in again.
+    /// Corrupt nodes that refused to start and were removed, wiped and added again.
     pub rejoined: u64,
     /// Groups that stood still because every replica was damaged.
     pub halts: u64,
@@ -403,7 +401,7 @@ fn names(crashed: &[(usize, Remains)]) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// Lets so many hundredths of an election timeout pass.
+/// Advances time by `parts` hundredths of an election timeout.
 pub(crate) fn pass(world: &mut World, parts: u64) -> Result<(), Violation> {
     let end = world.now.plus(world.swarm.part(parts));
     // When all are down nothing is due for a long time: time passes all the same.

@@ -1,9 +1,9 @@
 //! The determinism check: a seed is run again in a new cluster, with a text log, and as a copy from
 //! its middle on.
 //!
-//! A simulation that is not a function of its seed cannot be replayed, shrunk or forked. What
-//! could break it: something left over in a world that is used again, an observer that changes
-//! what it sees, a part that a copy forgets.
+//! A simulation that is not a function of its seed cannot be replayed, shrunk or forked. The three
+//! reruns detect state left over in a reused cluster, an observer that changes the run, and a field
+//! that a copy omits.
 
 use crate::run::{History, run, run_in};
 use crate::world::trace::Verbosity;

@@ -1,7 +1,7 @@
 //! Statistics of a run, as lines of text that can be added to those of other runs.
 //!
-//! Each command ends with lines `figure WORD NAME VALUE MERGE`. A campaign of many runs, on as many
-//! machines, is then the sum of its reports: no run needs to know of another.
+//! Each subcommand ends with lines `figure WORD NAME VALUE MERGE`. The result of a soak test on
+//! many machines is the merge of these lines, so the runs need no coordination.
 
 use core::fmt;
 use std::collections::BTreeMap;

@@ -1,5 +1,8 @@
-//! The large worlds, forked where something new happens ([`proof_kit::forks`]). Two worlds are alike if each host has the same
-//! role, and its term, log and commit stand in the same place among those of the others, as a set without names.
+//! Coverage-guided simulation of Raft, which forks a run at each new kind of state
+//! ([`proof_kit::forks`]).
+//!
+//! Two states are of the same kind if the hosts have the same roles and the same ranks by term, log
+//! and commit index, ignoring their ids.
 
 use proof_kit::forks::Fork;
 use raft_core::Role;

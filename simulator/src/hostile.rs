@@ -1,20 +1,20 @@
 //! Byzantine input for one Raft node: structure-aware fuzzing of its messages and stored records.
 //!
-//! A Raft library that trusts its peers dies of the first one that is wrong: a commit beyond the
-//! log, an entry without a predecessor, an index at the end of all numbers. Fuzzing bytes hardly
-//! gets there, because nearly all bytes are no message. So here the messages are well formed, and
-//! each field is [drawn](draw) to hurt; they are sent to a machine that stands in one of some
-//! twenty [deep states](opening), in sequences, mixed with timeouts, writes that fail, commands,
-//! reads, handovers, compactions and restarts from spoiled journals. After each the [rules] are looked at:
-//! those that one node can keep alone, whatever the others say.
+//! A Raft library that trusts its peers crashes on the first bad message: a commit index beyond the
+//! log, an entry without a predecessor, an index near overflow. Byte-level fuzzing rarely gets that
+//! far, because almost no input decodes. Here messages are well formed, and each field is
+//! [generated](draw) adversarially. The node begins in one of about twenty [start states](opening).
+//! Messages are interleaved with timeouts, failed writes, proposals, reads, leadership transfers,
+//! compactions and restarts from corrupt journals. After each input the [rules] are checked: the
+//! invariants that a node can keep whatever its peers send.
 //!
-//! An [episode] is a seed. One that breaks a rule is [shrunk](mod@shrink) to the few inputs that it
-//! takes, and printed with the command that replays it.
+//! A seed determines an [episode]. A failing one is [shrunk](mod@shrink) to the few inputs that it
+//! needs, and printed with the command that replays it.
 //!
-//! Bounds: one episode clones two kilobytes and allocates nothing, unless it keeps a journal.
-//! Cheap rules are looked at after every input; `check_invariants`, and whether all that was
-//! committed is still there, after every input of one episode in thirty-two and at the end of
-//! each. What agreement needs of *honest* members is the business of the large worlds.
+//! An episode clones two kilobytes and does not allocate unless it keeps a journal. Cheap rules are
+//! checked after every input. `check_invariants` and the survival of all committed entries are
+//! checked at the end of each episode, and after every input in one episode out of 32. Agreement
+//! among *correct* nodes is left to the cluster simulation.
 
 mod begun;
 mod deed;

@@ -1,11 +1,11 @@
 //! The checkers for mutation testing with hand-written mutants, and how soon each detects a bug.
 //!
-//! A check that never failed proves nothing. So `simulator/museum` holds mutants of the protocol and
-//! of this harness; `cargo xtask museum` builds a copy of the workspace with all of them and lets
-//! every [`Checker`] loose on each. Nothing here knows the mutants: a
-//! checker looks for anything that is wrong with the code that it was built with.
+//! A check that has never failed proves nothing. `simulator/museum` therefore holds mutants of the
+//! protocol and of this harness. `cargo xtask museum` builds a copy of the workspace that contains
+//! them all, and runs every [`Checker`] on each. The checkers know nothing about the mutants: they
+//! look for any bug in the code that they were built with.
 //!
-//! With the code as it is every hunt must end empty-handed, which is the control.
+//! As a control, every checker must find nothing in the unmutated code.
 
 mod contract;
 mod coverage;
@@ -56,7 +56,7 @@ pub struct Hunt {
 /// Something is wrong.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Caught {
-    /// Which oracle, law or counter says so: one word.
+    /// The name of the oracle, invariant or counter that detected it, as one word.
     pub by: String,
     /// What it says.
     pub what: String,

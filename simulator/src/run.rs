@@ -1,4 +1,4 @@
-//! One seed, one history; many seeds, one sum.
+//! Runs the simulation for one seed, or for many with aggregated results.
 
 use crate::oracle::{Judged, Violation};
 use crate::world::stats::Stats;

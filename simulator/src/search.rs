@@ -1,8 +1,8 @@
 //! Bounded model checking of Raft and Paxos: every reachable state of a small cluster.
 //!
-//! - The engine is that of [`proof_kit::search`].
-//! - [`raft`]: the shipping code of `raft-core` as a space.
-//! - [`paxos`]: that of `paxos-core`.
+//! - [`proof_kit::search`] is the engine.
+//! - [`raft`] defines the state space of `raft-core`.
+//! - [`paxos`] defines that of `paxos-core`.
 
 pub mod paxos;
 pub mod raft;

@@ -1,7 +1,7 @@
 //! A scripted cluster for experiments: only delays are random, and the caller injects the faults.
 //!
-//! It is the world of the histories with every fault switched off: the same hosts, drivers and disks, and all oracles
-//! look on. See `learn/lab` for what one can do with it.
+//! It is the usual simulation with all faults disabled: the same hosts, drivers, disks and oracles.
+//! `learn/lab` shows how to use it.
 
 mod deeds;
 mod story;
@@ -109,7 +109,7 @@ impl Stage {
         Stage::new(setting, seed)?.settle()
     }
 
-    /// The same over links whose frames have at most so many bytes. With small ones entries travel one by one.
+    /// The same, with frames of at most this many bytes. Small frames carry one entry each.
     ///
     /// # Errors
     ///
@@ -228,7 +228,7 @@ impl Stage {
     /// What an oracle noticed.
     pub fn propose(&mut self, host: usize, payload: &[u8]) -> Result<Option<EntryId>, Violation> {
         let now = self.world.now;
-        // Commands of stories begin with a number of eight bytes.
+        // A scenario's commands begin with an eight-byte number.
         let decision = || Decision::Propose(host as u8, 1, payload.len().max(8) as u32);
         self.world.trace.decide(now, host, decision);
         let raft = self.world.hosts[host].raft.as_mut();

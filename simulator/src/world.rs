@@ -1,7 +1,7 @@
 //! The simulated Raft cluster: true time, the event queue, the network, the hosts and the oracles.
 //!
-//! One call of [`World::step`] takes what is due next and lets it happen. Everything that looks
-//! like chance comes from the seed, so a seed is a history.
+//! Each call of [`World::step`] executes the next event. All randomness comes from the seed, so a
+//! seed determines the run.
 
 pub mod app;
 mod calm;
@@ -52,7 +52,7 @@ use crate::world::trace::{Trace, Verbosity};
 
 pub use options::{Differing, Options, Share};
 
-/// A history has some thousand steps; one with so many is a storm that feeds itself.
+/// A run has a few thousand steps. Reaching this limit indicates a message loop.
 const STEPS_MAX: u64 = 1_000_000;
 
 /// After how many borrows memory rots, if that is what is broken.
@@ -95,7 +95,7 @@ pub struct World {
     pub(crate) image: Option<(usize, Box<Host>)>,
     /// After how many borrows memory rots, if that is what is broken.
     pub(crate) rots_after: u32,
-    /// Where frames wait for their delivery by name, if a story is told.
+    /// Holds the frames until a line delivers them, when a scenario is replayed.
     pub(crate) pool: Option<Box<Pool>>,
     /// The commands that were applied and by whom, if somebody collects them.
     pub(crate) applied: Option<Vec<(usize, EntryId)>>,
@@ -405,8 +405,8 @@ impl World {
         self.oracles.clients.history().collect()
     }
 
-    /// Whether machines are being set up: what they write then is stored before anything else
-    /// happens, because whoever lets a node in must know that it remembers its name.
+    /// Whether nodes are being set up. Their writes then complete before anything else happens,
+    /// because a node may be added only once its identity is durable.
     pub(crate) fn is_installing(&self) -> bool {
         self.now == Moment::default()
     }

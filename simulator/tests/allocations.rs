@@ -1,5 +1,4 @@
-//! A world that has warmed up asks for no memory: not to run, not to begin another seed, not to
-//! become a copy of another world.
+//! After warm-up, a simulation does not allocate when it runs, starts another seed or is copied.
 
 use harness::allocator::{Counting, counted};
 use simulator::world::stats::Count;
@@ -9,8 +8,8 @@ use simulator::{Options, World};
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// Runs seeds one after the other until there were so many events; every now and then `fork`
-/// becomes a copy of the world and runs on beside it.
+/// Runs consecutive seeds for `events` events in total. Periodically copies the cluster into `fork`
+/// and runs that too.
 fn run(world: &mut World, fork: &mut World, first: u64, events: u64) {
     // The reference model is made of lists and sets that come and go: few seeds have one.
     let options = Options {

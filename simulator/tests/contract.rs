@@ -1,5 +1,4 @@
-//! The storage contract tester: it passes a sound driver, and finds each of the drivers that do
-//! one thing wrong.
+//! The storage conformance test passes a correct driver and detects each injected bug.
 
 use simulator::contract::{
     Breach, Driver, Duty, Files, Flaw, Journal, Options, Report, examine, replay,

@@ -1,5 +1,5 @@
-//! A journal on NOR flash, as an embedder on a microcontroller may write it, examined; and with
-//! one mistake each, which the examination finds.
+//! The conformance test passes a NOR flash journal, as firmware might write one, and detects each
+//! bug injected into it.
 
 use clocks::Instant;
 use quorum::NodeId;

@@ -1,4 +1,4 @@
-//! What random worlds visit of a small world of which all states are known.
+//! How much of a fully explored state space the random simulation visits.
 
 use simulator::search::explore::Limits;
 use simulator::search::raft::{Coverage, Grain, Habit, Wanderer, profile};
@@ -11,7 +11,7 @@ fn elections(grain: Grain) -> Coverage {
     coverage
 }
 
-/// Visited forms, after runs of so many steps together.
+/// The number of states visited in runs of `steps` steps in total.
 fn visited(coverage: &mut Coverage, habit: Habit, steps: u64) -> u64 {
     coverage.forget();
     let mut wanderer = Wanderer::new(habit).expect("a sound beginning");

@@ -1,5 +1,4 @@
-//! Scripted histories crashed at every persist boundary, and two faults of the harness that this
-//! must find.
+//! Crash-point testing passes, and detects two injected harness faults.
 
 use simulator::crash_points::{Room, SCRIPTS, Settings};
 use simulator::{Oracle, Sabotage};

@@ -1,4 +1,4 @@
-//! One seed, one history.
+//! A seed determines its run.
 
 use simulator::determinism::compare;
 use simulator::world::trace::Verbosity;

@@ -1,4 +1,4 @@
-//! What documents say of the sources, where it would drift away unnoticed.
+//! Checks that the documentation matches the sources, where it could drift unnoticed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -39,7 +39,7 @@ fn oracles() -> String {
     head.to_owned() + &Oracle::ALL.map(row).concat()
 }
 
-/// The laws of these protocols, each once.
+/// The invariants of these protocols, each once.
 fn laws(names: &str) -> String {
     let mut laws: Vec<Law> = Vec::new();
     for name in names.split(", ") {
@@ -54,7 +54,7 @@ fn laws(names: &str) -> String {
     table(&laws)
 }
 
-/// A mark in the page says whose laws follow. `UPDATE=1` in the environment writes them.
+/// A marker in the page names the protocols whose invariants follow. `UPDATE=1` regenerates them.
 #[test]
 fn tables_of_laws_are_those_of_the_code() {
     let before = read("docs/oracles.md");

@@ -1,4 +1,4 @@
-//! Groups of members with `raft-driver` and with loops of their own, in storms.
+//! Simulation of clusters that mix `raft-driver` with hand-written loops.
 
 use proof_kit::storm::{Options, run};
 use proof_kit::{Hazard, Random, hazard, laws, noticed};

@@ -1,4 +1,4 @@
-//! Large worlds that are forked where something new happens.
+//! Coverage-guided simulation, which forks a run at each new kind of state.
 
 use proof_kit::forks::{Explorer, replay};
 use simulator::{Bench, Options, Oracle, Sabotage, World};

@@ -1,4 +1,4 @@
-//! Hostile input: a smoke run, and that the harness notices what is broken on purpose.
+//! Hostile input: a smoke test, and detection of injected bugs.
 
 use simulator::hostile::traitor::{self, Traitor};
 use simulator::hostile::{Manner, Rule, Sabotage, Stage, shrink};

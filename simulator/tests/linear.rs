@@ -1,5 +1,5 @@
-//! The checker of histories is checked: bad ones by hand, good ones that look bad, and a naive
-//! one beside it.
+//! Tests the linearizability checker with hand-written bad histories, with tricky good ones, and
+//! against a brute-force checker.
 
 use simulator::linear::{Verdict, brute, random, search, text};
 use simulator::world::random::{Random, Stream};

@@ -1,4 +1,4 @@
-//! The checkers of the museum, on the code as it is.
+//! The mutation-testing checkers find nothing in the unmutated code.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The members of `paxos-core` in storms: sound ones are not accused, whatever can go wrong does, and each law notices its fault.
+//! Simulation of `paxos-core`: correct members pass, every kind of fault occurs, and each invariant
+//! detects its injected fault.
 
 use proof_kit::linear::{Verdict, search, text};
 use proof_kit::storm::Options;

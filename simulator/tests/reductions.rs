@@ -1,4 +1,4 @@
-//! The reductions of the search lose nothing, in each kind of world.
+//! The model checker's reductions are sound in each kind of profile.
 
 use simulator::search::raft::{Reduction, audit};
 

@@ -1,5 +1,5 @@
-//! The reference model alone on the bench: it notices every seeded fault that makes a machine take a
-//! step that the papers do not know, and nothing in worlds that are sound.
+//! The reference model alone detects every injected fault that causes a step outside the
+//! specification, and reports nothing in correct runs.
 
 use simulator::world::{Differing, Share};
 use simulator::{Bench, Options, Oracle, Sabotage, run};

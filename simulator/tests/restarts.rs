@@ -1,6 +1,6 @@
-//! Every story again, with a restart in it: each host crashes at each point, between any two
-//! arrivals, writes and wakes, and loses what was not reported as written. The group must become
-//! well again, and no oracle may object, whether the storm ends there or the story goes on.
+//! Replays every scenario with a restart inserted. Each host crashes between any two deliveries,
+//! writes or wake-ups, and loses its unacknowledged writes. The cluster must recover without a
+//! violation, whether faults stop there or the scenario continues.
 
 use std::fs;
 use std::path::Path;

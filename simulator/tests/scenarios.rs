@@ -1,5 +1,5 @@
-//! Stories: what a seed decided is the same history again, and the texts in `scenarios/` end as
-//! they say.
+//! A seed's recorded decisions reproduce its run, and the files in `scenarios/` have their stated
+//! outcomes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -49,8 +49,8 @@ fn the_decisions_of_a_failing_seed_fail_in_the_same_way() {
             if was.oracle == Oracle::NoMajority
                 || matches!(sabotage, Sabotage::TrustsFrames | Sabotage::TrustsRecords)
             {
-                // A story ends when the group is well, and does not fall apart then; and which
-                // bytes of a frame or a record are damaged is not told.
+                // A scenario ends at recovery, without the final isolation of all hosts. It also
+                // does not record which bytes of a frame or record are corrupted.
                 continue;
             }
             println!("{name}: {} lines, {was}", recorded.scenario.events());
@@ -72,12 +72,12 @@ fn a_story_is_the_same_after_writing_and_reading() {
     }
 }
 
-/// The folder of the stories.
+/// The folder of the scenarios.
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios")
 }
 
-/// All stories by name, in order.
+/// All scenarios by name, in order.
 fn stories() -> Vec<PathBuf> {
     let entries = fs::read_dir(folder()).unwrap();
     let mut all: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
@@ -195,7 +195,7 @@ fn a_failing_seed_becomes_a_short_story_in_which_the_same_oracle_fires() {
         let again = Scenario::parse(&text).unwrap();
         assert_eq!(again.check(), Ok(()), "{name}\n{text}");
         assert!(shrunk.events <= shrunk.events_before);
-        // What is broken is needed: the sound world passes the same story.
+        // The injected fault is necessary: the same scenario passes without it.
         let mut sound = again.clone();
         sound.knobs.sabotage = Sabotage::None;
         assert_eq!(sound.play().violation, None, "{name}\n{text}");

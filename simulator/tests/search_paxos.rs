@@ -1,4 +1,5 @@
-//! The search of `paxos-core`: small worlds close, and each law finds the fault that it is there for.
+//! Model checking of `paxos-core`: small spaces are fully explored, and each invariant detects its
+//! injected fault.
 
 use simulator::search::explore::{End, Limits};
 use simulator::search::paxos::{SEEDED, laws, worlds};

@@ -1,4 +1,5 @@
-//! The search of the shipping code: small worlds close, and each seeded fault is found.
+//! Model checking of `raft-core`: small spaces are fully explored, and each injected fault is
+//! found.
 
 use simulator::search::explore::{Limits, explore};
 use simulator::search::raft::{Budget, Caught, Profile, RaftSpace, Sabotage, hunt_report, profile};
@@ -84,8 +85,8 @@ fn pre_votes_that_everybody_grants_let_a_lonely_node_disturb_the_others() {
     assert_eq!(caught.invariant, "undisturbed");
 }
 
-/// No law of the group is broken by one who campaigns too often; the model knows that nobody
-/// campaigns because of an answer.
+/// Campaigning too often violates no cluster invariant, but the model knows that a rejection never
+/// starts a campaign.
 #[test]
 fn a_node_that_a_refusal_makes_campaign_is_caught_by_the_model_alone() {
     let profile = small("elections", &[("crashes", 0)]);

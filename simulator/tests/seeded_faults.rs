@@ -1,5 +1,5 @@
-//! Each oracle notices each of its seeded faults ([`Oracle::seeded`]), alone on the bench; the same seeds pass without the fault and
-//! with every oracle.
+//! Each oracle detects each of its injected faults ([`Oracle::seeded`]) on its own. Without the
+//! fault, the same seeds pass all oracles.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;

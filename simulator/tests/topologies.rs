@@ -1,4 +1,5 @@
-//! Every link graph on three and four nodes and a sample on five; and that the judge would notice.
+//! Runs every link graph on three and four nodes and a sample on five, and shows that the checks
+//! detect injected faults.
 
 use simulator::topology::graph::{Class, Graph, Kind, classes, labelled};
 use simulator::topology::judge::{Outcome, Starts, Summary};
@@ -68,7 +69,7 @@ fn a_node_that_raises_terms_without_a_chance_is_noticed() {
 
 #[test]
 fn a_log_that_the_centre_lacks_is_a_dead_end() {
-    // Node 1 has just lost its office and still reaches node 2; the centre is node 3.
+    // Node 1 has just stepped down and still reaches node 2; the centre is node 3.
     let graph = Graph::mutual(4, &[(1, 2), (2, 3)]).with(Graph::of(4, &[(0, 1)]));
     let runs = Starts::new(4, 1, Fault::None).run_all(graph);
     let outcomes: Vec<_> = runs.iter().map(|run| run.outcome).collect();

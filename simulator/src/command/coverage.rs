@@ -1,4 +1,4 @@
-//! How much of a closed small world the random worlds visit.
+//! Measures how much of an exhaustively explored state space the random simulations visit.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Scripted histories, crashed at every persist boundary.
+//! Runs scripted scenarios with a crash at every write.
 
 use std::process::ExitCode;
 use std::time::Instant;

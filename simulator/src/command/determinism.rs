@@ -1,4 +1,4 @@
-//! Whether a seed is the same history everywhere.
+//! Checks that a seed always produces the same run.
 
 use std::process::ExitCode;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Draws a story, or the history of a seed.
+//! Draws a space-time diagram of a scenario or of a seed's run.
 
 use std::fs;
 use std::path::PathBuf;

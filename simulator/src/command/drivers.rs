@@ -1,4 +1,4 @@
-//! Groups whose members run `raft-driver`, one storm for each seed.
+//! Simulates clusters of `raft-driver` nodes, one run per seed.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! Worlds that fork where something new happens.
+//! Coverage-guided simulation: forks a run whenever it reaches a new kind of state.
 
 use std::process::ExitCode;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Many histories of the large worlds, one for each seed.
+//! Runs the Raft simulation for a range of seeds.
 
 use std::io::IsTerminal as _;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! Hostile input for one machine, one episode for each seed.
+//! Feeds Byzantine input to one Raft node, one episode per seed.
 
 use std::process::ExitCode;
 use std::time::Instant;
@@ -177,7 +177,7 @@ fn report(shrunk: &Shrunk) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Of a world that goes wrong the last so many lines are printed.
+/// How many of the last trace lines are printed for a failing run.
 const LINES: usize = 500;
 
 /// What came of the worlds with a traitor.

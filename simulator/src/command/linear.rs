@@ -1,4 +1,4 @@
-//! The checker of histories beside one that tries every order, on random tiny histories.
+//! Compares the linearizability checker with a brute-force one on tiny random histories.
 
 use std::process::ExitCode;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! One hunt of one checker: what `cargo xtask museum` asks of its copy with the mutants.
+//! Runs one checker. `cargo xtask museum` calls this in the build that contains the mutants.
 
 use std::process::ExitCode;
 use std::time::Duration;

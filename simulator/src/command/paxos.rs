@@ -1,4 +1,4 @@
-//! Every state of small worlds of `paxos-core`.
+//! Bounded model checking of `paxos-core`.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Random worlds of `paxos-core`, one for each seed.
+//! Simulates `paxos-core` with random faults, one run per seed.
 
 use std::process::ExitCode;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Everything that `proof-kit` can do, with one protocol.
+//! Runs all the checks of `proof-kit` on one protocol.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! Plays a story, or a seed, and says what happens.
+//! Replays a scenario or a seed, and prints the trace.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

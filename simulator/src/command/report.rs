@@ -1,4 +1,4 @@
-//! Adds up what the slices of a campaign reported.
+//! Merges the reports from the shards of a soak test.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! A scenario that was read from a file, and the lines of it that could not happen.
+//! Loads a scenario file, and reports the lines that could not be executed.
 
 use std::fs;
 use std::path::Path;

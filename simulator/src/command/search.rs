@@ -1,4 +1,4 @@
-//! Every state of small worlds.
+//! Bounded model checking of `raft-core`.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};

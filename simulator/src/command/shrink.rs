@@ -1,4 +1,4 @@
-//! Makes the history of a failing seed short.
+//! Shrinks the run of a failing seed to a short scenario.
 
 use std::fs;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Every link graph on three, four and five nodes.
+//! Runs Raft on every link graph of three, four and five nodes.
 
 use std::process::ExitCode;
 use std::time::Instant;

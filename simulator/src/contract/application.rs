@@ -1,5 +1,5 @@
-//! The state machine that a driver under test drives: small, and so that a lost, doubled, swapped
-//! or changed command shows.
+//! The state machine for the driver under test. It is small, and its state reveals any lost,
+//! duplicated, reordered or altered command.
 
 use raft_core::LogIndex;
 

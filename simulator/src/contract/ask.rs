@@ -1,5 +1,5 @@
-//! Asks a node that came back what it remembers, with messages that peers might send. It ends the
-//! history, because some of them say what no peer ever said.
+//! Probes what a restarted node remembers, by sending it messages that peers might send. This ends
+//! the run, because some of the messages are forged.
 
 use clocks::Duration;
 use raft_core::{

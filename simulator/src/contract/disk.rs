@@ -1,4 +1,4 @@
-//! `raft-driver`'s node under test, on any disk that it can have.
+//! Runs a `raft-driver` node under test, on any implementation of its disk.
 
 use std::collections::VecDeque;
 
@@ -40,7 +40,8 @@ impl State for Applied {
 type Machine<D> =
     Node<Applied, D, Vec<u8>, Vec<u8>, [Place<Vec<u8>>; 8], MEMBERS_MAX, FRAME_BYTES_MAX>;
 
-/// A node with the disk that `open` makes of a medium. [`examine`](super::examine()) it:
+/// A node on the disk that `open` builds from simulated storage. Pass it to
+/// [`examine`](super::examine()):
 ///
 /// ```
 /// use raft_driver::Flash;
@@ -64,7 +65,7 @@ pub struct WithDisk<M, F, D> {
 }
 
 impl<M: Medium + Clone, F: Fn(M) -> D, D: Disk<Applied>> WithDisk<M, F, D> {
-    /// Clones of `medium` are the same medium.
+    /// Clones of `medium` must share the same storage.
     pub const fn new(medium: M, open: F) -> Self {
         WithDisk {
             medium,
@@ -108,7 +109,7 @@ impl<M: Medium + Clone, F: Fn(M) -> D, D: Disk<Applied>> WithDisk<M, F, D> {
             return;
         };
         let mut out = |output: Output<'_, Applied, Vec<u8>>| {
-            // The peers are machines alone: they know no other letters than frames.
+            // The peers are bare Raft nodes, which understand frames but no other driver messages.
             if let Output::Send { to, bytes } = output
                 && bytes.first().is_some_and(|kind| *kind >= 16)
             {

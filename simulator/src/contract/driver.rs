@@ -1,8 +1,8 @@
-//! A driver for whoever has a medium and no driver yet, or wants the medium examined alone.
+//! A minimal driver, for testing a storage implementation on its own.
 //!
-//! It does what every driver does, in the order that `raft-core` documents. With a [`Flaw`] it
-//! does one thing wrong, which the tester must find. Fuzz targets and the tests of `raft-core` drive
-//! a machine step by step, in other orders, and therefore themselves.
+//! It follows the order of operations that `raft-core` documents. A [`Flaw`] injects one bug, which
+//! the tester must detect. The fuzz targets and the tests of `raft-core` need other orders, so they
+//! do not use it.
 
 use std::collections::VecDeque;
 
@@ -20,23 +20,24 @@ use super::rig::{Begin, FRAME_BYTES_MAX, Input, MEMBERS_MAX, Refusal, Rig, WINDO
 
 /// Where records and snapshots are kept: the part of a driver that most failures sit in.
 pub trait Store {
-    /// Every record that was stored since the latest that begins anew, that one first. What was
-    /// torn by a power cut is dropped; what is damaged otherwise is refused.
+    /// Returns the latest full record and all records after it. A record torn by a power cut is
+    /// dropped; any other corruption is an error.
     ///
     /// # Errors
     ///
-    /// [`Refusal`]: what is wrong with the medium.
+    /// [`Refusal`]: what is wrong with the storage.
     fn open(&mut self) -> Result<Vec<Vec<u8>>, Refusal>;
 
-    /// Stores a write; it is durable when this returns. Older records may go if it begins anew.
+    /// Stores a write, which is durable on return. After a full record, older records may be
+    /// deleted.
     ///
     /// # Errors
     ///
-    /// [`Failed`]: what the medium holds of it is unknown. The write comes again.
+    /// [`Failed`]: it is unknown how much was stored. The write will be retried.
     fn append(&mut self, write: &Write<'_>) -> Result<(), Failed>;
 
-    /// Stores a snapshot; it is durable when this returns. Older ones stay until a record that
-    /// begins anew with this one is durable.
+    /// Stores a snapshot, which is durable on return. Older snapshots must be kept until a full
+    /// record that refers to this one is durable.
     ///
     /// # Errors
     ///
@@ -88,7 +89,7 @@ fn settings(node: NodeId) -> Config {
 }
 
 impl<S: Store> Driver<S> {
-    /// A driver around an empty medium.
+    /// Creates a driver on an empty store.
     pub fn new(store: S) -> Self {
         Driver::flawed(store, Flaw::None)
     }
@@ -111,7 +112,7 @@ impl<S: Store> Driver<S> {
         self.node.as_ref().map(|node| &node.raft)
     }
 
-    /// The medium's keeper.
+    /// The underlying store.
     pub fn store(&mut self) -> &mut S {
         &mut self.store
     }
@@ -182,7 +183,7 @@ impl<S: Store> Driver<S> {
         if stored.is_ok() || is_ignored {
             let _ = node.raft.handle_persisted(now, ticket);
         } else {
-            // Nobody knows what the medium holds now: it is read again, at the next start.
+            // The contents of storage are now unknown, so the next start reads them again.
             self.node = None;
         }
     }

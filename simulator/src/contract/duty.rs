@@ -1,4 +1,4 @@
-//! What a driver owes, and how the tester says that it was not given.
+//! The requirements on a driver, and the report of a violation.
 
 use core::fmt;
 
@@ -19,7 +19,7 @@ pub enum Duty {
     KeepEntries,
     /// Entries that took the place of others stay there.
     KeepTruncation,
-    /// A node that was let in remembers who it is.
+    /// A node that was added to the cluster remembers its identity.
     KeepName,
     /// Every command is applied once, in order, and none that was not agreed on.
     ApplyCommands,
@@ -29,11 +29,11 @@ pub enum Duty {
     DropTorn,
     /// What is damaged is refused, with an error, and never just left out.
     RefuseDamage,
-    /// A write that failed is not reported as done, and what the medium holds is found out anew.
+    /// A failed write is not reported as done, and the driver reads its storage again.
     HeedFailures,
     /// After a power cut the node comes back, answers, and catches up.
     ComeBack,
-    /// What the medium forbids is not done.
+    /// The driver performs no operation that the storage forbids.
     RespectMedium,
 }
 
@@ -64,7 +64,7 @@ impl Duty {
 pub struct Point {
     /// What happens around it.
     pub history: History,
-    /// The operation of the medium that is struck, counted from the beginning of the history.
+    /// The storage operation that the fault hits, counted from the start of the run.
     pub operation: u64,
     /// What strikes.
     pub blow: Blow,
@@ -76,12 +76,12 @@ pub struct Point {
 pub enum Blow {
     /// Nothing: the history runs to its end.
     None,
-    /// Power fails, the medium keeps this much, and the node is asked what it remembers.
+    /// Power fails, storage keeps what the [`Fate`] says, and the restarted node is probed.
     Crash(Fate),
     /// The same, and the group goes on with the node.
     CrashAndGoOn(Fate),
-    /// Power fails, and again so many operations into the restart, when nothing survives that was
-    /// not synced.
+    /// Power fails, and fails again after the given number of operations of the restart. The second
+    /// cut loses everything that was not synced.
     CrashAgain(Fate, u64),
     /// The operation fails.
     Failure(Fault),

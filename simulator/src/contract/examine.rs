@@ -1,4 +1,4 @@
-//! The examination: every point of every history, one after the other.
+//! The conformance test: injects a fault at every point of every history in turn.
 
 use std::time::Instant as Clock;
 
@@ -15,15 +15,15 @@ pub struct Options {
     pub histories: u64,
     /// The seed of the first of them.
     pub first: u64,
-    /// Torn writes of at most so many bytes are cut at every byte; longer ones at some.
+    /// Writes up to this size are torn at every byte, longer ones at a sample of offsets.
     pub exact_bytes_max: usize,
-    /// Only every so-manieth operation is struck; 1 for all, more for a slow medium.
+    /// Inject a fault at every n-th operation: 1 for all, more for slow storage.
     pub stride: u64,
     /// The most fates that are tried at an operation.
     pub fates_max: usize,
     /// How many bits decay, one after the other, at the end of each history.
     pub decays_max: u64,
-    /// Begin no further history after so many seconds.
+    /// Start no further history after this many seconds.
     pub seconds: Option<u64>,
 }
 
@@ -54,7 +54,7 @@ pub struct Report {
     pub decays: u64,
     /// Of these, how many the driver refused with an error; the others were in nobody's way.
     pub refused: u64,
-    /// Operations of the medium in the undisturbed histories.
+    /// The number of storage operations in the fault-free runs.
     pub operations: u64,
 }
 
@@ -282,7 +282,7 @@ enum Began {
     Again,
     /// As another one: it had nothing, and nobody knew it.
     Anew,
-    /// Not at all, because its medium is damaged.
+    /// The node refused to start because its storage is corrupt.
     Refused,
 }
 

@@ -1,11 +1,11 @@
-//! A file system that remembers what it was not told to keep.
+//! A simulated file system that tracks what has not been synced.
 //!
-//! The usual trap is that a test runs on a file system that never forgets. Here a write is only
-//! in memory until its file is synced, a name (a file that was made, renamed or removed) until the
-//! directory is; a power cut leaves of the rest what a [`Fate`] says.
+//! Tests on a real file system miss sync bugs, because it never loses a write. Here a write is
+//! volatile until its file is synced, and a create, rename or remove is volatile until the
+//! directory is synced. A [`Fate`] decides which volatile changes survive a power cut.
 //!
-//! The directory itself is there from the beginning, and stays. A driver that makes its own has to sync
-//! the one above it too, because that is where its name stands.
+//! The directory itself always exists. A driver that creates its own directory must also sync the
+//! parent, which holds the directory's entry.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -1,24 +1,22 @@
-//! A NOR flash whose power is cut at the worst moments.
+//! A simulated NOR flash that can lose power during any operation.
 //!
-//! A page is erased as a whole, to ones, and takes milliseconds; a word is programmed once after
-//! that, which only makes zeros of ones. Nothing is buffered and nothing reordered: what an
-//! operation has done is there. The trap is the operation that power fails in. A word that was
-//! half programmed has bits that hang between: they may read as zeros today and as ones
-//! tomorrow, or at every look as something else, and a check that was right once proves nothing.
-//! A word that looks erased may be one whose programming had begun. A page whose erasing was cut
-//! may look whole, or blank, and is neither.
+//! An erase sets a whole page to ones and takes milliseconds. Each word can then be programmed
+//! once, which only turns ones into zeros. Nothing is buffered or reordered, so a completed
+//! operation is durable. The danger is the interrupted one. A half-programmed word has unstable
+//! bits: they may read as zeros now and as ones later, or differently on every read, so one
+//! successful check proves nothing. A word that looks erased may be partly programmed. A partly
+//! erased page may look intact or erased, and is neither.
 //!
-//! | torn by a [`Fate`] | of a program | of an erase |
+//! | torn by a [`Fate`] | program | erase |
 //! |---|---|---|
-//! | `bytes` | the words before this byte are programmed, the one around it hangs between, the others are untouched | where one half of the page ends |
-//! | [`Rest::Old`] | the hanging bits read as ones first, | before it all reads as ones, behind it as it was |
-//! | [`Rest::Zeros`] | as zeros first, that is as if done, | before it all is as it was, behind it every bit hangs |
-//! | always | and the other way round after the next power cut; in the middle of a word, as anything at every look | no word of it counts as erased |
+//! | `bytes` | words before this byte are programmed, the word containing it is unstable, the rest are untouched | the offset that splits the page |
+//! | [`Rest::Old`] | unstable bits first read as ones | ones before the offset, old contents after it |
+//! | [`Rest::Zeros`] | unstable bits first read as zeros, as if programmed | old contents before the offset, unstable bits after it |
+//! | always | they flip at the next power cut; if torn inside a word, they are random on every read | no word of the page counts as erased |
 //!
-//! An operation is a call of [`write`](NorFlash::write), or one page of a call of
-//! [`erase`](NorFlash::erase). To program a word that was not erased before, even one that looks
-//! so, is [misuse](Medium::misuse), as the interface says; so is what is not aligned or out of
-//! bounds.
+//! An operation is one call of [`write`](NorFlash::write), or one page of a call of
+//! [`erase`](NorFlash::erase). Programming a word that was not erased, even if it looks erased, is
+//! [misuse](Medium::misuse), as is unaligned or out-of-bounds access.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -192,7 +190,7 @@ pub struct Flash<const WORD: usize = 8, const PAGE: usize = 4096, const READ: us
 );
 
 impl<const WORD: usize, const PAGE: usize, const READ: usize> Flash<WORD, PAGE, READ> {
-    /// An erased one of so many pages.
+    /// Creates an erased flash with the given number of pages.
     pub fn new(pages: usize) -> Self {
         const {
             assert!(WORD > 0 && PAGE.is_multiple_of(WORD));

@@ -1,4 +1,4 @@
-//! Drivers that do one thing wrong, so that the tester can be seen to find it.
+//! Bugs that can be injected into the driver, to show that the tester detects them.
 
 /// A bug that is injected into a driver or its journal.
 #[doc(alias = "InjectedBug")]
@@ -19,7 +19,7 @@ pub enum Flaw {
     ReplaysTornRecord,
     /// Entries in the place of others are taken for stored already.
     ForgetsTruncation,
-    /// Records of before stay in their file, and are read after the one that begins anew.
+    /// Old records stay in their file, and are read after the new full record.
     KeepsOldJournal,
     /// The record that names a snapshot is stored before the snapshot.
     NamesSnapshotFirst,
@@ -51,8 +51,8 @@ impl Flaw {
     ];
 }
 
-/// A record with another term and the vote as it is: what is on the medium between the two halves
-/// of a write that was split.
+/// The record with a different term but the same vote: what storage holds between the two halves of
+/// a split write.
 pub(super) fn with_term(record: &[u8], term: u32) -> Vec<u8> {
     // Version, group, node and incarnation stand before the term, each but the first a varint.
     let start = skip(record, 1, 3);
@@ -62,7 +62,7 @@ pub(super) fn with_term(record: &[u8], term: u32) -> Vec<u8> {
     changed
 }
 
-/// A record that does not begin anew, without its entries: they are said to be stored up to `last`.
+/// An incremental record stripped of its entries, which still claims a log up to `last`.
 pub(super) fn without_entries(record: &[u8], last: u64) -> Vec<u8> {
     let vote = skip(record, 1, 4);
     let commit = match record[vote] {
@@ -76,7 +76,7 @@ pub(super) fn without_entries(record: &[u8], last: u64) -> Vec<u8> {
     changed
 }
 
-/// The place behind so many varints.
+/// The offset after skipping `varints` varints.
 fn skip(record: &[u8], mut place: usize, varints: usize) -> usize {
     for _ in 0..varints {
         let rest = record[place..].iter();

@@ -1,4 +1,5 @@
-//! The histories in which a node is crashed: written by hand for what matters, and drawn.
+//! The workloads during which a node is crashed: hand-written ones for the important cases, and
+//! random ones.
 
 use core::fmt;
 
@@ -15,13 +16,13 @@ pub(super) const NODES: usize = 3;
 pub(super) enum Step {
     /// Only this node looks at its clock until it leads.
     Lead(Who),
-    /// Whoever believes to lead of these gets a command of so many bytes.
+    /// Proposes a command of this many bytes at those of the nodes that believe they are leader.
     Propose(Who, usize),
     /// This node is cut off.
     Cut(Who),
     /// Everybody reaches everybody.
     Heal,
-    /// So many milliseconds pass.
+    /// This many milliseconds pass.
     Wait(u64),
     /// This node compacts its log.
     Compact(Who),
@@ -186,7 +187,7 @@ impl History {
     /// How many are written by hand.
     pub const SCRIPTS: usize = SCRIPTS.len();
 
-    /// Whether the node under test founds the group; otherwise it is let in.
+    /// Whether the node under test bootstraps the cluster. Otherwise it joins.
     pub(super) fn is_founder(self) -> bool {
         match self {
             History::Script(number) => SCRIPTS[number % SCRIPTS.len()].1,

@@ -1,10 +1,10 @@
-//! A journal in [`Files`]: records one behind the other, each with checksums; the example of a
-//! [`Store`] that keeps the contract.
+//! An example [`Store`] that keeps the contract: a write-ahead log of checksummed records in
+//! [`Files`].
 //!
-//! A power cut leaves a prefix of the record that was being written, with nothing or with zeros
-//! behind it; decay changes bits in the middle of what was written. To tell them apart, head and
-//! body end with a byte that is never zero, and the head has a checksum of its own: where such a
-//! byte stands and the checksum is wrong the record was whole once, and is refused.
+//! A power cut leaves a prefix of the last record, followed by nothing or by zeros. Bit rot changes
+//! bits inside a complete record. To tell the two apart, the header and the body each end with a
+//! non-zero byte, and the header has its own checksum. If that byte is present and the checksum is
+//! wrong, the record was once complete, so it is reported as corrupt.
 
 use raft_core::{RECORD_HEADER_BYTES_MAX, Snapshot, Write};
 
@@ -121,7 +121,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Removes snapshots that the durable record that begins anew stands for.
+    /// Removes the snapshots that the durable full record supersedes.
     fn prune(&self, name: &Snapshot) {
         for other in self.files.names() {
             let index = other.strip_prefix("snapshot-").and_then(|rest| {

@@ -1,4 +1,4 @@
-//! What a power cut, a failed operation or decay may do to a medium.
+//! The fault model of storage: power cuts, failed operations and bit rot.
 
 use core::fmt;
 
@@ -9,11 +9,11 @@ use core::fmt;
 /// another counts its operations and keeps what is not synced yet apart.
 #[doc(alias = "Storage")]
 pub trait Medium {
-    /// How many operations were begun since the medium was made; reading is none.
+    /// The number of operations started so far. Reads do not count.
     fn operations(&self) -> u64;
 
-    /// Lets `fault` happen to the operation that is begun when so many were begun before it. Only
-    /// the latest such order counts.
+    /// Schedules `fault` for operation number `at`, counted from zero. Replaces any earlier
+    /// schedule.
     fn strike(&mut self, at: u64, fault: Fault);
 
     /// Whether power is on. Once it is out every operation fails, and nothing leaves the node.
@@ -39,8 +39,7 @@ pub trait Medium {
     /// Takes everything off; what was ordered to strike still does.
     fn wipe(&mut self);
 
-    /// What the driver did that the medium forbids, the first of it; a medium that forbids nothing
-    /// says nothing.
+    /// Describes the first forbidden operation that the driver performed, if any.
     fn misuse(&self) -> Option<String> {
         None
     }
@@ -78,8 +77,8 @@ pub struct Torn {
     pub rest: Rest,
 }
 
-/// What stands where bytes of a torn write should be. A medium on which a torn write is another
-/// thing than a file's says what it takes these for.
+/// What fills the unwritten part of a torn write. Storage that tears differently from a file
+/// documents how it interprets these.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Rest {
     /// What was there before: at the end of a file, nothing.
@@ -106,9 +105,11 @@ impl Fate {
         operation < 64 && self.kept & (1 << operation) != 0
     }
 
-    /// Every fate of operations of these lengths: each prefix, or each subset where the medium
-    /// reorders (up to six operations), and the next one torn: at each byte if it has no more
-    /// than `exact_bytes_max`, else at its borders and at some places between.
+    /// All outcomes of a power cut for unsynced operations of these lengths.
+    ///
+    /// Any prefix may survive, or any subset if the storage reorders (up to six operations). The
+    /// next operation is torn at every byte if it has at most `exact_bytes_max`, and otherwise at
+    /// its ends and at some offsets between.
     pub fn all(unsynced: &[usize], reorders: bool, exact_bytes_max: usize) -> Vec<Fate> {
         let count = unsynced.len().min(63);
         let whole: Vec<u64> = if reorders && count <= 6 {
@@ -139,7 +140,7 @@ impl Fate {
     }
 }
 
-/// Where a write of so many bytes is cut.
+/// The offsets at which a write of `len` bytes is torn.
 pub fn cuts(len: usize, exact_bytes_max: usize) -> Vec<usize> {
     if len <= exact_bytes_max {
         return (1..len).collect();
@@ -166,7 +167,7 @@ impl fmt::Display for Fate {
     }
 }
 
-/// The medium did not do what it was told.
+/// A storage operation failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Failed;
 

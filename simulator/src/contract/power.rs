@@ -1,8 +1,8 @@
-//! What every medium of the tester counts: its operations, and which of them is struck.
+//! The operation counter and the scheduled fault, which every kind of simulated storage has.
 
 use super::medium::{Failed, Fault};
 
-/// The supply of a medium.
+/// The power supply of a simulated storage device.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Power {
     operations: u64,

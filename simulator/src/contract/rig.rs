@@ -1,4 +1,4 @@
-//! What the tester asks of a driver under test.
+//! The interface between the tester and a driver under test.
 
 use core::fmt;
 
@@ -26,15 +26,15 @@ pub const WINDOW_BYTES: usize = 16 * 1024;
 /// [`FRAME_BYTES_MAX`], a window of [`WINDOW_BYTES`].
 #[doc(alias = "Harness")]
 pub trait Rig {
-    /// Makes a new node on an empty medium and starts it: the founder of a group, or one that
-    /// waits to be let in.
+    /// Creates and starts a new node on empty storage. It either bootstraps a cluster or waits to
+    /// be added to one.
     ///
     /// # Errors
     ///
-    /// [`Refusal`], if power failed or the medium did.
+    /// [`Refusal`], if power or storage failed.
     fn begin(&mut self, begin: Begin, now: Instant) -> Result<(), Refusal>;
 
-    /// Starts the node with what the medium holds. Whatever was in memory is gone.
+    /// Restarts the node from its storage. All in-memory state is lost.
     ///
     /// # Errors
     ///
@@ -51,8 +51,8 @@ pub trait Rig {
     /// The next frame that left, oldest first.
     fn take_sent(&mut self) -> Option<(NodeId, Vec<u8>)>;
 
-    /// Whether the node runs. A driver may give up after a failure of its medium; it is started
-    /// again then.
+    /// Whether the node is running. A driver may stop after a storage failure, and is then
+    /// restarted.
     fn is_up(&self) -> bool;
 
     /// Which life of which node it is, and of which group; none before it began.
@@ -64,7 +64,7 @@ pub trait Rig {
     /// The state machine, as far as it was given commands.
     fn application(&self) -> Application;
 
-    /// Its medium.
+    /// The node's storage.
     fn medium(&mut self) -> &mut dyn Medium;
 }
 
@@ -73,7 +73,7 @@ pub trait Rig {
 pub struct Begin {
     /// Its name.
     pub node: NodeId,
-    /// The group that it waits to be let into; the founder has none.
+    /// The cluster to join, or `None` for the bootstrap node.
     pub group: Option<GroupId>,
     /// Differs at every start.
     pub seed: u64,
@@ -94,7 +94,7 @@ pub enum Input<'a> {
     Compact,
 }
 
-/// Why a node does not start from its medium.
+/// Why a node refuses to start from its storage.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Refusal {
     /// There is nothing on it.
@@ -103,7 +103,7 @@ pub enum Refusal {
     Damaged(String),
     /// The snapshot that a record names is missing or damaged.
     Snapshot(String),
-    /// The medium cannot be read or written now.
+    /// The storage cannot be read or written at the moment.
     Unusable(String),
 }
 

@@ -1,4 +1,4 @@
-//! The group around a node under test: two honest peers, a network, time.
+//! The cluster around the node under test: two correct peers, a network and a clock.
 
 mod found;
 
@@ -20,7 +20,7 @@ use super::witness::{Seen, Witness};
 const DELAY: Duration = Duration::from_millis(1);
 /// How long the group gets for something that takes a few election timeouts.
 const PATIENCE_MILLIS: u64 = 8_000;
-/// A history has some hundred events; one with so many is a driver that spins.
+/// A run has a few hundred events. Reaching this limit means that the driver is spinning.
 const EVENTS_MAX: u64 = 100_000;
 
 struct Flight {
@@ -52,7 +52,7 @@ pub(super) struct Stage<'r> {
     is_founder: bool,
     has_begun: bool,
     group: Option<GroupId>,
-    /// The life of the node that the group let in.
+    /// The incarnation of the node that was added to the cluster.
     admitted: Option<Identity>,
     seeds: u64,
     commands: u64,
@@ -61,7 +61,7 @@ pub(super) struct Stage<'r> {
     promises_before: u64,
     /// Whether something was not synced then.
     lingers: bool,
-    /// The medium's count when the history began.
+    /// The storage's operation count at the start of the run.
     pub(super) origin: u64,
 }
 
@@ -246,7 +246,7 @@ impl<'r> Stage<'r> {
         }
     }
 
-    /// Whether the driver did what its medium forbids.
+    /// Fails if the driver performed an operation that its storage forbids.
     pub(super) fn check_misuse(&mut self) -> Seen {
         let misuse = self.rig.medium().misuse();
         misuse.map_or(Ok(()), |what| Err((Duty::RespectMedium, what)))
@@ -323,7 +323,7 @@ impl<'r> Stage<'r> {
         }
     }
 
-    /// Lets so many milliseconds pass.
+    /// Advances time by `millis` milliseconds.
     pub(super) fn pass(&mut self, millis: u64) -> Result<Flow, (Duty, String)> {
         let until = self.now.saturating_add(Duration::from_millis(millis));
         loop {
@@ -401,8 +401,8 @@ impl<'r> Stage<'r> {
         Err((Duty::ComeBack, otherwise.to_owned()))
     }
 
-    /// The group goes on with the node, which was let in or is now, until all have applied a
-    /// command that was proposed from here on.
+    /// Adds the node to the cluster if necessary, and runs until all nodes have applied a newly
+    /// proposed command.
     pub(super) fn go_on(&mut self) -> Result<Flow, (Duty, String)> {
         self.is_cut = [false; NODES];
         if self.found_rest()? == Flow::Cut {

@@ -1,8 +1,10 @@
-//! A user's state, examined: two members that applied the same commands must have the same state and have given the same answers.
+//! Determinism test for a state machine: replicas that apply the same commands must reach the same
+//! state and return the same results.
 //!
-//! Three members apply the same commands. One never loses its memory; one starts again after every few commands, from what it saved; one
-//! is away now and then, and takes the snapshot of the first. So a field that `save` forgets shows in an answer or in what is saved later,
-//! and so do chance, time, and the order of a `HashMap`.
+//! Three replicas apply the same commands. One never restarts. One restarts from its own snapshot
+//! every few commands. One is sometimes offline and then installs the first one's snapshot. A field
+//! that `save` omits therefore shows up in a later result or snapshot, as does any dependence on
+//! randomness, time or `HashMap` order.
 
 use core::fmt;
 

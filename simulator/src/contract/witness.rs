@@ -1,4 +1,4 @@
-//! What the outside knows of a node: what left it, and what that promises.
+//! Records the messages that a node sent, and what they oblige it to remember.
 
 use std::collections::BTreeMap;
 

@@ -1,11 +1,11 @@
-//! Records that were stored and are damaged later, and how a group goes on after that.
+//! Corruption of stored records, and how a cluster recovers from it.
 //!
-//! What is guaranteed rests on the driver, which keeps a checksum of each record. A node with a
-//! damaged record does not start: it lost something that it promised, and nobody can say what. As
-//! long as such nodes are a minority, the others go on and lose nothing. The node is let in again
-//! as another one: the leader removes the life that lost something, that is committed, the disk is
-//! wiped, the node joins with a new name and is admitted when its first write is stored. If every
-//! replica is damaged nobody starts: the group halts, and forgets nothing silently.
+//! The guarantee relies on the driver's checksum of each record. A node with a corrupt record
+//! refuses to start, because it cannot know which promise it has lost. While such nodes are a
+//! minority, the others continue and lose nothing. The node rejoins under a new identity: the
+//! leader removes the old incarnation, the removal commits, the disk is wiped, and the new
+//! incarnation is added once its first write is stored. If every replica is corrupt, none starts:
+//! the cluster halts rather than lose data silently.
 
 use raft_core::{Change, Identity};
 
@@ -153,7 +153,7 @@ fn verify(disk: &Disk, sums: &[u64]) -> Result<(), Damaged> {
     damaged.map_or(Ok(()), |(record, _)| Err(Damaged { record }))
 }
 
-/// The documented procedure: remove the old life, wipe, add.
+/// The documented procedure: remove the old incarnation, wipe, add.
 fn rejoin(world: &mut World, number: usize) -> Result<(), Violation> {
     let name = node(number);
     until(world, "remove a damaged node", |world, leader| {
@@ -185,7 +185,7 @@ fn members(world: &World, leader: usize) -> impl Iterator<Item = Identity> {
     seats.map(|seat| seat.identity)
 }
 
-/// Asks whoever leads for a change until it is committed and no more change is wanted.
+/// Keeps proposing a change to the current leader until it is committed and no other is needed.
 fn until(
     world: &mut World,
     what: &str,
@@ -216,7 +216,7 @@ fn until(
             _ => true,
         };
         if is_known {
-            // Refused while another change is under way: asked again then.
+            // Rejected while another change is pending, and then retried.
             world.reconfigure_at(leader, &[change])?;
         }
     }

@@ -1,4 +1,4 @@
-//! The histories that are crashed: each shows one thing that a group does, in a calm network.
+//! The scripts for crash-point testing. Each exercises one operation on a fault-free network.
 
 use clocks::Duration;
 
@@ -10,7 +10,7 @@ use crate::world::swarm::Swarm;
 pub(super) enum Act {
     /// Time passes.
     Pass(u64),
-    /// Whoever believes to lead is given so many commands of so many bytes.
+    /// Proposes commands (count, size in bytes) at a node that believes it is leader.
     Propose(u64, usize),
     /// The leader is cut off.
     CutLeader,
@@ -20,7 +20,7 @@ pub(super) enum Act {
     Heal,
     /// This host starts an election, if it can.
     Campaign(usize),
-    /// The last host is let in as a learner.
+    /// Adds the last host as a learner.
     Admit,
     /// The last host gets a vote, and the first follower has to go.
     Replace,

@@ -1,7 +1,7 @@
 //! Space-time diagrams of Raft: [`proof_kit::draw`] with Raft's roles, terms and message types.
 //!
-//! A [`Diagram`] is plain data that anybody can fill: [`Diagram::of`] makes one of a story that was played, a search can make one of
-//! its counterexample.
+//! A [`Diagram`] is plain data. [`Diagram::of`] builds one from a replayed scenario, and a model
+//! checker can build one from its counterexample.
 //!
 //! ```
 //! use simulator::draw::{Cause, Diagram, Kind, Role, State};

@@ -1,8 +1,7 @@
-//! From what was kept of a history to a diagram.
+//! Builds a diagram from the event log of a run.
 //!
-//! A row is one decision of the world and all that follows from it at that node. Heartbeats and
-//! acknowledgements that change nothing are left out, and so is a node that wakes and goes back
-//! to sleep.
+//! A row is one decision of the simulator and its effects at that node. Heartbeats,
+//! acknowledgements and wake-ups that change nothing are omitted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +28,7 @@ struct Group<'h> {
 }
 
 impl Diagram {
-    /// The diagram of a story that was played with [`Scenario::play`].
+    /// The diagram of a scenario that was run with [`Scenario::play`].
     pub fn of(scenario: &Scenario, played: &Played) -> Self {
         let title = scenario.about.first().map_or("", String::as_str);
         let trace = played.world.trace();
@@ -100,7 +99,7 @@ impl Diagram {
             };
             diagram.step(group.lane, group.at.as_micros(), cause);
             if *decision == Decision::Calm {
-                // From here on nobody tells a story.
+                // The scripted part of the run ends here.
                 break;
             }
             if let Some(facts) = group.facts {

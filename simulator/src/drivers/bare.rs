@@ -1,4 +1,5 @@
-//! A member with a loop of its own, as its author might write one: it knows no letters but frames, and nobody lets it in by itself.
+//! A node with a hand-written event loop instead of `raft-driver`. It understands frames but no
+//! other driver messages, and is not added to the cluster automatically.
 
 use clocks::Instant;
 use proof_kit::Out;

@@ -1,5 +1,6 @@
-//! A disk that takes its time, as one behind a thread does: the kit decides when a record is stored, whether that fails, and whether a crash
-//! comes first. A snapshot is stored together with the first record that names it, so both are there or neither.
+//! An asynchronous disk, like one behind a thread. The harness decides when a write completes,
+//! whether it fails, and whether a crash comes first. A snapshot is stored atomically with the
+//! first record that refers to it.
 
 use proof_kit::{read, write};
 use raft_core::{EntryId, Snapshot};

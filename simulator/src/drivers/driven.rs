@@ -1,4 +1,4 @@
-//! A member of a group that runs a user's state: with `raft-driver`, or with a bare loop.
+//! A simulated node that runs a user's state machine, with `raft-driver` or a hand-written loop.
 
 use core::any::{Any, TypeId};
 use core::fmt::Debug;
@@ -17,7 +17,7 @@ use super::disk::{DAMAGED, Slow};
 use super::state::{Asked, Witnessed};
 
 const MEMBERS_MAX: usize = 5;
-/// Of the members, so many found the group. They have the driver.
+/// The number of seed nodes, which bootstrap the cluster. They all run the driver.
 pub(super) const SEEDS: usize = 3;
 /// So short that snapshots are made often.
 pub(super) const WINDOW_BYTES: usize = 2048;
@@ -38,7 +38,8 @@ pub enum Wish {
     Change(Change),
     /// A member with a bare loop is told its group.
     Join(GroupId),
-    /// The disk is replaced by an empty one, if the group can do without: a founder must have applied something.
+    /// Replaces the disk with an empty one, if the cluster can tolerate that. A bootstrap node must
+    /// have applied something first.
     LoseDisk,
 }
 
@@ -73,8 +74,8 @@ enum Loop<S, P> {
     Bare(Box<Bare<S>>),
 }
 
-/// A member of a group with the state `S`, for storms, crash points and hostile input. With
-/// another protocol `P` than Raft, all members have the driver.
+/// A node with the state machine `S`, for simulation, crash-point testing and hostile input. If the
+/// protocol `P` is not Raft, all nodes run the driver.
 #[derive(Clone, Debug)]
 pub struct Driven<S, P = Machine> {
     me: usize,

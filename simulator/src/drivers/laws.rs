@@ -1,4 +1,4 @@
-//! What clients and operators see, and what must hold of it.
+//! Invariants over what clients and operators observe.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ pub struct Laws {
     has_lost_disk: bool,
     /// Whether a configuration in which all members vote has been committed.
     is_formed: bool,
-    /// How many clients there were in the storm.
+    /// The number of clients during the fault phase.
     storm: Option<u32>,
     /// How many commands were done for each client of an overload.
     done: BTreeMap<usize, u64>,
@@ -77,7 +77,7 @@ impl Laws {
         court.must("true-outcome", is_true, words);
     }
 
-    /// Whether the latest command was asked for after the storm.
+    /// Whether the latest command was submitted after the fault phase.
     fn is_serving(&self) -> bool {
         let latest = self.applied.last().map(|(id, _)| *id);
         self.storm.is_some() && latest > self.storm
@@ -99,7 +99,7 @@ fn let_in<S: Asked, P: Drivable>(
         return Some((me, Wish::Join(raft.group())));
     };
     if own.group() != raft.group() {
-        // A story that was changed told it another group.
+        // An edited trace gave it a different cluster.
         return Some((me, Wish::LoseDisk));
     }
     let identity = own.identity();
@@ -222,7 +222,7 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
             Event::Crashed(me) => self.owed.retain(|_, member| member != me),
             Event::Served(me) => {
                 let member = group.member(*me);
-                // A founder that crashes before that is stored has founded nothing.
+                // A bootstrap counts only once it is stored, since a crash before that undoes it.
                 if let Some(raft) = member.filter(|it| it.has_stored()).and_then(Driven::raft) {
                     let (own, first) = (raft.group(), *self.group.get_or_insert(raft.group()));
                     let words = || format!("member {me} is in {own}, others in {first}");

@@ -1,11 +1,11 @@
 //! Simulation of `raft-driver` with any state machine, beside nodes with a hand-written loop.
 //!
-//! The storms of [`World`](crate::World) see every step of a machine, and so cannot see what a driver makes of them. Here the driver is the
-//! shipping one, on files that take their time, and it is judged by what clients and operators see: [`Laws`], each with a fault that
-//! it notices alone.
+//! [`World`](crate::World) drives each Raft node itself, so it cannot test a driver. Here the
+//! production driver runs on asynchronous storage, and is checked by what clients and operators
+//! observe. [`Laws`] holds the invariants, each with an injected fault that it detects on its own.
 //!
-//! Whoever has a [`State`](raft_driver::State) adds a function that draws a command ([`Asked`]), and has it examined in whole groups:
-//! `examples/tickets.rs` does.
+//! To test your own [`State`](raft_driver::State) in whole clusters, add a command generator
+//! ([`Asked`]), as `examples/tickets.rs` does.
 
 mod bare;
 mod disk;

@@ -1,4 +1,5 @@
-//! Any state, with an account of what was applied: so laws about clients need not know what commands mean.
+//! Wraps a state machine and records what it applied, so that the invariants about clients need not
+//! interpret commands.
 
 use core::cell::RefCell;
 use core::fmt::Debug;

@@ -1,8 +1,8 @@
-//! What the subject has begun for its driver and must end: reads and handovers.
+//! Tracks the reads and leadership transfers that the node has started and must complete.
 //!
-//! Each ticket ends once, in this life, and none takes longer than the longest election timeout
-//! (or the group's stickiness period, if that is longer), whatever anybody says meanwhile; and so
-//! does a handover. The driver remembers a few tickets and looks whether each comes back.
+//! Whatever peers send, each ticket completes exactly once, in the same incarnation, within the
+//! maximum election timeout (or the cluster's leader stickiness period, if that is longer). The
+//! same holds for a transfer. The driver remembers a few tickets and checks that each completes.
 
 use clocks::{Duration, Instant};
 use heapless::Vec;
@@ -11,14 +11,14 @@ use raft_core::{ReadOutcome, ReadTicket};
 use super::rules::{Broken, Rule, check};
 use super::subject::{ELECTION_MAX, Subject};
 
-/// Reads under way at a time, at most.
+/// The maximum number of pending reads.
 const READS: usize = 12;
 
 /// Reads and handovers that have not ended.
 #[derive(Clone, Default, Debug)]
 pub struct Begun {
     reads: Vec<(ReadTicket, Instant), READS>,
-    /// By when the handover under way is over.
+    /// The deadline of the pending leadership transfer.
     handover: Option<Instant>,
     /// How many reads ended.
     pub ended: u64,
@@ -42,7 +42,7 @@ impl Subject {
         self.now.saturating_add(longest)
     }
 
-    /// Begins a read, unless enough are under way; says whether it was refused.
+    /// Starts a read unless too many are pending. Returns whether it was rejected.
     pub fn begin_read(&mut self) -> Result<bool, Broken> {
         if self.begun.reads.is_full() {
             return Ok(false);

@@ -1,4 +1,4 @@
-//! What happens to a machine beside messages: time, commands, the medium, and restarts.
+//! Inputs other than messages: time, proposals, storage events and restarts.
 
 use clocks::{Duration, Instant, Latest};
 use quorum::NodeId;

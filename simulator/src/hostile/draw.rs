@@ -1,14 +1,14 @@
 //! Generators of adversarial values: each field of an invented message is drawn in one of four
 //! ways.
 //!
-//! Uniform numbers hardly ever meet the machine: of 2^64 indexes a log holds thirty. Numbers from
-//! the machine's own neighbourhood never leave it. So a number is *near* what the receiver itself
-//! holds, or *small*, or at a *border* of the types and limits in use, or *anything* of any
-//! magnitude; and an episode decides how often it is exactly what an honest peer would say, because
-//! a machine that is only ever lied to stays where it is.
+//! Uniform random numbers are almost never relevant: a log holds thirty of the 2^64 indexes.
+//! Numbers close to the node's own never test anything far away. So a number is *near* the
+//! receiver's value, *small*, at a *boundary* of a type or limit, or *arbitrary* in magnitude. Each
+//! episode also chooses how often a field is what a correct peer would send, because a node that
+//! receives only nonsense makes no progress.
 //!
-//! A draw is a function of seed and step alone: a step that is left out does not shift the others,
-//! so a failing sequence can be shrunk by leaving steps out.
+//! A value depends only on the seed and the step number. Removing a step does not affect the
+//! others, which makes shrinking possible.
 
 use clocks::Jitter;
 

@@ -33,7 +33,7 @@ pub enum Sabotage {
     Rewrites,
     /// Who looks at an append does not see its entries.
     OverlooksEntries,
-    /// Reads that have ended count as under way.
+    /// Completed reads still count as pending.
     ForgetsEnds,
     /// Reads that have ended are not fetched.
     LeavesReads,
@@ -174,7 +174,7 @@ struct Plan {
     opening: usize,
     steps: u32,
     temper: Temper,
-    /// One step in so many ends with a served driver.
+    /// The driver does its pending work after one step in this many.
     service: u32,
     /// All rules after each step, not only the cheap ones.
     is_watched: bool,
@@ -196,7 +196,7 @@ impl Plan {
     }
 }
 
-/// An episode under way.
+/// A running episode.
 pub(super) struct Episode<'s> {
     seed: u64,
     pub(super) manner: &'s Manner,

@@ -20,15 +20,15 @@ const KINDS: usize = 7;
 /// What an episode is like: drawn once for each.
 #[derive(Clone, Copy, Debug)]
 pub struct Temper {
-    /// Of 256 fields so many are what an honest peer would say.
+    /// How many fields out of 256 are what a correct peer would send.
     pub tame: u8,
-    /// Of 256 messages so many are of the receiver's term.
+    /// How many messages out of 256 carry the receiver's term.
     pub term: u8,
     /// How often each kind of message comes, by place.
     pub kinds: [u8; 16],
-    /// One step in so many is no message.
+    /// One step in this many is not a message.
     pub others: u32,
-    /// One message in so many comes from nobody in particular.
+    /// One message in this many comes from an arbitrary sender.
     pub strangers: u32,
 }
 

@@ -10,12 +10,12 @@ use super::draw::Draw;
 
 /// The group to which the subjects belong.
 pub const GROUP: u64 = 77;
-/// The first life of node `id` in the openings.
+/// The first incarnation of node `id` in the start states.
 pub fn identity(id: u64) -> Identity {
     Identity::new(NodeId::new(id), Incarnation::new(id as u32))
 }
 
-/// What is stored of a node, as one record that begins anew.
+/// A node's stored state, as one full record.
 #[derive(Clone, Debug)]
 pub struct Past {
     /// The node.

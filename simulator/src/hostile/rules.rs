@@ -1,8 +1,8 @@
 //! The local invariants of a Raft node, which must hold whatever its peers send.
 //!
-//! Agreement is not among these: a lying member can break it, as in every protocol for crash
-//! faults. What it cannot break is stated here, each rule as a function of what was seen before
-//! and after an input, so that each can be shown to fail.
+//! Agreement is not one of them: a Byzantine member can break it, as in any crash-fault protocol.
+//! Each rule is a function of the state observed before and after an input, so a test can show that
+//! it is able to fail.
 
 use core::fmt;
 
@@ -18,7 +18,8 @@ pub enum Rule {
     NoFault,
     /// `check_invariants` holds.
     Invariants,
-    /// Term, commit, base and delivery only grow within a life, and stand in order.
+    /// Term, commit index, log base and delivered index never decrease within an incarnation, and
+    /// are correctly ordered.
     Monotone,
     /// One vote in a term.
     OneVote,
@@ -111,7 +112,7 @@ pub struct View {
     pub fault: Option<Fault>,
 }
 
-/// Nothing falls within a life, and everything stands in order.
+/// Checks that nothing decreases within an incarnation, and that the indexes are ordered.
 #[inline]
 pub fn step(before: &View, after: &View) -> Result<(), Broken> {
     check(after.fault.is_none(), Rule::NoFault, || {
@@ -167,9 +168,9 @@ pub fn covered(before: LogIndex, after: LogIndex, body: &Body<'_>) -> Result<(),
 pub struct Stored {
     /// Who it is.
     pub identity: Identity,
-    /// Term and vote on the medium.
+    /// The stored term and vote.
     pub hard: HardState,
-    /// The log on the medium.
+    /// The last stored log index.
     pub durable: LogIndex,
     /// The length of its snapshot.
     pub snapshot: u64,

@@ -1,8 +1,8 @@
 //! Shrinking of a failing episode to the few inputs that it needs.
 //!
-//! Steps are left out, half of them at first, then less and less, as long as the same rule is
-//! still broken. What a step invents depends on seed, step and the machine's state alone, so that
-//! a list of steps is a sequence of inputs.
+//! Steps are removed in ever smaller chunks, starting with halves, as long as the same rule is
+//! still violated. A step's input depends only on the seed, the step number and the node's state,
+//! so a list of steps determines a sequence of inputs.
 
 use super::episode::{Failure, Manner, Stage};
 

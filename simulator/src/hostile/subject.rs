@@ -60,7 +60,7 @@ pub struct Heard {
     pub stored: u64,
 }
 
-/// A record on the medium.
+/// A stored record.
 #[derive(Clone, Debug)]
 pub struct Record {
     /// What is there of it.
@@ -88,7 +88,7 @@ pub struct Subject {
     pub now: Instant,
     /// What it said last.
     pub heard: Heard,
-    /// The write under way.
+    /// The write in flight.
     pub taken: Option<Taken>,
     /// Pieces to be stored later.
     pub receipts: [Option<Receipt>; RECEIPTS],
@@ -96,7 +96,7 @@ pub struct Subject {
     pub promised: HardState,
     /// What was seen after the last input.
     pub view: View,
-    /// Records on the medium, if they are kept; the last may be that of the write under way.
+    /// The stored records, if they are kept. The last may belong to the write in flight.
     pub journal: Option<Vec<Record>>,
     /// Whether everything that it wanted to say has been fetched.
     pub is_drained: bool,
@@ -180,7 +180,7 @@ impl Subject {
         Ok(())
     }
 
-    /// Takes what is to be written, unless a write is under way.
+    /// Starts the next write, unless one is in flight.
     #[inline]
     pub fn persist_begin(&mut self) {
         if self.taken.is_some() {
@@ -201,7 +201,7 @@ impl Subject {
         });
     }
 
-    /// The write under way is on the medium.
+    /// Completes the write in flight.
     #[inline]
     pub fn persist_end(&mut self) -> Result<(), Broken> {
         let Some(taken) = self.taken.take() else {
@@ -230,7 +230,7 @@ impl Subject {
         Ok(())
     }
 
-    /// The write under way failed.
+    /// Fails the write in flight.
     pub fn persist_fail(&mut self) -> Result<(), Broken> {
         let Some(taken) = self.taken.take() else {
             return Ok(());

@@ -1,11 +1,10 @@
 //! One Byzantine member in a simulated cluster: a host whose outgoing frames are mutated.
 //!
-//! Its machine is honest and so keeps up with the group; what it says is changed in the small
-//! ways that reach furthest `[Winter23]`: a value one higher or lower, a stale one, two swapped, one
-//! from the borders of its type, an old frame said again, and the same frame said to another. The
-//! other hosts must not panic, stop, or break a rule that a node can keep alone: [`bench()`] says
-//! which. Agreement among them may be gone, as in every protocol for crash faults, and nobody
-//! looks after it here.
+//! Its Raft node is correct, so it keeps up with the cluster. Its messages get the small mutations
+//! that are most effective `[Winter23]`: a value off by one, a stale value, two values swapped, a
+//! boundary value, a replayed frame, or a frame sent to another node. The other hosts must not
+//! panic, stop or violate a local invariant; [`bench()`] lists those. Agreement may be lost, as in
+//! any crash-fault protocol, and is not checked.
 
 use raft_core::{
     Ack, Append, Body, Chunk, ChunkData, Entries, EntryId, LogIndex, Message, Round, Snapshot,
@@ -43,9 +42,9 @@ pub fn bench() -> Bench {
 pub struct Traitor {
     host: usize,
     seed: u64,
-    /// Of 256 fields so many are true.
+    /// How many fields out of 256 are left unchanged.
     tame: u8,
-    /// One frame in so many is bent.
+    /// One frame in this many is mutated.
     every: u32,
     said: u64,
     bent: u64,

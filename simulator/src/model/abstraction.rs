@@ -1,4 +1,4 @@
-//! What the state of a machine means, worked out from its public questions.
+//! The abstraction function: derives a node's abstract state from its public accessors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -132,7 +132,7 @@ pub struct Durable {
     pub term: u64,
     /// The vote of that term.
     pub vote: Option<Identity>,
-    /// Up to here the log is on the medium.
+    /// The log is durable up to this index.
     pub index: u64,
 }
 

@@ -1,4 +1,4 @@
-//! What counts as committed, `[Ongaro14 §3.5, §3.6.2]`.
+//! The commit rule, `[Ongaro14 §3.5, §3.6.2]`.
 
 use std::collections::BTreeMap;
 
@@ -158,7 +158,7 @@ fn leader_commits(step: &Step<'_>) -> Result<(), String> {
             after.commit
         )
     })?;
-    // A leader that was let in again may look at its own disk later.
+    // A leader that was added again may count its own disk later.
     let knows = |member: Identity| {
         let known = after.matched.get(&member).or(matched.get(&member));
         known.is_some_and(|known| *known > after.commit)

@@ -1,4 +1,4 @@
-//! What was dropped of the log: the papers' leader still has it, and may send it, `[Ongaro14 §5]`.
+//! Compacted entries, which the paper's leader still has and may send, `[Ongaro14 §5]`.
 
 use std::collections::BTreeMap;
 

@@ -140,8 +140,8 @@ impl Configuration {
         Configuration(Arc::new(seats.collect()))
     }
 
-    /// Whether `next` may follow this one by the wish of an operator: the voters of before are its
-    /// old set, or its only one if they stay as they are.
+    /// Whether an operator's change may lead to `next`. The current voters must be its old set, or
+    /// its only set if they do not change.
     fn may_become(&self, next: &Configuration) -> bool {
         let before = self.incoming();
         if !next.keeps_payloads() || !next.settled().keeps_payloads() {
@@ -199,7 +199,7 @@ pub(super) fn check(step: &Step<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// A leader that stays in office begins or ends one change at a time.
+/// While it remains leader, a node starts or finishes one change at a time.
 fn leader_adds(step: &Step<'_>) -> Result<(), String> {
     let (before, after) = (step.before, step.after);
     let first = before.last().index + 1;
@@ -233,7 +233,7 @@ fn leader_adds(step: &Step<'_>) -> Result<(), String> {
 }
 
 impl Step<'_> {
-    /// Whether the founder begins its log with the configuration.
+    /// Whether the bootstrap node is starting its log with the configuration.
     pub(super) fn is_founding(&self) -> bool {
         let entry = self.after.log.entry(1);
         self.before.last().index == 0

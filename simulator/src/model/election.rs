@@ -126,7 +126,7 @@ fn is_up_to_date(request: &Vote, voter: &Abstract) -> bool {
     Id::from(request.last) >= voter.last()
 }
 
-/// Whether the vote goes to whoever asks for it with this message.
+/// Whether this step grants the vote that the message requests.
 fn gives_vote(step: &Step<'_>) -> bool {
     let Some((from, message)) = step.message() else {
         return false;

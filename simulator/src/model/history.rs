@@ -1,5 +1,5 @@
-//! All messages ever sent: the network as the formal specification has it, `[Ongaro14 §B]`. What one
-//! state does not show, two messages may contradict.
+//! The set of all messages ever sent, which is how the formal specification models the network,
+//! `[Ongaro14 §B]`. It reveals contradictions between messages that no single state shows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash as _, Hasher};
@@ -149,7 +149,7 @@ impl History {
             }
             Body::Ack(ack) => self.acknowledge(term, state, ack.verified.value()),
             Body::Append(_) | Body::Hollow(_) | Body::Chunk(_) => {
-                // Whoever hears of it is awake again.
+                // A node that receives this is no longer quiescent.
                 self.agreed.remove(&term);
                 Ok(())
             }

@@ -1,4 +1,4 @@
-//! Logs, `[Ongaro14 §3.5, §5]`: what a leader adds, what a follower takes, what is compacted.
+//! Log rules, `[Ongaro14 §3.5, §5]`: what a leader appends, a follower accepts, and both compact.
 
 use raft_core::{Body, ChunkData, EntryKind};
 
@@ -44,7 +44,8 @@ pub(super) fn check(step: &Step<'_>) -> Result<(), String> {
     )
 }
 
-/// A leader begins its term with an empty entry `[Ongaro14 §6.4]`, the founder with the members.
+/// A leader starts its term with an empty entry `[Ongaro14 §6.4]`; the bootstrap node starts with
+/// the configuration.
 fn begins_term(step: &Step<'_>) -> Result<(), String> {
     let (before, after) = (step.before, step.after);
     let added = grown_by(&before.log, &after.log)?;

@@ -1,4 +1,4 @@
-//! What a node may say in the state in which it is.
+//! The messages that a node may send in a given state.
 
 use quorum::NodeId;
 use raft_core::{Body, ChunkData, EntryId, EntryKind, Hollow, HollowRun, Message};

@@ -1,26 +1,25 @@
 //! A naive reference model of Raft as the papers specify it, compared with `raft-core` at each
 //! step.
 //!
-//! Oracles judge what a group did; they notice a wrong step only when something visible comes of it.
-//! So each step is judged too: from this state of a node, with this input, may it be in that state
-//! now, and may it send this message? The answer is worked out here from `[Ongaro14]` with sets and
-//! lists alone, and shares nothing with the machine but the questions that anybody may ask it.
-//! [`Abstract`] is what a state means; [`check_step`] is the relation, a rule for each part
-//! of a state in a module of its own; [`History`] knows all messages ever sent, as the network of
-//! the formal specification does.
+//! The other oracles notice a wrong step only once it has a visible effect. The model checks the
+//! step itself: given this state and input, is the new state allowed, and may the node send this
+//! message? It follows `[Ongaro14]` with plain sets and lists, and uses only the implementation's
+//! public accessors. [`Abstract`] is the abstract state. [`check_step`] is the transition relation,
+//! with one module for each part of the state. [`History`] holds all messages ever sent, like the
+//! network of the formal specification.
 //!
-//! What the papers leave open is open here: when a timer fires, whether a message is heard at all,
-//! how many entries an append carries and a follower has room for, how long a vote is withheld.
-//! Everything else is fixed. Time is not part of the model: that a leader gives way in time and
-//! that votes are withheld long enough is for other checks.
+//! The model leaves open what the papers do: when a timer fires, whether a message is processed at
+//! all, how many entries an append carries or a follower has room for, and how long a vote is
+//! withheld. Everything else is fixed. Time is not modelled; other oracles check that a leader
+//! steps down in time and that votes are withheld long enough.
 //!
-//! A step costs what its log is long.
+//! Checking a step takes time linear in the length of the log.
 //!
 //! # Deviations
 //!
-//! The machine is stricter than the paper, and held to it: a vote request leaves only when term, own
-//! vote and log are durable; a leader begins its term with an empty entry `[Ongaro14 §6.4]`, the
-//! founder with the configuration.
+//! The implementation is stricter than the paper, and the model enforces that. A vote request is
+//! sent only once the term, the node's own vote and its log are durable. A leader starts its term
+//! with an empty entry `[Ongaro14 §6.4]`, and the bootstrap node with the configuration.
 
 mod abstraction;
 mod commit;
@@ -61,7 +60,7 @@ pub enum Input<'a> {
     Reconfigure,
     /// The log was to be dropped up to this index.
     Compact(LogIndex),
-    /// A write is reported as done: this is on the medium now.
+    /// A write completed, and storage now holds this.
     Persisted(Written),
     /// A write is reported as failed.
     PersistFailed,
@@ -73,7 +72,7 @@ pub enum Input<'a> {
     Deliver,
 }
 
-/// What a medium holds.
+/// The contents of a node's storage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Written {
     /// Term and vote.

@@ -1,4 +1,4 @@
-//! What survives a crash, `[Ongaro14 §3.8]`, and what a node comes back with.
+//! Persistent state, `[Ongaro14 §3.8]`, and the state that a node may have after a restart.
 
 use super::{Abstract, Id, Input, Role, Step, Written, must};
 
@@ -36,7 +36,7 @@ pub(super) fn check(step: &Step<'_>) -> Result<(), String> {
     }
 }
 
-/// Whether a node may come back like this from what its medium holds.
+/// Checks that a node's state after a restart matches its storage.
 ///
 /// # Errors
 ///

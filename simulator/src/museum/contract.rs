@@ -1,4 +1,4 @@
-//! Crash points: a sound driver, its power cut in the middle of every operation of its medium.
+//! Checker: a correct driver, with a power cut during every storage operation.
 
 use super::{Caught, Checker, Hunt, Trial, try_each};
 use crate::contract::{Driver, Files, Flaw, Journal, Options, examine};

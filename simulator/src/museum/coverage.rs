@@ -1,4 +1,4 @@
-//! The counters of the large worlds: whatever a harness is to do must really happen in it.
+//! Checker: the simulation's coverage counters, which show that the harness really does its job.
 
 use super::{Caught, Checker, Hunt, Trial, try_each};
 use crate::oracle::Judged;

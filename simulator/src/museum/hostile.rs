@@ -1,4 +1,4 @@
-//! Hostile input: one machine, and everybody lies to it.
+//! Checker: Byzantine input for one node.
 
 use super::{Caught, Checker, Hunt, Trial, try_each};
 use crate::hostile::{Manner, Stage};

@@ -1,4 +1,4 @@
-//! Every state of the small worlds of `paxos-core`, one world after the other.
+//! Checker: bounded model checking of `paxos-core`, one configuration after another.
 
 use std::time::Duration;
 

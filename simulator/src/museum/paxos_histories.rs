@@ -1,4 +1,4 @@
-//! Random worlds of `paxos-core`, whose clients are asked: a seed of each protocol in turn.
+//! Checker: random simulation of `paxos-core` with clients, one seed of each protocol in turn.
 
 use proof_kit::storm::Options;
 

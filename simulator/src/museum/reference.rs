@@ -1,4 +1,5 @@
-//! The same worlds, judged by the naive model alone: it shares nothing with the other oracles.
+//! Checker: the Raft simulation with only the reference model, which is independent of the other
+//! oracles.
 
 use super::{Caught, Checker, Hunt, Trial, try_each};
 use crate::oracle::{Bench, Oracle};

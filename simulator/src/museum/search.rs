@@ -1,4 +1,4 @@
-//! Every state of the small profiles, one profile after the other.
+//! Checker: bounded model checking of Raft, one small profile after another.
 
 use std::time::Duration;
 

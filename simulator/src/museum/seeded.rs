@@ -1,5 +1,5 @@
-//! The seeded faults: each must be noticed by its oracle, judging alone. This is a check of the
-//! checks: it finds an oracle that cannot fail.
+//! Checker: each injected fault must be detected by its oracle alone. This finds oracles that
+//! cannot fail.
 
 use super::{Caught, Checker, Hunt, Trial, try_each};
 use crate::oracle::{Bench, Oracle};

@@ -1,5 +1,5 @@
-//! How long a hunt took: processor time where the system tells it, so that a busy machine makes
-//! nobody look slow; else the time on the wall.
+//! Times a checker. It uses CPU time where available, so that load on the machine does not distort
+//! the result, and wall-clock time otherwise.
 
 use std::fs;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Link graphs on three and four nodes, each of a class, and a spread of those on five.
+//! Checker: one link graph of each isomorphism class on three and four nodes, and a sample on five.
 
 use super::{Caught, Checker, Hunt, Trial, try_each};
 use crate::topology::graph::{Class, NODES_MAX, classes};
@@ -8,8 +8,8 @@ use crate::topology::sabotage::Fault;
 /// Runs groups on graphs.
 pub(super) struct Topologies;
 
-/// The next graph is so many further in the list: prime to the number of classes on five nodes,
-/// so that all of them come, and a few of each kind soon.
+/// The step through the list of graphs. It is coprime to the number of classes on five nodes, so
+/// all are visited, and a few of each kind come early.
 const STRIDE: usize = 1009;
 
 impl Checker for Topologies {

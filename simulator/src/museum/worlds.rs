@@ -1,4 +1,4 @@
-//! The large worlds with all their oracles, one history per seed.
+//! Checker: the Raft simulation with all oracles, one run per seed.
 
 use super::{Caught, Checker, Hunt, Trial, try_each};
 use crate::world::{Options, World};

@@ -1,4 +1,4 @@
-//! Who judges, how often each did, and what one found.
+//! The set of enabled oracles, how often each ran, and the violation that one reports.
 
 use core::fmt;
 use core::ops::Deref;

@@ -1,7 +1,7 @@
-//! An input makes no more frames than the log and the members account for.
+//! The number of frames that one input causes is bounded by the sizes of the log and the cluster.
 //!
-//! Each member, and each of the strangers that may be owed an answer, can be sent every entry of
-//! the window once, each in a frame of its own, and a few frames beside.
+//! Each member, and each non-member that may be due a response, can be sent every entry of the log
+//! window once, in a frame of its own, plus a few other frames.
 
 use super::words::words;
 use crate::world::host::Machine;
@@ -12,7 +12,7 @@ const BESIDE: u64 = 6;
 /// Receivers that are no members.
 const STRANGERS: u64 = 3;
 
-/// So many frames any input may make, whatever the log and the members are.
+/// The frames that any input may cause, regardless of log and membership.
 pub(crate) const ALWAYS: u64 = STRANGERS * BESIDE;
 
 /// The most frames that one input may make.
@@ -22,7 +22,7 @@ pub(crate) fn bound(raft: &Machine) -> u64 {
     (members + STRANGERS) * (entries + BESIDE)
 }
 
-/// A machine wanted to send so many frames after one input.
+/// Checks the number of frames that a node sent after one input.
 pub(super) fn check(host: usize, sent: u64, bound: u64) -> Result<(), String> {
     if sent <= bound {
         return Ok(());

@@ -1,8 +1,8 @@
-//! What may raise a commit, `[Ongaro14 §3.6.2]` and `[Ongaro14 §3.5]`.
+//! When the commit index may advance, `[Ongaro14 §3.6.2]` and `[Ongaro14 §3.5]`.
 //!
-//! A leader counts copies only of entries of its own term; older ones are committed with them.
-//! A follower commits what the leader says is committed, as far as the same message verified the
-//! log: what lies beyond may still be another leader's.
+//! A leader counts replicas only for entries of its own term; older entries commit indirectly. A
+//! follower adopts the leader's commit index only as far as the same message verified its log,
+//! because later entries may come from another leader.
 
 use raft_core::{Append, Hollow, LogIndex, Role, Term};
 

@@ -1,5 +1,5 @@
-//! Configurations as the harness knows them: what each entry that holds one means, and which of
-//! them stand in each host's log.
+//! The harness's own record of configurations: the contents of each configuration entry, and which
+//! of them each host's log contains.
 
 use raft_core::{EntryId, LogIndex};
 

@@ -1,9 +1,9 @@
-//! A leader that no majority reaches gives way, `[Howard20]`: one that can send but not receive
-//! would otherwise keep everybody from electing a better one.
+//! Check-quorum: a leader that does not hear from a majority steps down, `[Howard20]`. Otherwise
+//! one that can send but not receive would block the election of a working leader.
 //!
-//! Judged whenever a leader is woken, in the time that it was told: its clock, which stands still
-//! for it where it is set back. A member was in reach when the round was opened that it answers,
-//! `[Ongaro14 §6.4.1]`, not when the answer came: that may have been on its way for long.
+//! This is checked whenever a leader wakes, by its own clock, which pauses instead of going back. A
+//! response shows that a member was reachable when its heartbeat round began, `[Ongaro14 §6.4.1]`,
+//! not when the response arrived, since it may have been delayed.
 
 use clocks::{Duration, Instant};
 use raft_core::{LogIndex, Round, Term};
@@ -12,8 +12,8 @@ use super::view::{Members, View};
 use super::words::words;
 use crate::world::swarm::HOSTS_MAX;
 
-/// So many rounds of each leader are remembered: more than a machine does, and more than reads
-/// open while a member answers.
+/// The heartbeat rounds remembered per leader: more than the node remembers, and more than reads
+/// can start while a response is in flight.
 const ROUNDS: usize = 32;
 
 /// A round of a term.
@@ -25,7 +25,7 @@ pub(super) struct DeafLeader {
     heard: [[Instant; HOSTS_MAX]; HOSTS_MAX],
     /// When each leader first spoke of its latest rounds.
     rounds: [[(Name, Instant); ROUNDS]; HOSTS_MAX],
-    /// The office that each was found in last, and since when.
+    /// The term and configuration in which each host was last seen as leader, and since when.
     office: [(Term, LogIndex, Instant); HOSTS_MAX],
 }
 
@@ -53,8 +53,8 @@ impl DeafLeader {
         }
     }
 
-    /// A leader was woken, and still is one. Nothing is judged in the first moment of an office
-    /// or a configuration.
+    /// A leader woke and is still leader. The first wake-up in a term or configuration is not
+    /// checked.
     pub(super) fn on_woken(
         &mut self,
         host: usize,

@@ -19,7 +19,7 @@ impl ElectionSafety {
         self.leaders.reserve(1 << 12);
     }
 
-    /// A host came into office in `term`, or sent what only a leader sends.
+    /// A host became leader of `term`, or sent a message that only a leader sends.
     pub(super) fn on_leader(&mut self, host: usize, term: Term) -> Result<(), String> {
         let mut latest_first = self.leaders.iter().rev();
         match latest_first.find(|(other, _)| *other == term) {

@@ -1,4 +1,5 @@
-//! What a client was told is done is in the log, once; and nothing that nobody asked for is.
+//! Every acknowledged command is in the log exactly once, and the log holds no command that was not
+//! proposed.
 
 use raft_core::LogIndex;
 

@@ -1,4 +1,4 @@
-//! What an input made of a machine: seen by comparing its public facts before and after.
+//! Detects the effects of an input by comparing a node's public state before and after it.
 
 use raft_core::{EntryKind, LogIndex, Role};
 
@@ -14,8 +14,8 @@ use crate::world::chain::{Chain, Link};
 use crate::world::host::{Host, Machine};
 use crate::world::stats::{Count, Stats};
 
-/// So many steps of a machine are judged by its numbers alone; then its whole log is looked at
-/// again, as it is whenever that was cut at either end or another configuration is in force.
+/// For this many steps only a node's indexes are checked; then its whole log is read again. That
+/// also happens after a truncation, a compaction or a configuration change.
 const WHOLE_EVERY: u8 = 63;
 
 impl Oracles {
@@ -30,7 +30,7 @@ impl Oracles {
             return Ok(());
         };
         if raft.is_quiet() {
-            // Nobody has to reach it; when it wakes its time begins anew.
+            // A quiescent leader need not be reachable. Its timeout restarts when it wakes.
             self.deaf_leader.on_start(host);
         }
         let shadow = &mut self.shadows[host];
@@ -144,7 +144,7 @@ impl Oracles {
         self.court.judge(Oracle::Order, found)
     }
 
-    /// A host came into office.
+    /// A host became leader.
     fn follow_election(&mut self, number: usize, host: &Host) -> Result<(), Violation> {
         let shadow = &self.shadows[number];
         let (term, log) = (shadow.view.hard.term, &shadow.log);
@@ -237,7 +237,7 @@ impl Oracles {
             let found = witness::check_entry(self.witnesses, host, index, entry.kind);
             self.court.judge(Oracle::Witness, found)?;
             let link = match entry.kind {
-                // What a witness does not say of an entry is known from whoever had it first.
+                // A witness lacks the payload, so use what the first holder of the entry had.
                 EntryKind::Hollow => Link {
                     term: entry.id.term,
                     hash: self.log_matching.hash_of(entry.id).unwrap_or_default(),

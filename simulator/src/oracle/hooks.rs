@@ -1,4 +1,4 @@
-//! What the world tells the oracles: what comes and goes, and what became of it.
+//! The hooks through which the simulation reports inputs, outputs and their effects to the oracles.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -45,8 +45,8 @@ impl Oracles {
 
     /// A host lost everything it ever knew, and its name with it.
     pub fn on_wipe(&mut self, host: usize) {
-        // A witness it stays: whoever lets it in again lets in the same kind, and a frame for the life
-        // before may reach this one first.
+        // A witness stays a witness: it is added again in the same role, and a frame for its
+        // previous incarnation may arrive first.
         self.one_vote.forget(host);
         self.vote_quorum.forget(host);
         self.patience.forget(host);
@@ -131,7 +131,7 @@ impl Oracles {
         self.commit_rule.on_told(host, snapshot.last.index);
     }
 
-    /// A host is to be let in as a witness.
+    /// A host is about to be added as a witness.
     pub fn on_witness(&mut self, host: usize) {
         self.witnesses |= 1 << host;
     }
@@ -181,7 +181,7 @@ impl Oracles {
         self.court.judge(Oracle::Purity, found)
     }
 
-    /// A machine wanted to send so many frames after one input.
+    /// Checks the number of frames that a node sent after one input.
     pub fn on_sent(&mut self, host: usize, sent: u64, bound: u64) -> Result<(), Violation> {
         let found = bounded_output::check(host, sent, bound);
         self.court.judge(Oracle::BoundedOutput, found)
@@ -259,7 +259,8 @@ impl Oracles {
                 let is_leading = self.shadows[to].view.role == Role::Leader
                     && hosts[to].raft.is_some()
                     && self.shadows[to].view.hard.term == message.term;
-                // Whoever is lied to acknowledges what its leader never had.
+                // A node that receives forged messages acknowledges entries that its leader never
+                // had.
                 let is_comparable = is_leading && self.court.bench().has(Oracle::LogMatching);
                 let leader = is_comparable.then_some(&self.shadows[to].log);
                 let found =

@@ -1,8 +1,8 @@
-//! A leader whose disk does not finish a write gives way: it would hold the group up, and nobody
-//! replaces one that still sends heartbeats, `[Howard20]`.
+//! A leader whose disk hangs steps down. Otherwise it would block the cluster, because followers do
+//! not replace a leader that still sends heartbeats, `[Howard20]`.
 //!
-//! Judged whenever a leader is woken, in the time that it was told. The write counts from the
-//! first such moment at which it was under way.
+//! This is checked whenever a leader wakes, by its own clock. A write is timed from the first
+//! wake-up at which it was in flight.
 
 use clocks::{Duration, Instant};
 

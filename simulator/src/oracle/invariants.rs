@@ -1,4 +1,4 @@
-//! The machine's own invariants hold, and it has not stopped.
+//! The node's internal invariants hold, and it has not stopped.
 
 use super::words::words;
 use crate::world::host::Machine;

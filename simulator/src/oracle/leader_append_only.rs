@@ -1,4 +1,4 @@
-//! In its term of office a leader only adds to its log, `[Ongaro14 §3.5]`.
+//! Leader Append-Only: during its term a leader only appends to its log, `[Ongaro14 §3.5]`.
 
 use raft_core::Role;
 
@@ -6,7 +6,7 @@ use super::view::View;
 use super::words::words;
 use crate::world::chain::Chain;
 
-/// Whether a machine stayed in the same office during a step.
+/// Whether the node was leader of the same term before and after a step.
 pub(super) fn applies(before: &View, after: &View) -> bool {
     before.role == Role::Leader && after.role == Role::Leader && before.hard.term == after.hard.term
 }

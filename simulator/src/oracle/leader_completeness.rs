@@ -1,7 +1,7 @@
-//! Who leads a term has all that was committed in earlier terms, `[Ongaro14 §3.6.3]`.
+//! Leader Completeness: a leader has every entry committed in earlier terms, `[Ongaro14 §3.6.3]`.
 //!
-//! The term in which an entry was *committed* counts, not the entry's own: a late leader of an
-//! older term may lack it and break nothing.
+//! What counts is the term in which an entry was *committed*, not the entry's own term. A leader of
+//! an older term that is elected late may safely lack it.
 
 use raft_core::{EntryId, LogIndex, Term};
 
@@ -14,7 +14,7 @@ use crate::world::reuse::{Shelf, copies_in_place};
 /// with these.
 const LEADERS: usize = 16;
 
-/// A leader, and the end of the log with which it came into office: what nobody had committed yet.
+/// A leader, and the uncommitted tail of its log at its election.
 #[derive(Debug, Default)]
 struct Elected {
     term: Term,
@@ -24,7 +24,7 @@ struct Elected {
 
 copies_in_place!(Elected { term, host, log });
 
-/// Remembers with what each leader came into office.
+/// Remembers each leader's log at its election.
 #[derive(Debug, Default)]
 pub(super) struct LeaderCompleteness {
     elected: Shelf<Elected>,
@@ -45,7 +45,7 @@ impl LeaderCompleteness {
         });
     }
 
-    /// A host came into office.
+    /// A host became leader.
     pub(super) fn on_leader(
         &mut self,
         host: usize,
@@ -65,7 +65,7 @@ impl LeaderCompleteness {
         }
     }
 
-    /// Entries after `known` were committed: later leaders that are in office already have them.
+    /// Entries after `known` were committed. Leaders already elected in later terms must have them.
     pub(super) fn on_commit(&self, known: LogIndex, ledger: &Ledger) -> Result<(), String> {
         let index = ledger.last();
         let Some(committed) = ledger.at(index).filter(|_| index > known) else {

@@ -1,4 +1,4 @@
-//! What was committed, in the order of the log: written down the first time anybody commits it.
+//! The committed log. Each entry is recorded when the first node commits it.
 
 use std::collections::VecDeque;
 

@@ -1,9 +1,9 @@
-//! What clients were told agrees with one order of all commands, in real time, `[Herlihy90]`.
+//! Linearizability: clients' results fit one total order that respects real time, `[Herlihy90]`.
 //!
-//! The order is that of the log, so a comparison of indexes is enough: whatever was called after
-//! somebody had the answer of entry `i` stands behind `i`, or saw a state that contains it; and
-//! the value that it was told is the register's value there. Some histories are also given to the
-//! checker that knows no log, [`crate::linear::search`].
+//! The log gives the order, so comparing indexes is enough. An operation invoked after the response
+//! for entry `i` must come after `i` in the log or read a state that includes it, and must return
+//! the register's value at that point. Some histories also go to the black-box checker,
+//! [`crate::linear::search`].
 
 use raft_core::LogIndex;
 

@@ -1,18 +1,18 @@
-//! When the faults are over the group becomes well, and stays so.
+//! Liveness: once faults stop, the cluster recovers and stays healthy.
 //!
-//! The network still takes as long as the timeouts just allow and clocks still run apart, but
-//! nothing is lost and nobody fails, but for a minority that is left in a bad state. Then within
-//! a bound there must be a moment at which, each part with those before it,
+//! The network is still as slow as the timeouts allow, and clocks still drift. But no frame is lost
+//! and no host fails, except for a minority that is left faulty. Within a bound there must be a
+//! moment at which all of these hold:
 //!
-//! 1. somebody leads and has committed something ([`Oracle::Liveness`]),
-//! 2. its configuration is committed, not joint, and its own ([`Oracle::JointLeft`]),
-//! 3. it has committed a command of its term since the storm ([`Oracle::Progress`]),
-//! 4. every live member has applied that too ([`Oracle::CatchUp`]),
+//! 1. a leader exists and has committed something ([`Oracle::Liveness`]),
+//! 2. its configuration is committed, is not joint, and includes it ([`Oracle::JointLeft`]),
+//! 3. it has committed a command of its term since faults stopped ([`Oracle::Progress`]),
+//! 4. every live member has applied that command ([`Oracle::CatchUp`]).
 //!
-//! and behind such a moment a stretch of some election timeouts in which the same node leads the
-//! same term, whatever the others send ([`Oracle::StableLeader`]), and in which what it takes is
-//! applied by all live members within a few round trips ([`Oracle::Progress`] again). It is never
-//! asked whether all is well *now*: a moment in the window is enough.
+//! For several election timeouts after that, the same node must lead the same term, whatever the
+//! others send ([`Oracle::StableLeader`]), and all live members must apply its proposals within a
+//! few round trips ([`Oracle::Progress`] again). The conditions need not hold at any fixed time:
+//! one moment within the bound is enough.
 
 use core::fmt;
 
@@ -25,11 +25,11 @@ use super::words::words;
 use crate::world::clock::Moment;
 use crate::world::host::{Host, Machine};
 
-/// How long after the storm the group must be well, in its longest election timeouts.
+/// The time allowed for recovery after faults stop, in maximum election timeouts.
 const PATIENCE: u64 = 50;
 /// How long it must stay well, in the same; what is taken in the first third is applied in it.
 const STRETCH: u64 = 3;
-/// Terms since the storm of which is remembered what was proposed first.
+/// The number of terms after the fault phase whose first proposal is remembered.
 const TERMS: usize = 64;
 
 /// The parts of being well, in their order, and who judges each.
@@ -49,7 +49,7 @@ pub(super) enum Unwell {
     Joint(NodeId),
     /// The leader is out of its own configuration, and does not leave.
     Out(NodeId),
-    /// The leader was given no command since the storm.
+    /// The leader has received no proposal since faults stopped.
     NoCommand(NodeId),
     /// The leader does not commit this.
     NoCommit(NodeId, LogIndex),
@@ -117,7 +117,7 @@ pub enum Recovery {
 }
 
 impl Liveness {
-    /// The storm is over now, in a group with this longest election timeout.
+    /// Starts the recovery phase at `now`, for a cluster with this maximum election timeout.
     pub fn new(now: Moment, election_timeout_max: Duration) -> Self {
         Liveness {
             since: now,

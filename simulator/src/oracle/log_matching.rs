@@ -1,6 +1,6 @@
-//! Index and term identify an entry and everything before it, `[Ongaro14 §3.5]`.
+//! Log Matching: index and term identify an entry and everything before it, `[Ongaro14 §3.5]`.
 //!
-//! Found when the entry is appended anywhere, not when it is committed.
+//! A violation is detected when the entry is appended, without waiting for its commit.
 
 use std::collections::VecDeque;
 

@@ -1,9 +1,9 @@
-//! What a leader counts as stored by a member is stored there, and never becomes less in its
-//! term of office.
+//! A member has stored everything up to the leader's match index for it, and that index never
+//! decreases within a term.
 //!
-//! Looked at when an acknowledgement arrives, when a leader's own write ends, and when the disk
-//! of a member changes. A member that has entered a later term may have made way for another
-//! leader's entries: an earlier leader that has not heard of it yet breaks nothing.
+//! This is checked when an acknowledgement arrives, when the leader's own write completes, and when
+//! a member's disk changes. A member in a later term may have overwritten the entries, which is no
+//! violation for an old leader that has not yet heard of that term.
 
 use raft_core::{LogIndex, Role, Term};
 
@@ -67,7 +67,7 @@ impl MatchIndex {
         }
     }
 
-    /// The disk of `member` changed: whoever leads may not have counted more.
+    /// The disk of `member` changed. No leader's match index may exceed what it now holds.
     pub(super) fn on_disk(
         &self,
         member: usize,

@@ -1,12 +1,12 @@
 //! Oracles: the checkers of Raft's safety and liveness invariants, run after every step.
 //!
-//! Each oracle is a type of its own in a module of its own and can be dropped, so that one can
-//! see which of them notices what. They judge by what the harness knows (the disks, the frames,
-//! the commands that were applied) and by the public questions of a machine, never by its
-//! private state. All are incremental: a step costs what it changed.
+//! Each oracle has its own type and module, and can be disabled, to see which one detects what.
+//! They use the harness's knowledge (disks, frames, applied commands) and a node's public
+//! accessors, never its private state. All are incremental: the cost of a step is proportional to
+//! what it changed.
 //!
-//! They do not use the judged code's own comparisons either: one that asked the core what is up to
-//! date, or joint, would agree with the core's faults.
+//! They also avoid the comparisons of the code under test. An oracle that asked `raft-core` whether
+//! a log is up to date, or a configuration joint, would share its bugs.
 
 mod bench;
 pub(crate) mod bounded_output;
@@ -66,7 +66,7 @@ pub use liveness::{Liveness, Recovery};
 pub use name::Oracle;
 pub use no_majority::NoMajority;
 
-/// What is judged when a group is well after the storm.
+/// The oracles of the recovery phase.
 pub(crate) const WELL: [Oracle; 5] = [
     Oracle::Liveness,
     Oracle::JointLeft,
@@ -75,7 +75,7 @@ pub(crate) const WELL: [Oracle; 5] = [
     Oracle::StableLeader,
 ];
 
-/// So many more commits, and the beginning of history may be forgotten.
+/// Old history may be discarded after every this many commits.
 const FORGET_EVERY: usize = 64;
 
 /// What the harness remembers of a host that is up.

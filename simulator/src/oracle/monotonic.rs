@@ -1,4 +1,4 @@
-//! Between two restarts, term, vote, commit, base and delivery only grow.
+//! Between restarts, the term, vote, commit index, log base and delivered index never go back.
 
 use super::view::View;
 use super::words::words;

@@ -1,4 +1,5 @@
-//! The oracles: the name, the sentence and the seeded faults of each. Tests, the museum and docs/oracles.md take them from here.
+//! The name, statement and injected faults of each oracle. The tests, mutation testing and
+//! docs/oracles.md all use this list.
 
 use core::fmt;
 

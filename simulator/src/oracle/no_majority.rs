@@ -1,7 +1,7 @@
 //! Without a majority nothing new is committed, and terms do not grow, `[Ongaro14 §9.6]`.
 //!
-//! Judged at the end of some histories, when every link has been cut and the writes that were
-//! under way have had their time: from then on every host is alone.
+//! This is checked at the end of some runs, after all links have been cut and the writes in flight
+//! have had time to complete.
 
 use clocks::Duration;
 use raft_core::{LogIndex, Term};
@@ -15,7 +15,7 @@ use crate::world::host::Host;
 pub struct NoMajority {
     since: Moment,
     term: Term,
-    /// What was committed when the writes under way had had their time.
+    /// The commit index after the writes in flight had time to complete.
     committed: Option<LogIndex>,
 }
 

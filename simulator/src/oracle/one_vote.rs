@@ -1,7 +1,6 @@
-//! One vote of a node in a term, across its restarts.
+//! A node votes at most once per term, even across restarts.
 //!
-//! Judged on frames that left: a vote that was given and lost in a crash with its message was
-//! never given.
+//! Only votes that were sent count. One that a crash loses together with its message is harmless.
 
 use raft_core::Term;
 

@@ -1,7 +1,7 @@
-//! Base, delivery, commit and end of a log stand in this order, and terms never fall along it.
+//! Log base ≤ delivered index ≤ commit index ≤ last index, and terms never decrease along the log.
 //!
-//! What the application was given is also on the host's own disk: a machine delivers only what
-//! is committed *and* durable here, `[Ongaro14 §10.2.1]`.
+//! Delivered entries are also on the host's own disk: a node delivers only what is committed *and*
+//! locally durable, `[Ongaro14 §10.2.1]`.
 
 use raft_core::{LogIndex, Term};
 

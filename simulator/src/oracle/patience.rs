@@ -1,16 +1,15 @@
-//! Nobody helps to replace a leader that was just heard, and nobody stands before its time:
-//! `[Ongaro14 §3.4]`, `[Ongaro14 §4.2.3]`.
+//! Leader stickiness: no node votes against a leader that it has just heard from, or campaigns
+//! before its timeout, `[Ongaro14 §3.4]`, `[Ongaro14 §4.2.3]`.
 //!
-//! Within the shortest election timeout after a leader was heard, or after a restart, before which
-//! one may have been heard, no vote and no pre-vote is given. A campaign begins only when so long
-//! nobody was heard, voted for or campaigned for, and not while the own vote is being written:
-//! another term would begin that wait anew. Nothing of this is safety, and each omission costs a
-//! group its leader now and then, which no bound on recovery notices. A vote does not wait if the
-//! candidate says that the leader told it to stand, `[Ongaro14 §3.10]`; it says so only if a leader
-//! of the term before did.
+//! A node grants no vote or pre-vote within the minimum election timeout after hearing from a
+//! leader, or after a restart, since it may have heard from one just before. It campaigns only if
+//! for that long it has not heard from a leader, voted or campaigned. It also does not campaign
+//! while its own vote is being written, because a new term would restart that wait. None of this
+//! affects safety, but each omission occasionally deposes a leader, which no bound on recovery
+//! detects. The wait does not apply in a leadership transfer, `[Ongaro14 §3.10]`, and a candidate
+//! may claim one only if the previous term's leader started it.
 //!
-//! Times are those that a machine was told: its clock, which stands still for it where it is set
-//! back.
+//! Times are those of the node's own clock, which pauses instead of going back.
 
 use clocks::{Duration, Instant};
 use raft_core::{Body, HardState, Message, Role, Term};
@@ -43,7 +42,7 @@ pub(super) struct Patience {
     orders: [[Term; ORDERS]; HOSTS_MAX],
 }
 
-/// So many orders to stand are remembered of each host.
+/// The number of `TimeoutNow` messages remembered per host.
 const ORDERS: usize = 8;
 
 impl Patience {

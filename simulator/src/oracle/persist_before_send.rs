@@ -1,4 +1,4 @@
-//! No frame promises what is not on the sender's disk.
+//! A frame is sent only after the state that it depends on is on the sender's disk.
 
 use raft_core::{Body, LogIndex, Message};
 

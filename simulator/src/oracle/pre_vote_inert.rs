@@ -1,7 +1,7 @@
-//! Being asked for a pre-vote changes nothing that lasts, `[Ongaro14 §9.6]`.
+//! A pre-vote request changes no persistent state, `[Ongaro14 §9.6]`.
 //!
-//! Nor does it change a term, a role or a leader: only an answer is owed. Of the answers, a grant
-//! may do one thing: let whoever asked become a candidate of the next term.
+//! Nor does it change the term, role or leader; it only causes a response. The only effect that a
+//! granted response may have is to make the requester a candidate in the next term.
 
 use raft_core::{Body, Message, Role};
 

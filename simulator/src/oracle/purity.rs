@@ -1,9 +1,9 @@
-//! The same state and input make the same state and outputs.
+//! Determinism: the same state and input produce the same state and outputs.
 //!
-//! Now and then a machine is copied before it is given a message; the copy is given the same, as a
-//! frame, and then both must be equal and want the same: to write, to send, to hand over, and to be
-//! woken. What the copy sends it sends as frames. It is told the latest time that the machine ever
-//! was: time never runs back.
+//! Occasionally a node is copied before it receives a message, and the copy receives the same
+//! message as an encoded frame. The two must then be equal, with the same writes, messages,
+//! deliveries and deadline. The copy encodes its messages as frames. It is given the latest time
+//! that the node has seen, so time never goes back.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -13,7 +13,7 @@ use super::words::words;
 use crate::world::host::Machine;
 use crate::world::swarm::FRAME_BYTES_MAX;
 
-/// One of so many messages is looked at.
+/// One message in this many is checked.
 const EVERY: u32 = 256;
 /// The same while the clock is behind what it has shown: a machine takes it to stand still.
 const EVERY_BACK: u32 = 16;

@@ -1,7 +1,7 @@
-//! What is committed is on the disks of every majority that the configuration asks for, and with its
-//! payload on one at least.
+//! A committed entry is on the disks of every majority that the configuration requires, and at
+//! least one of them has its payload.
 //!
-//! The strongest of all: it sees the moment at which safety is lost, long before anybody notices.
+//! This is the strongest oracle: it fires when safety is lost, long before the loss has any effect.
 
 use raft_core::LogIndex;
 

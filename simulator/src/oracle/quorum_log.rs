@@ -1,9 +1,9 @@
-//! No majority could elect a leader without one that has all that is committed on its disk.
+//! Every quorum includes a voter that has all committed entries on its disk.
 //!
-//! [`QuorumDurability`](super::Oracle::QuorumDurability) looks at the moment of the commit; this
-//! looks for ever after: whenever a disk changes, every quorum of the latest committed
-//! configuration must still contain a voter whose durable log holds everything that was ever
-//! committed. Who holds it is kept as a set, so a write costs one look at one log.
+//! [`QuorumDurability`](super::Oracle::QuorumDurability) checks the moment of the commit, and this
+//! oracle checks all later ones. Whenever a disk changes, every quorum of the latest committed
+//! configuration must still contain such a voter. The set of those voters is cached, so each write
+//! needs only one log to be checked.
 
 use raft_core::LogIndex;
 

@@ -1,14 +1,14 @@
-//! Configurations follow each other one at a time, and all who could be elected overlap,
+//! Configurations change one at a time, and the quorums of all possible leaders intersect,
 //! `[Ongaro14 §4.1]`, `[Ongaro14 §4.3]`, `[Ongaro15]`.
 //!
-//! Looked at whenever the configuration of a host may have changed:
+//! Whenever a host's configuration may have changed, the oracle checks that:
 //!
-//! - in its log all configurations but the last are committed, by somebody;
-//! - in force is the last one of log and snapshot, also after a truncation took one back, and it
-//!   means what the same entry means to everybody else;
-//! - a leader adds one only once an entry of its own term is committed;
-//! - any two hosts that could win an election now ask for quorums that intersect. A host could win
-//!   if the logs that are not more up to date than its own are a quorum of its configuration.
+//! - all configurations in its log but the last have been committed by some node;
+//! - it uses the last configuration of its log and snapshot, even after a truncation, and decodes
+//!   that entry as all other hosts do;
+//! - a leader appends a configuration only after committing an entry of its own term;
+//! - any two hosts that could win an election now have intersecting quorums. A host could win if
+//!   the logs that are no more up to date than its own form a quorum of its configuration.
 
 use raft_core::{EntryId, LogIndex, Role};
 

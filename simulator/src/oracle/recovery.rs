@@ -1,4 +1,4 @@
-//! A restart comes back with exactly what its disk holds.
+//! A restarted node has exactly the state that its disk holds.
 
 use raft_core::HardState;
 

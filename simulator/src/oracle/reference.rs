@@ -1,4 +1,4 @@
-//! Every step is one that the papers allow: the naive model in lock step.
+//! Every step is allowed by the reference model, which runs in lockstep.
 
 use quorum::NodeId;
 use raft_core::Message;
@@ -12,8 +12,8 @@ use crate::world::disk::Durable;
 use crate::world::host::{Host, Machine, node};
 use crate::world::swarm::HOSTS_MAX;
 
-/// The log is read whole once in so many steps: in between, what index and term identify is taken
-/// to be what it was.
+/// The whole log is read once in this many steps. In between, an entry with the same index and term
+/// is assumed to be unchanged.
 const READ_WHOLE: u64 = 16;
 
 /// The model's picture of each host, and of what was sent.
@@ -88,7 +88,7 @@ impl Oracles {
         }
     }
 
-    /// On a medium that all share, a host hears what is said to others.
+    /// On a shared channel, a host overhears messages for other hosts.
     ///
     /// # Errors
     ///

@@ -1,5 +1,6 @@
-//! A snapshot is the state after its last entry, on whoever makes or takes it, and installing one
-//! neither lowers the commit nor drops more than it must, `[Ongaro14 §5.1]`.
+//! A snapshot equals the state after its last entry, on every node that creates or installs it.
+//! Installing one never lowers the commit index or drops more entries than necessary,
+//! `[Ongaro14 §5.1]`.
 
 use raft_core::{LogIndex, Piece, Snapshot};
 

@@ -1,4 +1,4 @@
-//! All commit and apply the same, `[Ongaro14 §3.6.3]`.
+//! State Machine Safety: all nodes commit and apply the same entries, `[Ongaro14 §3.6.3]`.
 
 use raft_core::LogIndex;
 

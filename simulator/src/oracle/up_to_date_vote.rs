@@ -1,7 +1,7 @@
 //! A vote goes only to a candidate whose log is at least as up to date, `[Ongaro14 §3.6.1]`.
 //!
-//! Judged at the step in which the vote is given, by the log tail that the candidate claimed in
-//! the request that it sent. Later answers may come from a longer log, so they are not judged.
+//! This is checked in the step that grants the vote, against the last index and term in the
+//! request. Repeated responses are not checked, because the voter's log may have grown since.
 
 use raft_core::{EntryId, Term};
 

@@ -1,4 +1,4 @@
-//! What a machine says of itself when asked.
+//! A copy of a node's publicly visible state.
 
 use quorum::NodeId;
 use raft_core::{EntryId, HardState, Identity, LogIndex, Role};

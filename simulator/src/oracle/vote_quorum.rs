@@ -1,10 +1,9 @@
-//! Whoever leads was given the votes of every majority that its configuration asks for,
-//! `[Ongaro14 §3.4]`, `[Ongaro14 §4.3]`.
+//! A leader has the votes of every majority that its configuration requires, `[Ongaro14 §3.4]`,
+//! `[Ongaro14 §4.3]`.
 //!
-//! Counted are votes that really left a voter, or stand on the leader's own disk. Learners and
-//! nodes that were removed are in neither majority, so their votes do not help. In the same way
-//! whoever becomes a candidate has the pre-votes of its latest attempt, `[Ongaro14 §9.6]`: one for
-//! an earlier attempt says nothing of now.
+//! A vote counts if a voter really sent it, or if it is on the leader's own disk. Learners and
+//! removed nodes belong to neither majority. Likewise, a candidate must have the pre-votes of its
+//! latest attempt, `[Ongaro14 §9.6]`; those of earlier attempts are stale.
 
 use raft_core::Term;
 
@@ -70,7 +69,7 @@ impl VoteQuorum {
         }
     }
 
-    /// A host came into office; `own` says whether its own vote for itself is on its disk.
+    /// A host became leader. `own` says whether its vote for itself is on its disk.
     pub(super) fn on_leader(
         &self,
         host: usize,

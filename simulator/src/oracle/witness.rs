@@ -1,8 +1,8 @@
-//! A witness keeps no payload and leads nobody, and nobody else lacks a payload.
+//! A witness stores no payloads and never leads, and no other member lacks a payload.
 //!
-//! Who is a witness the harness knows by itself: an operator let the host in as one, and lets in no
-//! other life of it as another. Looked at in every frame, every entry and every role; and of what is
-//! committed, some member that is no witness must have it on its disk.
+//! The harness tracks witnesses itself: a host that is added as one has that role in all its
+//! incarnations. Every frame, entry and role is checked. In addition, each committed entry must be
+//! on the disk of some member that is not a witness.
 
 use raft_core::{Body, ChunkData, EntryKind, LogIndex, Message, Role};
 

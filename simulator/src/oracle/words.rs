@@ -1,7 +1,7 @@
-//! What contradicts what, in words.
+//! Formatting of violation messages.
 //!
-//! Hardly anything is ever wrong, and what makes words is long. It is kept off the path on which
-//! all is well, so that this path fits into the caches that hold instructions.
+//! Violations are rare and formatting code is large. Keeping it off the hot path lets that path fit
+//! in the instruction cache.
 
 use core::fmt;
 

@@ -1,4 +1,4 @@
-//! A member of a group that chooses one value, or its witness.
+//! A simulated member, or witness, of single-decree Paxos.
 
 use clocks::Instant;
 use paxos_core::Ticket;

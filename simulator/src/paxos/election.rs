@@ -1,4 +1,4 @@
-//! A member of a group that only elects a leader. It stores nothing.
+//! A simulated member of a cluster that only elects a leader. It stores nothing.
 
 use clocks::{Canonical, Instant};
 use paxos_core::elect::{Election, Message};

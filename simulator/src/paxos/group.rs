@@ -1,4 +1,4 @@
-//! Who decides, and by which rule.
+//! The membership and quorum rule of a simulated Paxos cluster.
 
 use clocks::Duration;
 use paxos_core::{Config, Epoch};
@@ -95,7 +95,7 @@ impl Group {
         self.voters().union(self.learners()).contains(member)
     }
 
-    /// What a member has to know; none for whoever has no part in it.
+    /// The configuration for a member, or `None` for a non-member.
     pub(super) fn config(self, me: Member, epoch: Epoch, patience: Duration) -> Option<Seat> {
         Config::new(me, epoch, self.rule()?, self.learners(), patience).ok()
     }

@@ -1,9 +1,10 @@
 //! Simulation of `paxos-core` serving registers to clients, with one instance for each register or
 //! with a Multi-Paxos log.
 //!
-//! *Problem.* The search ([`crate::search::paxos`]) sees every state of worlds with three members and a handful of steps. What
-//! takes a window that fills, a state that is copied, a change of members in the middle of a crash, or a packet of last week,
-//! lies beyond it. *Idea.* Groups of any shape work for clients in storms ([`proof_kit::storm`]), and are judged by what they tell.
+//! The model checker ([`crate::search::paxos`]) covers three members and a handful of steps. That
+//! is too little for a full window, a state transfer, a crash during a membership change, or a very
+//! old packet. Here clusters of any shape serve clients under random faults ([`proof_kit::storm`]),
+//! and their responses are checked.
 
 mod decree;
 mod election;
@@ -64,7 +65,7 @@ enum Fact<D> {
     Decided(u64, u64, D),
     /// Something has happened that has to happen now and then.
     Met(&'static str),
-    /// A law does not hold, and why.
+    /// A violated invariant, and the reason.
     Broken(&'static str, String),
 }
 
@@ -96,17 +97,17 @@ impl<D> Tells for Fact<D> {
 struct Plan {
     group: Group,
     habits: Habits,
-    /// Clocks are wrong by so many millionths at most.
+    /// The maximum clock drift, in parts per million.
     drift: u32,
     /// For how many patiences members lend time to a leader.
     lease: u64,
     /// Slots after which a state is stored, and the log made shorter.
     compact_after: u64,
-    /// Of two reads, so many do not ask the leader.
+    /// How many reads out of two bypass the leader.
     surveys: u32,
     /// Room for a frame of the log beyond the shortest.
     frame_room: usize,
-    /// Of a thousand times that something may be wanted, so many are an operator's.
+    /// How many requests out of a thousand come from an operator.
     orders: u64,
     /// Whether operators may change the members.
     may_regroup: bool,
@@ -145,7 +146,7 @@ impl AsRef<Habits> for Plan {
 pub struct Protocol {
     /// One word.
     pub name: &'static str,
-    /// Plays the storm of a seed.
+    /// Runs the simulation for a seed.
     pub run: fn(u64, Options) -> History<Wish>,
     /// Tells it in words.
     pub tell: fn(u64, Options, fn(&str)),

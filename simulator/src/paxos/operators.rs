@@ -1,4 +1,4 @@
-//! Operators give orders, and hear what members say of themselves.
+//! Simulated operators, which send administrative requests and observe the members' status.
 
 use core::fmt::Debug;
 
@@ -13,7 +13,7 @@ pub(super) const TRUST: Law = law(
     Fault::MixesUp,
 );
 
-/// The first so many laws hold for a protocol.
+/// Each protocol is checked against a prefix of these invariants.
 const LAWS: [Law; 3] = [
     TRUST,
     law(
@@ -69,7 +69,7 @@ where
         if group.is_calm() || !chance.chance(group.plan.orders) {
             return None;
         }
-        // Most orders are for whoever leads.
+        // Most requests go to the leader.
         let leader = group.members().find(|(_, member, _)| member.is_leader());
         let leader = leader.filter(|_| chance.chance(700));
         let me = leader.map_or_else(|| chance.index(group.len()), |(me, ..)| me);

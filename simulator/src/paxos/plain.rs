@@ -1,4 +1,4 @@
-//! Values of `paxos-core` for whoever wants what `serde` takes: the bytes of their own encoding.
+//! `serde` support for values of `paxos-core`, as the bytes of their own encoding.
 
 use clocks::Canonical;
 use serde::de::Error as _;

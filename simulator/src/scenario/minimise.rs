@@ -1,4 +1,4 @@
-//! The search for a shorter story, see [`shrink`](crate::scenario::shrink()).
+//! The search for a shorter scenario; see [`shrink`](crate::scenario::shrink()).
 
 use crate::oracle::{Bench, Oracle};
 use crate::scenario::{Effort, Knobs, Played, Scenario, simplify};
@@ -7,10 +7,10 @@ use crate::world::decision::Decision;
 use crate::world::swarm::HOSTS_MAX;
 use crate::world::trace::Verbosity;
 
-/// Stories longer than this are not searched for pairs of lines.
+/// Scenarios longer than this are not searched for pairs of lines.
 const PAIRS_MAX: usize = 60;
 
-/// The shortest story so far, and what may still be spent.
+/// The shortest scenario so far, and what may still be spent.
 #[derive(Debug)]
 pub(super) struct Minimiser {
     best: Scenario,
@@ -90,8 +90,8 @@ impl Minimiser {
         fires.then_some(played)
     }
 
-    /// Plays a story; the same oracle fires: it is the best one now, without the lines that mean
-    /// nothing.
+    /// Runs a candidate. If the same oracle fires, it becomes the best so far, minus its skipped
+    /// lines.
     pub(super) fn attempt(&mut self, mut candidate: Scenario) -> bool {
         let Some(played) = self.play(&candidate) else {
             return false;
@@ -102,7 +102,7 @@ impl Minimiser {
         true
     }
 
-    /// As [`attempt`](Self::attempt), but only if the story becomes shorter.
+    /// As [`attempt`](Self::attempt), but only if the scenario becomes shorter.
     fn attempt_shorter(&mut self, mut candidate: Scenario) -> bool {
         let Some(played) = self.play(&candidate) else {
             return false;
@@ -116,7 +116,7 @@ impl Minimiser {
         is_shorter
     }
 
-    /// The story without the lines for which `drops` holds.
+    /// The scenario without the lines for which `drops` holds.
     fn without(&self, mut drops: impl FnMut(&Decision) -> bool) -> Scenario {
         let mut candidate = self.best.clone();
         candidate.steps.retain(|step| !drops(&step.decision));
@@ -178,14 +178,14 @@ impl Minimiser {
         }
     }
 
-    /// What makes a long story robust, so that more of it can go: names that leave more open, and
-    /// what happens by itself.
+    /// Makes a long scenario less brittle, so that more lines can be removed: looser patterns, and
+    /// automatic links and disks.
     fn loosen(&mut self) {
         simplify::all_names(self);
         self.automate_all();
     }
 
-    /// Tries what would make a long story much shorter at once, in all combinations.
+    /// Tries what would make a long scenario much shorter at once, in all combinations.
     fn abstract_all(&mut self) {
         let whole = self.best.clone();
         let is_bulk = |d: &Decision| {
@@ -322,7 +322,7 @@ impl Minimiser {
     }
 }
 
-/// The links on which a story delivers anything.
+/// The links on which a scenario delivers anything.
 fn used_links(scenario: &Scenario) -> [u64; HOSTS_MAX] {
     let mut links = scenario.knobs.links;
     for step in &scenario.steps {
@@ -333,7 +333,7 @@ fn used_links(scenario: &Scenario) -> [u64; HOSTS_MAX] {
     links
 }
 
-/// The story with these options, without the lines that they make superfluous.
+/// The scenario with these options, without the lines that they make superfluous.
 fn automatic(scenario: &Scenario, knobs: Knobs) -> Scenario {
     let mut candidate = scenario.clone();
     candidate.steps.retain(|step| match &step.decision {
@@ -345,7 +345,7 @@ fn automatic(scenario: &Scenario, knobs: Knobs) -> Scenario {
     candidate
 }
 
-/// The group is there from the beginning, and nobody needs to be let in.
+/// Starts with a complete cluster, so that no member needs to be added.
 fn gathered(scenario: &mut Scenario) {
     scenario.knobs.members = (1 << scenario.knobs.hosts) - 1;
     let is_growth = |d: &Decision| matches!(d, Decision::Reconfigure(..));

@@ -1,16 +1,16 @@
 //! Traces as text: the options of a simulated cluster and its decisions, one per line.
 //!
-//! A seed that fails is a report, but no story: thousands of events, and one draw of chance less
-//! changes all that follow. A scenario lists the *decisions* instead: which frame arrives, who
-//! wakes, what a crash leaves. Each stands under a name that says what it is and not which number
-//! it has, so one can take a line out and the others still mean the same; a line that means
-//! nothing any more is passed over. It runs on the same hosts, drivers, disks and oracles as the
-//! world of a seed.
+//! A failing seed is hard to study: it has thousands of events, and removing one random draw
+//! changes everything after it. A scenario lists the *decisions* instead: which frame arrives,
+//! which host wakes, what a crash leaves on disk. Decisions are described by content rather than by
+//! sequence number, so removing a line does not change the meaning of the others. A line that no
+//! longer applies is skipped. Scenarios use the same hosts, drivers, disks and oracles as seeded
+//! runs.
 //!
-//! - [`record`](record()) makes the scenario of a seed that fails.
-//! - [`shrink()`] makes it short: fewer hosts, faults, proposals, arrivals, and the same oracle.
-//! - [`Scenario::with_restart`] lets a host crash and come back at any point of it.
-//! - [`Scenario::parse`] and `Display` are its text, [`Scenario::play`] runs it.
+//! - [`record`](record()) turns a failing seed into a scenario.
+//! - [`shrink()`] removes hosts, faults, proposals and deliveries while the same oracle fires.
+//! - [`Scenario::with_restart`] inserts a crash and restart at any point.
+//! - [`Scenario::parse`] and `Display` convert from and to text, and [`Scenario::play`] runs it.
 //!
 //! ```
 //! use simulator::scenario::Scenario;
@@ -37,10 +37,10 @@
 //! `mutant`; `members n1 n2` says who is in the group before the first line, with n1 as leader; `auto network disk` lets every frame
 //! arrive and every write end at once, `auto network 1->2` and `auto disk n1` only some.
 //!
-//! Then decisions. A time in milliseconds before one means "not before"; without it, it happens
-//! at once, except `wake n1`, which first lets the time pass until n1 wants to wake. With `calm` the
-//! storm is over: behind it the world goes on by itself. Where lines follow it, they tell that part too,
-//! and the judges look meanwhile whether the group becomes well. After `---` stands what came of it.
+//! Decisions follow. A leading time in milliseconds means "not before". Without one, a decision
+//! happens at once, except that `wake n1` first advances time to n1's deadline. `calm` ends the
+//! fault phase, and the simulation then continues on its own. Any lines after it script the
+//! recovery phase too, while the liveness oracles run. The outcome follows `---`.
 
 mod minimise;
 mod perform;
@@ -67,7 +67,7 @@ pub use restarts::Restart;
 pub use shrink::{Effort, Shrunk, shrink, shrink_scenario};
 pub use text::ParseError;
 
-/// One line of a story.
+/// One line of a scenario.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Step {
     /// It happens not before this moment.
@@ -76,7 +76,7 @@ pub struct Step {
     pub decision: Decision,
 }
 
-/// How a story ends.
+/// The expected outcome of a scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Expected {
     /// Nothing contradicts anything.
@@ -86,7 +86,7 @@ pub enum Expected {
     Violation(Oracle),
 }
 
-/// The options of a story's world.
+/// The options of a scenario's cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Knobs {
     /// From it the machines' seeds and the clocks are drawn.
@@ -109,7 +109,7 @@ pub struct Knobs {
     pub persist_timeout: clocks::Duration,
     /// How fast or slow a clock may run, in millionths.
     pub clock_rate: i64,
-    /// Leases are on, for clocks that are wrong by so many millionths.
+    /// Enables leases, with this maximum clock drift in parts per million.
     pub lease: Option<u32>,
     /// One frame reaches everybody: leaders speak to all who are level at once.
     pub is_shared: bool,
@@ -119,7 +119,7 @@ pub struct Knobs {
     pub never_quiet: u64,
     /// How many steps of priority each host is below the highest.
     pub lags: [u8; HOSTS_MAX],
-    /// What may be under way, and what is kept for who lags behind.
+    /// Flow control limits, and the entries kept for lagging members.
     pub flow: Flow,
     /// What each host has of its own, where they differ.
     pub sizes: Option<[Size; HOSTS_MAX]>,
@@ -238,7 +238,7 @@ impl Knobs {
             // Nothing strikes by itself.
             storm: millis(1 << 40),
             fault_interval: millis(1 << 40),
-            // What follows is for the calm end of a story.
+            // The remaining options apply to the recovery phase.
             calm_delay: (micros(100), millis(5)),
             write: (micros(100), micros(300)),
             payload_bytes_max: 8,

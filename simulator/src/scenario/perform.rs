@@ -1,5 +1,4 @@
-//! Telling a story: each line is carried out by the functions with which a seed's world carries
-//! out what it has drawn.
+//! Executes a scenario. Each line is carried out by the same functions as a seeded run's decisions.
 
 mod end;
 mod skipped;
@@ -18,10 +17,10 @@ use crate::world::swarm::HOSTS_MAX;
 use crate::world::trace::Verbosity;
 use crate::world::{Options, World};
 
-/// What happens by itself between two lines, at most: more is a storm that feeds itself.
+/// The limit on automatic events between two lines. Exceeding it indicates a message loop.
 const SETTLE_MAX: usize = 20_000;
 
-/// What came of a story.
+/// The result of running a scenario.
 #[derive(Clone, Debug)]
 pub struct Played {
     /// Which lines meant something; those after a violation do not.
@@ -96,7 +95,7 @@ struct Teller {
     /// Per host the latest line that concerned it.
     latest: [Option<usize>; HOSTS_MAX],
     frozen: Vec<(usize, Illness)>,
-    /// When to look again whether the group is well, if the end of the storm is told as well.
+    /// When to check for recovery next, if the recovery phase is scripted too.
     look_at: Option<Moment>,
 }
 
@@ -135,7 +134,7 @@ impl Teller {
         Ok(())
     }
 
-    /// The founder lets the members in before the story begins.
+    /// The bootstrap node adds the members before the first line runs.
     fn gather(&mut self, members: u64) -> Result<(), Violation> {
         let others = (1..self.world.hosts.len()).filter(|host| members >> host & 1 == 1);
         let voters: Vec<_> = others.map(|host| Alteration::Voter(host as u8)).collect();

@@ -20,7 +20,7 @@ struct Waiting {
     frame: Sent,
     arrivals: u32,
     is_lost: bool,
-    /// The step of the story in which it was sent.
+    /// The step of the scenario in which it was sent.
     origin: usize,
 }
 
@@ -30,7 +30,7 @@ struct Rule {
     loses: bool,
 }
 
-/// All frames that were sent in a story.
+/// All frames that were sent in a scenario.
 #[derive(Clone, Debug, Default)]
 pub struct Pool {
     frames: Vec<Waiting>,
@@ -43,7 +43,7 @@ pub struct Pool {
     pub(super) disks: u64,
     /// Which of them do not for now.
     pub(super) stalled: u64,
-    /// The step of the story that is under way.
+    /// The scenario step being executed.
     pub(super) step: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Writing a story down.
+//! Formats a scenario as text.
 
 use core::fmt;
 

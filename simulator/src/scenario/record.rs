@@ -1,4 +1,4 @@
-//! From a seed to the list of what its world decided.
+//! Records the decisions of a seeded run as a scenario.
 
 use crate::oracle::{Oracle, Violation};
 use crate::scenario::{Expected, Knobs, Scenario, Step};
@@ -10,7 +10,7 @@ use crate::world::{Options, Progress, World};
 /// A history that was written down.
 #[derive(Clone, Debug)]
 pub struct Recorded {
-    /// As a story.
+    /// As a scenario.
     pub scenario: Scenario,
     /// What went wrong.
     pub violation: Option<Violation>,
@@ -20,8 +20,8 @@ pub struct Recorded {
 
 /// Writes down the decisions of a seed.
 ///
-/// In a history in which the group does not recover the line `calm` says when the storm was over.
-/// From there on the judges look whether the group is well.
+/// If the cluster fails to recover, a `calm` line marks the end of the fault phase, where the
+/// liveness checks begin.
 ///
 /// # Errors
 ///

@@ -1,14 +1,13 @@
-//! A story with a restart in it, at any point.
+//! Inserts a crash and restart at any point of a scenario.
 //!
-//! A line of a story can stand for a dozen arrivals and writes that follow by themselves, so a
-//! crash between two lines meets few of the moments at which a crash is dangerous. Here a story is
-//! first written out: nothing happens by itself any more, each arrival, each write and each wake
-//! is a line with its time, and the history is the same. Then a crash can stand anywhere, also
-//! between a write and its report. What comes after it is either the end of the storm, or the
-//! rest of the story as far as it still means something.
+//! One line can trigger a dozen automatic deliveries and writes, so crashing only between lines
+//! would miss most of the dangerous moments. The scenario is therefore expanded first into an
+//! equivalent one in which every delivery, write and wake-up is a timed line. A crash can then go
+//! anywhere, even between a write and its completion. After it, either the recovery phase begins,
+//! or the remaining lines run as far as they still apply.
 //!
-//! Bounds: a story of n lines, written out, over h hosts has n * h places, with two ends and up to
-//! three remains of a write each.
+//! An expanded scenario of n lines and h hosts has n * h crash points, each with two endings and up
+//! to three outcomes of a write.
 
 use crate::oracle::Bench;
 use crate::scenario::{Scenario, Step};
@@ -18,7 +17,7 @@ use crate::world::happening::What;
 use crate::world::swarm::HOSTS_MAX;
 use crate::world::trace::Verbosity;
 
-/// Where a host crashes in a story, what that leaves, and how the story goes on.
+/// Where a host crashes in a scenario, what survives on its disk, and what follows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Restart {
     /// Before which line; at most as many as there are.
@@ -27,7 +26,7 @@ pub struct Restart {
     pub host: usize,
     /// What is left of a write that was not reported.
     pub left: Left,
-    /// The rest of the story follows; otherwise the storm is over.
+    /// Whether the rest of the scenario follows. Otherwise the recovery phase begins.
     pub goes_on: bool,
 }
 
@@ -50,7 +49,7 @@ impl Scenario {
                     _ => None,
                 });
         let mut steps: Vec<_> = decided.collect();
-        // Behind the end of the storm the world goes on by itself.
+        // After the fault phase the simulation continues on its own.
         let calm = steps
             .iter()
             .position(|step| step.decision == Decision::Calm);
@@ -61,7 +60,7 @@ impl Scenario {
         written
     }
 
-    /// The story with a restart in it.
+    /// The scenario with a restart in it.
     #[must_use]
     pub fn with_restart(&self, restart: &Restart) -> Self {
         let step = |decision| Step { at: None, decision };

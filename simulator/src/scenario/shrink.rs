@@ -1,12 +1,11 @@
-//! Making a failing story short, while the same oracle fires.
+//! Shrinks a failing scenario while the same oracle still fires.
 //!
-//! A short story must be found, not guessed: each candidate is played, and it counts only if the
-//! oracle that fired first fires again. What is tried, in this order and again until nothing
-//! helps: the causal past of the failure alone; whole hosts; whole kinds of decisions; pieces,
-//! halves first and single lines last (`[Zeller02]`); simpler options, sizes, crashes and times;
-//! disks and links that do by themselves what lines said; names that leave more open; pairs of
-//! lines. The effort is bounded by the lines played, not by a clock, so the same seed gives the
-//! same story everywhere.
+//! Each candidate is run, and accepted only if the original oracle fires again. These reductions
+//! are tried in order until none helps: keeping only the failure's causal past; removing hosts;
+//! removing kinds of decision; removing chunks, from halves down to single lines (`[Zeller02]`);
+//! simplifying options, sizes, crashes and times; replacing lines with automatic disks and links;
+//! loosening patterns; removing pairs of lines. The budget counts executed lines rather than time,
+//! so a seed shrinks to the same scenario on every machine.
 
 use std::time::Instant;
 
@@ -29,10 +28,10 @@ impl Default for Effort {
     }
 }
 
-/// A story that was made short.
+/// A shrunk scenario.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The story.
+    /// The scenario.
     pub scenario: Scenario,
     /// Its decisions.
     pub events: usize,
@@ -46,7 +45,7 @@ pub struct Shrunk {
     pub milliseconds: u64,
 }
 
-/// The short story of a seed that fails; nothing if it does not fail.
+/// Shrinks the run of a seed. Returns `None` if it does not fail.
 pub fn shrink(seed: u64, options: Options) -> Option<Shrunk> {
     let began = Instant::now();
     let recorded = record(seed, options).ok()?;
@@ -56,7 +55,7 @@ pub fn shrink(seed: u64, options: Options) -> Option<Shrunk> {
     Some(shrunk)
 }
 
-/// Makes a story short in which `oracle` fires; nothing if it does not.
+/// Shrinks a scenario in which `oracle` fires. Returns `None` if it does not.
 pub fn shrink_scenario(
     scenario: Scenario,
     oracle: Oracle,
@@ -84,8 +83,8 @@ pub fn shrink_scenario(
     })
 }
 
-/// The same story with nothing told behind `calm`: every group looks ill there as soon as a line is
-/// missing. Either the storm ends where it did, or only behind all that was told.
+/// Variants with no lines after `calm`, where removing any line would look like a liveness failure.
+/// The fault phase ends either where it did, or after the last line.
 fn endings(scenario: Scenario) -> Vec<Scenario> {
     let mut steps = scenario.steps.iter();
     let place = steps.position(|step| step.decision == Decision::Calm);

@@ -1,4 +1,4 @@
-//! Making single lines and options of a story simpler, see [`shrink`](crate::scenario::shrink()).
+//! Simplifies single lines and options; see [`shrink`](crate::scenario::shrink()).
 
 use crate::scenario::minimise::Minimiser;
 use crate::scenario::{Knobs, Scenario};
@@ -172,7 +172,7 @@ fn open_line(scenario: &mut Scenario, place: usize, has_term: bool, is_newest: b
     true
 }
 
-/// The story with names that leave everything open.
+/// The scenario with all its patterns as loose as possible.
 pub(super) fn open(scenario: &Scenario) -> Scenario {
     let mut open = scenario.clone();
     for place in 0..open.events() {

@@ -11,7 +11,7 @@ use crate::world::sabotage::Sabotage;
 use crate::world::swarm::HOSTS_MAX;
 use words::{Words, moment};
 
-/// A line that is no line of a story.
+/// A line that is not valid in a scenario.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ParseError {
     /// Which one, from 1.
@@ -29,7 +29,7 @@ impl fmt::Display for ParseError {
 impl std::error::Error for ParseError {}
 
 impl Scenario {
-    /// Parses a scenario. Line endings, a byte order mark and capital letters make no difference.
+    /// Parses a scenario. Line endings, a byte order mark and case are ignored.
     ///
     /// # Errors
     ///

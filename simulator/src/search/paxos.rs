@@ -1,10 +1,12 @@
 //! Bounded model checking of the shipping code of `paxos-core`.
 //!
-//! Three members, each with a driver, a disk and an application. What was sent may arrive at any time, in any order, any number
-//! of times, or never. Timers end whenever they are set. Drivers are swift, slow or lazy, members crash between any two steps,
-//! and a write that is under way then was done or not.
+//! There are three members, each with a driver, a disk and an application. A message may arrive at
+//! any time, in any order, any number of times, or never. A timer may fire whenever it is set.
+//! Drivers are swift, slow or lazy. A member may crash between any two steps, and its write in
+//! flight then either survives or is lost.
 //!
-//! What is chosen follows from what the disks hold and have held, not from what members say: see `votes`.
+//! Which value is chosen is derived from the disks' history, not from what members report; see
+//! `votes`.
 
 mod judge;
 mod log;

@@ -1,26 +1,24 @@
 //! Bounded model checking of the shipping code of `raft-core`: every order of events within a
 //! profile's bounds.
 //!
-//! # The problem
+//! A model of a protocol can be correct while the code is wrong. But exploring the code itself is
+//! slow if each step clones nodes, encodes frames and hashes kilobytes.
 //!
-//! A model of a protocol can be right where the code is wrong. Exploring the code itself is slow
-//! when each step clones machines, encodes frames and hashes kilobytes.
+//! # State representation
 //!
-//! # The idea
+//! A node's step depends only on its state and its input. Node states (Raft state, clock, disk,
+//! write in flight) are therefore interned by their canonical form
+//! ([`raft_core::Raft::canonical`]), frames are interned too, and each step is computed once and
+//! memoised. A cluster state is a handful of ids. Each id has a cached fingerprint for every
+//! permutation of the nodes, and a state's fingerprint is a sum of those, so symmetric states count
+//! once.
 //!
-//! A step of one node depends on this node and on its input alone. So the states of single nodes
-//! (machine, clock, disk, write under way) are numbered by their canonical form
-//! ([`raft_core::Raft::canonical`]), frames are numbered too, and a step of a node is computed once
-//! and then looked up. A state of the group is a handful of numbers. For each number its
-//! fingerprint under each renaming of the nodes is kept, and the fingerprint of a state is a sum
-//! over them, so that symmetric states count once.
+//! # Transitions
 //!
-//! # What happens
-//!
-//! Frames are a set: one that is lost is never delivered, or makes room when there are too many.
-//! Each node's clock moves alone: to its next heartbeat, past the time in which it sticks to a
-//! leader, or past every deadline. A node crashes with any part of its unsynced write kept, and
-//! comes back through `Recovered` and `restore`. Bounds are those of the profile.
+//! The frames in flight form a set. A lost frame is one that is never delivered, or is evicted when
+//! the set is full. Each clock advances independently: to the next heartbeat, past the leader
+//! stickiness period, or past every deadline. A crash keeps any part of the unsynced write, and the
+//! node restarts through `Recovered` and `restore`. The profile sets the bounds.
 
 mod audit;
 mod changing;

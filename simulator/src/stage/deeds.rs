@@ -1,4 +1,4 @@
-//! What else one can do to a group on a stage.
+//! Further operations on a scripted cluster.
 
 use clocks::Duration;
 use raft_core::Change;
@@ -28,7 +28,7 @@ impl Stage {
         self.world.hosts[host].paused_until = self.now().plus(time);
     }
 
-    /// A host's clock is set forward, or back, by so many microseconds.
+    /// A host's clock is set forward, or back, by this many microseconds.
     pub fn step_clock(&mut self, host: usize, micros: i64) {
         self.world.step_clock(host, micros);
     }
@@ -70,7 +70,7 @@ impl Stage {
         Ok(self.machine(host).is_some_and(|raft| raft.base() != before))
     }
 
-    /// A leader is told to hand its office to another host. Says whether it begins to.
+    /// Asks a leader to transfer leadership to another host. Returns whether the transfer started.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! What happened on a stage as a story of [`scenario`](crate::scenario): to be replayed, drawn and shortened.
+//! Exports a scripted run as a [`scenario`](crate::scenario), to replay, draw or shrink it.
 
 use crate::oracle::Violation;
 use crate::scenario::{Expected, Knobs, Scenario, Step};
@@ -7,8 +7,8 @@ use crate::world::happening::What;
 use crate::world::trace::Verbosity;
 
 impl Stage {
-    /// As [`settled`](Stage::settled), and all that is decided from the beginning on is kept for [`story`](Stage::story). Frames have
-    /// at most so many bytes. Such a stage cannot be [watched](Stage::watch).
+    /// Like [`settled`](Stage::settled), but records every decision for [`story`](Stage::story),
+    /// and limits frames to `frame_bytes`. Such a stage cannot be [watched](Stage::watch).
     ///
     /// # Errors
     ///
@@ -18,11 +18,12 @@ impl Stage {
         Stage::begin(swarm, seed, Verbosity::Decisions)?.settle()
     }
 
-    /// The story of a [recorded](Stage::recorded) stage with this seed, which ended like this.
+    /// The scenario of a [recorded](Stage::recorded) stage, given its seed and its outcome.
     ///
-    /// Every arrival and every write has a line of its own, so cuts and hosts that stood still need none: what they kept from
-    /// happening is not there. A story does not know two things: snapshots that were [asked for](Stage::compact), and promises that
-    /// were [broken](Stage::sabotage) at some moment and not from the beginning.
+    /// Every delivery and write has its own line, so partitions and pauses need none: the events
+    /// that they prevented are simply absent. A scenario cannot express
+    /// [requested snapshots](Stage::compact), or [harness faults](Stage::sabotage) that were
+    /// enabled during the run.
     pub fn story(&self, seed: u64, ended: Option<&Violation>) -> Scenario {
         let decided = self.world.trace().happenings().iter();
         let steps = decided.filter_map(|happening| match &happening.what {

@@ -1,4 +1,4 @@
-//! What can be seen of a stage besides its machines: frames on their way, alarms, disks, verdicts.
+//! Observation of a scripted cluster: frames in flight, deadlines, disks and oracle results.
 
 use raft_core::{Body, EntryId, Message, wire};
 
@@ -36,7 +36,7 @@ impl Flight {
 pub(super) struct Watch {
     is_on: bool,
     flights: Vec<Flight>,
-    /// The frames under way when somebody looked last, and when they arrive.
+    /// The frames in flight at the last observation, with their arrival times.
     known: Vec<(FrameId, Moment)>,
     /// A copy of the queue: only from it one can take what lies ahead.
     ahead: Queue,
@@ -94,7 +94,7 @@ impl Stage {
                 ..*other
             };
             let Some(place) = sent.iter().position(|other| number(other) == name) else {
-                // It was under way, and waits for a host that stands still.
+                // It was already in flight, and is waiting for a paused host.
                 continue;
             };
             sent.remove(place);
@@ -114,7 +114,7 @@ impl Stage {
         }));
     }
 
-    /// When a host's machine wants to be woken: its heartbeat, or the end of its patience.
+    /// When a host next needs to wake, for a heartbeat or an election timeout.
     pub fn deadline(&self, host: usize) -> Option<Moment> {
         let host = &self.world.hosts[host];
         let deadline = host.raft.as_ref()?.poll_timeout()?;

@@ -11,7 +11,7 @@ use crate::topology::graph::{Graph, NODES_MAX};
 use crate::topology::sabotage::Fault;
 use crate::world::chain::hash_bytes;
 
-/// The longest election timeout: what patience is measured in.
+/// The maximum election timeout, which is the unit of all time bounds here.
 pub const ELECTION_TIMEOUT: Duration = Duration::from_millis(200);
 const ELECTION_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 const HEARTBEAT: Duration = Duration::from_millis(50);
@@ -108,8 +108,8 @@ impl Group {
         group
     }
 
-    /// The same group with `leader` in office, settled; `None`: with nobody in office, everybody
-    /// having been alone for a while.
+    /// The same cluster in a stable state under `leader`. With `None` there is no leader, and all
+    /// nodes have been isolated for a while.
     pub fn led_by(&self, leader: Option<usize>) -> Self {
         let mut group = self.clone();
         let count = group.nodes.len();
@@ -145,7 +145,7 @@ impl Group {
         })
     }
 
-    /// From now on the links are these; what is under way on others is lost.
+    /// Switches to this link graph. Frames in flight on removed links are lost.
     pub fn set_graph(&mut self, graph: Graph) {
         self.graph = graph;
         self.frames
@@ -193,7 +193,7 @@ impl Group {
         self.committed.last().map_or(0, |(index, _)| *index)
     }
 
-    /// Gives a command to everybody who leads and has nothing under way.
+    /// Proposes a command at every leader that has none pending.
     pub fn propose(&mut self) {
         for node in 0..self.nodes.len() {
             let machine = &mut self.nodes[node];

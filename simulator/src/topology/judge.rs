@@ -14,7 +14,7 @@ const LOOKS: u64 = 4;
 /// How a group does once it had its ten election timeouts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Outcome {
-    /// One leader stays in office, and commands are committed in every election timeout.
+    /// One node stays leader, and commands commit in every election timeout.
     Stable,
     /// Commands are committed, with pauses or under changing leaders.
     Flapping,
@@ -40,12 +40,12 @@ pub struct Run {
 /// The settled groups that every run starts from.
 #[derive(Clone, Debug)]
 pub struct Starts {
-    /// Under each node as leader, and at last with nobody in office.
+    /// One cluster with each node as leader, followed by one without a leader.
     groups: Vec<Group>,
 }
 
 impl Starts {
-    /// The starts of groups of so many nodes.
+    /// The initial states for clusters of `nodes` nodes.
     pub fn new(nodes: usize, seed: u64, fault: Fault) -> Self {
         let settled = Group::settled(nodes, seed);
         let leaders = (0..nodes).map(Some).chain([None]);
@@ -238,7 +238,7 @@ pub fn run(mut group: Group, graph: Graph) -> Run {
     }
 }
 
-/// Whoever cannot hear a majority has left office.
+/// Every leader that cannot hear a majority has stepped down.
 fn only_centres_lead(group: &Group, graph: Graph) -> Result<(), String> {
     match group.leaders().find(|leader| !graph.is_centre(*leader)) {
         Some(leader) => Err(format!(
@@ -249,7 +249,7 @@ fn only_centres_lead(group: &Group, graph: Graph) -> Result<(), String> {
     }
 }
 
-/// Whoever hears and reaches the leader has what it committed long ago.
+/// Every node with a two-way link to the leader has the entries that were committed long ago.
 fn partners_follow(group: &Group, graph: Graph, leader: usize, known: u64) -> Result<(), String> {
     let partners = graph.partners(leader);
     let behind =

@@ -1,22 +1,21 @@
 //! Raft under partial and asymmetric partitions: every permanent link failure of a small cluster.
 //!
-//! Partitions of a few shapes are drawn by the large worlds. Real ones are often partial: a switch
-//! that forwards in one direction, a node that hears everybody and reaches nobody `[Howard20]`. On
-//! five nodes there are 1,048,576 directed link graphs, 9,608 up to the names of the nodes: few
-//! enough to try all of them, from every first leader, from none, and after a while on another
-//! graph. [`graph`] counts them,
-//! [`group`] runs machines on one, [`judge`] says what it must show:
+//! The random simulation draws only a few shapes of partition. Real ones are often partial: a
+//! switch that forwards in one direction, or a node that can receive but not send `[Howard20]`.
+//! Five nodes have 1,048,576 directed link graphs, or 9,608 up to isomorphism. That is few enough
+//! to try them all: with each initial leader, with none, and after some time on another graph.
+//! [`graph`] enumerates them, [`group`] runs a cluster on one, and [`judge`] checks that:
 //!
-//! - where some majority is connected among itself in both directions, a command is committed
-//!   within ten election timeouts; then one leader stays, whatever the others send;
-//! - where no node hears and reaches a majority, nothing is committed and the term stands still;
-//! - whoever leads and cannot hear a majority leaves office;
-//! - in between nothing is promised, but a group is dead only if each node that hears and reaches
-//!   a majority lacks an entry that it would need to win;
-//! - whoever hears and reaches a stable leader gets what it commits.
+//! - if some majority is fully connected in both directions, a command commits within ten election
+//!   timeouts, and one leader then stays, whatever the others send;
+//! - if no node has two-way links to a majority, nothing commits and the term does not grow;
+//! - a leader that cannot hear a majority steps down;
+//! - between these cases progress is not guaranteed, but a cluster is stuck only if every node with
+//!   two-way links to a majority lacks an entry that it needs to win;
+//! - a node with a two-way link to a stable leader receives what it commits.
 //!
-//! What happened on how many graphs is written down by [`report`]. Bounds: fixed delays, instant disks, links that never heal, one seed of timeouts for
-//! each run.
+//! [`report`] counts the graphs by outcome. Delays are fixed, disks are instant, links never heal,
+//! and each run has one seed for its timeouts.
 
 pub mod graph;
 pub mod group;

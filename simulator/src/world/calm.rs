@@ -1,5 +1,5 @@
-//! The end of a history: the storm is over, and the group must become well; then, in some
-//! histories, it falls apart altogether, and must do nothing.
+//! The recovery phase: faults stop, and the cluster must recover. Some runs then isolate every
+//! host, after which nothing may commit.
 
 use raft_core::{LogIndex, Standing, Term};
 
@@ -11,7 +11,7 @@ use crate::world::queue::Due;
 use crate::world::stats::Count;
 
 impl World {
-    /// The storm is over: links work, hosts come back.
+    /// Ends the fault phase: links heal and hosts restart.
     pub(crate) fn calm(&mut self) {
         self.stats.add(Count::Event);
         self.trace.decide(self.now, 0, || Decision::Calm);
@@ -128,9 +128,10 @@ impl World {
     /// Whether the hosts that are not frozen can be asked to become well: every configuration in
     /// force has its majorities among them, and one of them can win an election.
     ///
-    /// The second does not follow from the first. A learner that got entries of the latest leader
-    /// refuses its vote to whoever lacks them, and does not stand itself; and somebody may need its
-    /// vote, whose log makes it a voter. Where the latest leader does not come back that is the end.
+    /// The second condition does not follow from the first. A learner with entries from the latest
+    /// leader rejects candidates that lack them, but does not campaign itself. A candidate whose
+    /// log makes that learner a voter may need its vote. The cluster is then stuck unless the
+    /// latest leader returns.
     pub(crate) fn live_quorums(&self) -> bool {
         let mut rafts = self.hosts.iter().filter_map(|host| host.raft.as_ref());
         let is_well = |host: &Host| !host.is_frozen;

@@ -1,13 +1,13 @@
 //! Simulated clients: their requests, their results and their indeterminate operations.
 //!
-//! A command is proposed to a node that believes to lead, once. Its client is answered when that
-//! node applies the entry that the proposal became; if another entry is committed in its place,
-//! the client learns that nothing came of it; if the node crashes or forgets, the outcome is
-//! unknown for ever: the command may appear in the log later, once, or never.
+//! A command is proposed once, at a node that believes it is leader. The client gets its result
+//! when that node applies the entry. If another entry commits at that index, the client learns that
+//! the command failed. If the node crashes or loses track of it, the outcome is indeterminate: the
+//! command may appear in the log later, at most once.
 //!
-//! A read may also be answered from a state that some node has applied ([`Answered::at`] is then
-//! the last entry of that state, and no command stands there): reads by lease or by a round of
-//! heartbeats are to be told apart from others only by that.
+//! A lease read or `ReadIndex` read is served from a node's applied state, without a log entry. The
+//! only difference in its record is that [`Answered::at`] is the last entry of that state, rather
+//! than the position of the command.
 
 use std::collections::VecDeque;
 
@@ -139,7 +139,7 @@ impl Clients {
         reading.remove(place).map(|reading| reading.number)
     }
 
-    /// The read that has been under way at a host for longest.
+    /// The oldest pending read at a host.
     pub fn oldest_read(&self, host: usize) -> Option<&Reading> {
         self.reading[host].front()
     }

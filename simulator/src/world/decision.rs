@@ -1,8 +1,8 @@
 //! The decisions that make up a run. Each has a name that stays valid when other decisions are
 //! removed.
 //!
-//! A seed draws these choices; a scenario lists them. Either way the same functions of [`World`]
-//! carry them out, so a list of the choices that a seed drew is the same history.
+//! A seeded run draws these decisions, and a scenario lists them. The same functions of [`World`]
+//! execute both, so replaying a seed's decisions reproduces its run.
 //!
 //! [`World`]: crate::world::World
 
@@ -10,7 +10,7 @@ use core::fmt;
 
 use raft_core::{Body, LogIndex, Message};
 
-/// What a frame carries, by the word that stands for it in a story.
+/// The message type of a frame, as a scenario names it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum FrameKind {
     /// Asks whether an election could be won.
@@ -131,7 +131,7 @@ impl fmt::Display for FrameName {
     }
 }
 
-/// A frame as a story names it: what is left open fits every frame.
+/// A pattern that selects frames in a scenario. An unset field matches every frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Pattern {
     /// What it carries.
@@ -222,9 +222,9 @@ impl fmt::Display for Pattern {
 /// What a crash leaves of what the disk was doing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Left {
-    /// So many operations are done although nobody was told.
+    /// The number of operations that completed without being acknowledged.
     pub kept: u32,
-    /// So many bytes of the next one are there.
+    /// How many bytes of the next operation were written.
     pub torn: Option<u32>,
 }
 
@@ -245,7 +245,7 @@ pub enum Alteration {
     Remove(u8),
 }
 
-/// How a host stays unwell when the storm is over.
+/// How a host remains faulty during the recovery phase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Illness {
     /// It hears nobody.
@@ -274,7 +274,7 @@ pub enum Decision {
     Wake(u8),
     /// A disk is done with its oldest operation.
     Store(u8),
-    /// A disk fails to write, and leaves so many bytes.
+    /// A write fails, leaving this many bytes on the disk.
     Fail(u8, u32),
     /// A host crashes.
     Crash(u8, Left),
@@ -282,15 +282,15 @@ pub enum Decision {
     Restart(u8),
     /// A host loses its disk and comes back as another node.
     Wipe(u8),
-    /// A host is given so many commands of so many bytes.
+    /// Proposes commands: the host, their number, and their size in bytes.
     Propose(u8, u32, u32),
-    /// A host is asked to answer so many reads.
+    /// Starts this many reads at a host.
     Read(u8, u32),
     /// A host is told to start an election.
     Campaign(u8),
     /// A host is told to wake its group.
     Rouse(u8),
-    /// A host is told to hand its office to another.
+    /// Asks a host to transfer leadership to another.
     Transfer(u8, u8),
     /// A host is told to change the membership.
     Reconfigure(u8, Vec<Alteration>),
@@ -300,13 +300,13 @@ pub enum Decision {
     Busy(u8, u64),
     /// The links of a host take frames again.
     Free(u8),
-    /// A clock is set forward or back by so many microseconds.
+    /// A clock is set forward or back by this many microseconds.
     Clock(u8, i64),
     /// A clock stands still.
     StopClock(u8),
     /// It goes on, from there or as if it had not stood still.
     StartClock(u8, bool),
-    /// A clock gains so many microseconds in a second from now on.
+    /// Sets a clock's drift, in microseconds per second.
     Rate(u8, i64),
     /// A bit of a stored record flips on the disk of a host that is down.
     Rot(u8),
@@ -316,8 +316,7 @@ pub enum Decision {
     Image(u8),
     /// A seeded fault: that host goes back to the memory that was kept.
     Rewind,
-    /// Hosts of different sets, given as bits, do not reach each other. Whoever is in none of
-    /// them reaches everybody.
+    /// Partitions the hosts into these bit sets. A host that is in no set reaches all hosts.
     Partition(Vec<u64>),
     /// Frames from one host do not reach another.
     Cut(u8, u8),
@@ -331,9 +330,9 @@ pub enum Decision {
     Stall(u8),
     /// That is over.
     Flow(u8),
-    /// So many microseconds go by, in which every host wakes when it wants to.
+    /// Advances time by this many microseconds, waking each host at its deadlines.
     Run(u64),
-    /// The storm is over, and the group must become well again by itself.
+    /// Ends the fault phase. The cluster must then recover on its own.
     Calm,
 }
 

@@ -1,9 +1,9 @@
 //! A simulated disk with a queue of operations that take time. In a crash, an unfinished operation
 //! is lost, torn, or completed without an acknowledgement.
 //!
-//! Beside the bytes that a restart reads, the disk keeps what they mean ([`Durable`]), worked out
-//! from the public accessors of each [`Write`]. The oracles judge by that and
-//! never ask a machine what it believes to be durable.
+//! Besides the bytes that a restart reads, the disk keeps their meaning ([`Durable`]), derived from
+//! the public accessors of each [`Write`]. The oracles use that, never a node's own belief about
+//! what is durable.
 
 mod crash;
 mod cut;
@@ -319,12 +319,12 @@ impl Disk {
         Some(left as u32)
     }
 
-    /// How many operations are under way.
+    /// The number of operations in flight.
     pub fn operations(&self) -> usize {
         self.operations.len()
     }
 
-    /// The oldest operation has had its time; it is done, or it failed and left so many bytes.
+    /// Completes the oldest operation. If `failed` is set, it fails and leaves that many bytes.
     pub fn finish(&mut self, failed: Option<u32>, stats: &mut Stats) -> Outcome {
         match self.operations.pop_front() {
             None => Outcome::Silent,

@@ -1,4 +1,4 @@
-//! The driver: what runs after every input of a machine. Persist, transmit, apply, compact.
+//! The simulated driver. After every input it persists, sends, applies and compacts.
 
 mod shared;
 

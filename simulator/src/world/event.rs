@@ -1,4 +1,4 @@
-//! What can happen to one host: a frame arrives, it wakes, its disk is done, it comes back.
+//! The events of one host: a frame arrives, a timer fires, a write completes, or it restarts.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -151,7 +151,7 @@ impl World {
     #[inline(never)]
     pub(super) fn heal(&mut self) {
         self.stats.add(Count::Event);
-        // What is cut after the storm stays cut.
+        // Links that are cut in the recovery phase stay cut.
         if !self.is_calm {
             self.network.heal();
         }
@@ -161,7 +161,7 @@ impl World {
         let now = self.now;
         let woken = &mut self.hosts[host];
         if woken.wake_at.is_none_or(|at| at > now) {
-            // Something earlier woke it since, or another life of it was meant.
+            // The timer is stale: the host has woken since, or it was set by another incarnation.
             return Ok(());
         }
         woken.forget_wake();
@@ -224,7 +224,8 @@ impl World {
         self.end_write(host, failed)
     }
 
-    /// The oldest operation of a disk is done, or it failed and left so many bytes.
+    /// Completes a disk's oldest operation. If `failed` is set, it fails and leaves that many
+    /// bytes.
     pub(crate) fn end_write(&mut self, host: usize, failed: Option<u32>) -> Result<(), Violation> {
         self.stats.add(Count::Event);
         let (now, number) = (self.now, host as u8);
@@ -303,7 +304,7 @@ impl World {
         }
         self.oracles.on_disk(host, &self.hosts)?;
         if !self.is_calm {
-            // Only there: whoever is down when the storm ends is started in any case.
+            // Counted only here, since every host that is down restarts when the fault phase ends.
             self.stats.add(Count::Restart);
         }
         self.came_up(host, restored.map_err(|error| error.to_string()))
@@ -337,7 +338,7 @@ impl World {
         Ok(())
     }
 
-    /// A host that lost even its name asks to be let in under a new one.
+    /// A host that lost even its identity rejoins under a new one.
     fn begin_anew(&mut self, host: usize) -> Result<(), Violation> {
         let now = self.now;
         self.oracles.on_wipe(host);

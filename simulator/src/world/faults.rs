@@ -164,7 +164,7 @@ impl World {
         Ok(())
     }
 
-    /// From so many hundredths of the shortest election timeout to so many.
+    /// A random duration from `min` to `max` hundredths of the minimum election timeout.
     fn fault_time(&mut self, min: u64, max: u64) -> Duration {
         let (min, max) = (self.swarm.part(min), self.swarm.part(max));
         self.fault_random.duration(min, max)
@@ -212,7 +212,7 @@ impl World {
         self.step_clock(host, step);
     }
 
-    /// Sets a clock forward or back by so many microseconds.
+    /// Sets a clock forward or back by this many microseconds.
     pub(crate) fn step_clock(&mut self, host: usize, step: i64) {
         let decision = || Decision::Clock(host as u8, step);
         self.trace.decide(self.now, host, decision);
@@ -243,7 +243,7 @@ impl World {
         self.set_clock_rate(host, rate);
     }
 
-    /// A clock gains so many microseconds in a second from now on.
+    /// Sets a clock's drift, in microseconds per second.
     pub(crate) fn set_clock_rate(&mut self, host: usize, rate_ppm: i64) {
         let decision = || Decision::Rate(host as u8, rate_ppm);
         self.trace.decide(self.now, host, decision);
@@ -303,8 +303,8 @@ impl World {
             return Ok(());
         }
         if self.swarm.witnesses != 0 {
-            // What is under way could make a witness know more than anyone who is left, and then
-            // nobody can win.
+            // Frames in flight could put a witness ahead of all remaining members, and then none
+            // could win an election.
             self.network.lose_all();
         }
         self.crash(number);
@@ -346,7 +346,7 @@ impl World {
         self.image = Some((number, Box::new(self.hosts[number].clone())));
     }
 
-    /// Makes a host go back to the memory that was kept, if it is still the same life of it.
+    /// Rolls a host back to its saved memory image, if it is still the same incarnation.
     pub(crate) fn take_image_back(&mut self) -> Result<(), Violation> {
         let Some((number, image)) = self.image.take() else {
             return Ok(());

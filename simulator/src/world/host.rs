@@ -32,7 +32,7 @@ pub struct Host {
     pub disk: Disk,
     /// Its clock.
     pub clock: HostClock,
-    /// The latest time that its machine was told in this life.
+    /// The latest time passed to the node in this incarnation.
     pub told: Instant,
     /// How long its machine waits for what.
     pub waits: Waits,
@@ -254,7 +254,7 @@ impl Host {
         }
     }
 
-    /// From its next start on its memory is damaged after so many borrows: a seeded fault.
+    /// Injects a fault: from the next start, the log's memory is corrupted after `borrows` borrows.
     pub fn rot(&mut self, borrows: u32) {
         self.rots_after = Some(borrows);
     }
@@ -267,7 +267,7 @@ impl Host {
         Ok(())
     }
 
-    /// Comes into being as a machine that waits to be let in.
+    /// Starts as a new node that waits to be added to `group`.
     pub fn join(&mut self, group: GroupId, now: Moment) -> Result<(), RestoreError> {
         let (seed, now) = (self.random.next_u64(), self.clock.show(now));
         let raft = Machine::join(self.config.clone(), group, self.memory(), seed, now)?;
@@ -369,7 +369,7 @@ impl Host {
         size_of::<Self>() + self.disk.bytes() + self.archive.bytes()
     }
 
-    /// Whether something of a life is left on the disk to come back with.
+    /// Whether the disk holds an incarnation to restart from.
     pub fn has_past(&self) -> bool {
         !self.disk.is_empty()
     }

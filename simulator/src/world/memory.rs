@@ -1,6 +1,6 @@
 //! The memory of a log window, which only an injected fault can corrupt.
 //!
-//! It stands in the machine itself, so that a machine is one plain value.
+//! It is stored inline, so that a node is one plain value.
 
 /// The longest window of any host.
 pub const WINDOW_BYTES_MAX: usize = 4096;
@@ -24,7 +24,7 @@ impl Memory {
         }
     }
 
-    /// Memory in which many bits flip after so many borrows.
+    /// Memory in which many bits flip after this many borrows.
     pub const fn rotting(len: usize, borrows: u32) -> Self {
         let mut memory = Memory::new(len);
         memory.rots_after = Some(borrows);

@@ -1,7 +1,7 @@
 //! The simulated network: delay, loss, duplication, reordering and partitions.
 //!
-//! Frames stand in a slab and are named by [`FrameId`], so that a scheduled arrival is a small
-//! plain value and buffers are used again.
+//! Frames live in a slab, indexed by [`FrameId`], so that a scheduled arrival is a small plain
+//! value and buffers are reused.
 
 use clocks::Duration;
 
@@ -386,7 +386,7 @@ impl Network {
         })
     }
 
-    /// A frame that is under way and whole.
+    /// Returns a frame if it is in flight and intact.
     pub(crate) fn get(&self, id: FrameId) -> Option<&Frame> {
         let frame = self.slab.get(id.0 as usize)?;
         (frame.generation == self.generation && frame.sum.is_none()).then_some(frame)

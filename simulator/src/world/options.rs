@@ -1,4 +1,4 @@
-//! How a history is run, beside its seed.
+//! The options of a run, other than its seed.
 
 use crate::oracle::Bench;
 use crate::world::sabotage::Sabotage;

@@ -1,9 +1,8 @@
 //! The event queue, ordered by time and, at equal times, by the order of scheduling.
 //!
-//! A sorted list of entries of 16 bytes: one number by which they are ordered, the time and behind
-//! it a running number, and what is due, packed. A world has 30 things ahead of it and hardly ever
-//! more than 300, so to shift half of them costs less than the levels of a heap, whose branches
-//! nothing can foresee.
+//! It is a sorted list of 16-byte entries: a key made of the time and a sequence number, and the
+//! packed event. There are typically 30 pending events and rarely more than 300, so shifting half
+//! of them is cheaper than a heap's unpredictable branches.
 
 use crate::world::clock::Moment;
 use crate::world::network::FrameId;
@@ -39,7 +38,7 @@ pub enum Due {
     Look,
 }
 
-/// Starts of a host in one history; beyond, the numbers begin anew.
+/// The number of starts of one host in a run after which the counter wraps.
 const STARTS: u32 = 1 << 20;
 const KINDS: u32 = 28;
 

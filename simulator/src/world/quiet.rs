@@ -20,7 +20,7 @@ pub struct Quiet {
     pub after: Option<Duration>,
     /// The hosts that never are, one bit each.
     pub never: u64,
-    /// Whether every host is told to wake when the storm is over; a story says so itself.
+    /// Whether all hosts are woken when the fault phase ends. A scenario does that explicitly.
     pub is_roused: bool,
 }
 
@@ -89,7 +89,8 @@ impl World {
         Ok(())
     }
 
-    /// The storm is over: whoever uses the group looks whether it is there, at every host.
+    /// Wakes every host at the end of the fault phase, as an application that needs the cluster
+    /// would.
     pub(crate) fn rouse_all(&mut self) -> Result<(), Violation> {
         if self.swarm.quiet.is_roused {
             for number in 0..self.hosts.len() {

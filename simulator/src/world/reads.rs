@@ -1,4 +1,4 @@
-//! Reads without a log entry, on hosts of every kind, and leaders that are told to hand over.
+//! Reads that bypass the log, on hosts of any role, and leadership transfers.
 
 use raft_core::{LogIndex, ReadOutcome};
 
@@ -14,7 +14,7 @@ use crate::world::sabotage::Sabotage;
 use crate::world::stats::Count;
 
 impl World {
-    /// Somebody reads somewhere: at whoever leads, follows or learns.
+    /// Starts a read at a leader, follower or learner.
     pub(crate) fn read_somewhere(&mut self) -> Result<(), Violation> {
         let number = if self.swarm.reads_at_leaders {
             self.some_leader()
@@ -51,7 +51,7 @@ impl World {
         all.find(follows).unwrap_or(first)
     }
 
-    /// Asks a host to answer so many reads.
+    /// Starts `count` reads at a host.
     pub(crate) fn read_at(&mut self, number: usize, count: u64) -> Result<(), Violation> {
         let (now, host) = (self.now, &mut self.hosts[number]);
         let local = host.tell(now);
@@ -180,7 +180,7 @@ impl World {
         }
     }
 
-    /// Tells a host to hand its office to another.
+    /// Asks a host to transfer leadership to another.
     pub(crate) fn transfer_at(&mut self, number: usize, to: usize) -> Result<(), Violation> {
         let host = &mut self.hosts[number];
         let local = host.tell(self.now);

@@ -1,7 +1,7 @@
 //! Buffer reuse: a simulation stops allocating after a while, and is copied into existing buffers.
 //!
-//! For the same reason worlds are plain data, and the beginning of a history is forgotten once no
-//! log reaches back to it.
+//! For the same reason a simulated cluster is plain data, and old history is discarded once no log
+//! reaches back to it.
 
 use core::ops::{Deref, DerefMut};
 
@@ -40,7 +40,7 @@ impl<T> Default for Shelf<T> {
 }
 
 impl<T> Shelf<T> {
-    /// Sees to it that so many can stand here without asking for memory.
+    /// Preallocates `places` items.
     pub fn reserve_with(&mut self, places: usize, make: impl Fn() -> T) {
         if self.places.len() < places {
             self.places.resize_with(places, make);

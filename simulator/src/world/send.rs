@@ -1,4 +1,5 @@
-//! Sending: what a machine wants to say goes through an encoder, past the oracles, into the network.
+//! The send path: encodes a node's messages, shows them to the oracles and passes them to the
+//! network.
 
 mod greet;
 mod lend;

@@ -20,7 +20,7 @@ macro_rules! counts {
 counts! {
     /// A step of the world.
     Event = "events";
-    /// A node came into office.
+    /// A node became leader.
     Election = "leaders elected";
     /// A leader gave way although it had seen no higher term.
     GaveWay = "leaders that gave way by themselves";
@@ -44,7 +44,7 @@ counts! {
     ReadElsewhere = "reads answered by others than the leader";
     /// A read ended without an answer.
     ReadFailed = "reads that failed";
-    /// A leader began to hand over its office.
+    /// A leader started a leadership transfer.
     Transfer = "transfers begun";
     /// A leader went quiet with its group.
     Quiet = "groups gone quiet";
@@ -72,7 +72,7 @@ counts! {
     Joint = "joint configurations entered";
     /// A configuration was taken back with its entry.
     ConfigurationUndone = "configurations taken back";
-    /// A leader left office because it is no voter any more.
+    /// A leader stepped down because it is no longer a voter.
     LeaderRemoved = "leaders removed";
     /// A host lost its disk and joined anew.
     Wipe = "hosts that rejoined after a wipe";

@@ -1,8 +1,8 @@
 //! Swarm testing: the options of a simulated cluster, drawn for each seed.
 //!
-//! A world in which every fault is possible at every moment sees mostly chaos: rare chains need
-//! quiet stretches in which only few things go wrong. So each seed draws which classes of fault it
-//! has at all, and how hard each strikes (swarm testing, `[Groce12]`).
+//! Enabling every fault at all times produces mostly chaos, while rare bugs need long stretches in
+//! which few things go wrong. Each seed therefore draws which classes of fault are enabled, and
+//! their intensity (swarm testing, `[Groce12]`).
 
 mod flow;
 mod lease_trial;
@@ -43,7 +43,7 @@ pub struct Swarm {
     pub election_timeout: (Duration, Duration),
     /// Machines, members or not.
     pub hosts: usize,
-    /// How many of them the founder lets in at the beginning, itself counted.
+    /// How many hosts are initial members, including the bootstrap node.
     pub founders: usize,
     /// How long the faults last.
     pub storm: Duration,
@@ -65,8 +65,8 @@ pub struct Swarm {
     pub busy: u64,
     /// How long it then is, at most.
     pub busy_time: Duration,
-    /// The delay of a frame once the storm is over: no gentle one, because timers that are set
-    /// wrongly show only under pressure.
+    /// The range of frame delays in the recovery phase. It is demanding, because wrong timers show
+    /// only under pressure.
     pub calm_delay: (Duration, Duration),
     /// The mean time between two faults.
     pub fault_interval: Duration,
@@ -84,7 +84,7 @@ pub struct Swarm {
     pub has_kept_writes: bool,
     /// How fast or slow a clock may run, in millionths.
     pub clock_rate_ppm: i64,
-    /// Leases are on, for clocks that are wrong by so many millionths.
+    /// Enables leases, with this maximum clock drift in parts per million.
     pub lease_drift_ppm: Option<u32>,
     /// All hosts hear what one sends: a leader speaks to all who are level at once.
     pub is_shared: bool,
@@ -120,11 +120,11 @@ pub struct Swarm {
     pub falls_apart: bool,
     /// Frames damaged on their way.
     pub corruption: u64,
-    /// What may be under way, and what is kept for who lags behind.
+    /// Flow control limits, and the entries kept for lagging members.
     pub flow: Flow,
-    /// Hosts that are let in as witnesses, a bit each: the same in all lives of a host.
+    /// The bit set of hosts that are added as witnesses, in all their incarnations.
     pub witnesses: u64,
-    /// Whoever reads asks a host that believes to lead.
+    /// Whether reads go to a host that believes it is leader.
     pub reads_at_leaders: bool,
     /// What each host has, where they differ.
     pub sizes: Option<[Size; HOSTS_MAX]>,
@@ -212,8 +212,8 @@ const ELECTION_TIMEOUTS: [u64; 6] = [150, 500, 1000, 1000, 1000, 1200];
 pub const NEVER: Duration = Duration::from_micros(1 << 50);
 
 impl Swarm {
-    /// A world in which nothing goes wrong by itself: one founder and as many members as there
-    /// are hosts, frames and writes that take no time.
+    /// A fault-free configuration: one bootstrap node, every host a member, and instant frames and
+    /// writes.
     pub fn still(election_timeout: (Duration, Duration), hosts: usize) -> Self {
         let at_once = (Duration::ZERO, Duration::ZERO);
         Swarm {
@@ -365,19 +365,19 @@ impl Swarm {
         is_steady.then_some(drift)
     }
 
-    /// So many hundredths of the shortest election timeout.
+    /// The given number of hundredths of the minimum election timeout.
     pub fn part(&self, hundredths: u64) -> Duration {
         scale(self.election_timeout.0, hundredths * 1000)
     }
 }
 
-/// So many hundred-thousandths of a time.
+/// Multiplies `time` by `parts` / 100,000.
 const fn scale(time: Duration, parts: u64) -> Duration {
     Duration::from_micros(time.as_micros() * parts / 100_000)
 }
 
-/// Delays as in the storm, or up to what the timeouts allow: a heartbeat of a slow clock, one way
-/// and back, within the shortest timeout of a fast one.
+/// Delays as in the fault phase, or up to the limit that the timeouts allow: a slow clock's
+/// heartbeat interval plus a round trip must fit in a fast clock's minimum timeout.
 fn calm_delay(
     random: &mut Random,
     shortest: Duration,

@@ -17,7 +17,7 @@ pub enum Verbosity {
     /// Nothing.
     #[default]
     Silent,
-    /// The last so many events, for the report of a failure.
+    /// Keeps this many of the latest events, for the failure report.
     Last(usize),
     /// Everything, printed as it happens.
     Print,
@@ -51,7 +51,7 @@ impl Trace {
         }
     }
 
-    /// Begins anew.
+    /// Clears the trace.
     pub fn reset(&mut self, verbosity: Verbosity) {
         *self = Trace::new(verbosity);
     }
@@ -151,7 +151,7 @@ impl Trace {
         match self.verbosity {
             Verbosity::Silent => {}
             Verbosity::Print => {
-                // Whoever stops reading has seen enough.
+                // Ignore a closed pipe.
                 let _ = writeln!(std::io::stdout(), "{}", line(&what));
             }
             Verbosity::Last(count) => {

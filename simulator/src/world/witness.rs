@@ -1,8 +1,8 @@
-//! Witnesses in the worlds: which hosts are let in as such, and what their drivers do.
+//! Simulated witnesses: which hosts have that role, and what their drivers do.
 //!
-//! A life of a host is let in as a witness or as another member, and never as the other: an entry
-//! under way from a change that was undone could otherwise make it what nobody wants any more. So a
-//! seed says of each host what it is to be, in all its lives.
+//! An incarnation is never added both as a witness and as a full member, because an in-flight entry
+//! from an abandoned change could then give it the wrong role. The seed fixes each host's role for
+//! all its incarnations.
 
 use quorum::NodeId;
 use raft_core::{Change, Identity, LogIndex};
@@ -16,7 +16,7 @@ use crate::world::sabotage::Sabotage;
 use crate::world::stats::Count;
 use crate::world::swarm::Swarm;
 
-/// Every other host may be one: then of the first so many never more than half are.
+/// Every second host may be a witness, so at most half of any prefix of the hosts are.
 const CANDIDATES: u64 = 0b010_1010;
 
 /// The witnesses of a seed: mostly none.
@@ -29,12 +29,12 @@ pub(super) fn draw_witnesses(random: &mut Random) -> u64 {
 }
 
 impl Swarm {
-    /// Whether this node is let in as a witness.
+    /// Whether this node is added as a witness.
     pub fn is_witness(&self, node: NodeId) -> bool {
         host_of(node).is_some_and(|host| self.witnesses >> host & 1 == 1)
     }
 
-    /// How a host is let in with a vote.
+    /// The change that adds a host as a voter or witness.
     pub fn let_in(&self, identity: Identity) -> Change {
         if self.is_witness(identity.node) {
             Change::AddWitness(identity)
@@ -60,7 +60,7 @@ impl World {
         }
     }
 
-    /// Whom an operator lets in as a witness is one.
+    /// Records which hosts these changes add as witnesses.
     pub(super) fn note_witnesses(&mut self, changes: &[Change]) {
         for change in changes {
             if let Change::AddWitness(identity) = change

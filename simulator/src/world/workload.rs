@@ -1,4 +1,4 @@
-//! What the application wants: commands, other members, and to be well when the storm is over.
+//! The workload: proposals and membership changes, during the fault and recovery phases.
 
 use clocks::Duration;
 use raft_core::{Change, GroupId, Identity, Standing, error::ProposeError};
@@ -33,7 +33,7 @@ impl World {
         self.queue.push(self.now.plus(wait), Due::Propose);
         let most = if self.is_calm { 1 } else { self.swarm.burst };
         let burst = self.work_random.between(1, most);
-        // What is to be committed after the storm fits everywhere.
+        // Commands of the recovery phase are small enough for every host.
         let longest = if self.is_calm { 60 } else { u64::MAX };
         let longest = self.swarm.payload_bytes_max.min(longest);
         let len = self.work_random.between(0, longest);
@@ -87,7 +87,7 @@ impl World {
         Ok(())
     }
 
-    /// Gives a host so many commands of so many bytes.
+    /// Gives a host this many commands of this many bytes.
     pub(crate) fn propose_to(
         &mut self,
         number: usize,
@@ -276,7 +276,7 @@ impl World {
             return changes;
         }
         let up = self.hosts.iter().filter(|host| host.raft.is_some());
-        // Whoever does not remember its name yet must not be let in under it.
+        // A node must not be added until its identity is durable.
         let known = up.filter(|host| host.has_past());
         let identities = known.filter_map(|host| host.identity);
         let strangers: Few<_> = identities.filter(|identity| !is_member(identity)).collect();

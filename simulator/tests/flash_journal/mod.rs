@@ -1,28 +1,28 @@
-//! Records and snapshots in the areas of a NOR flash, whatever its words and pages; the example of
-//! a [`Store`] for a microcontroller.
+//! An example [`Store`] for a microcontroller: records and snapshots in areas of a NOR flash, for
+//! any word and page size.
 //!
-//! An area begins with its number, twice, and goes on with items: length, bytes, checksum, mark.
-//! The area with the highest number is in office, the next one in the ring is the next to be
-//! erased. A record that begins anew, and every start, moves what counts there: first the items,
-//! then the number. So there is no moment without a whole area.
+//! An area starts with two copies of its sequence number, followed by items: length, bytes,
+//! checksum and end marker. The area with the highest number is active, and the next one in the
+//! ring is erased next. A full record, and every start, moves the live items there and then writes
+//! the number, so a complete area always exists.
 //!
-//! - *A start moves*, because nobody can see whether the last words hang between: those that were
-//!   read may read as something else tomorrow, those behind may be half programmed already.
-//! - *Three areas*, because this holds of the number too. If power fails in it and again in the
-//!   start, the area may be in office at the first look and not at the second; of two areas the
-//!   other one is erased by then.
-//! - *The number twice*, because a bit of it that decays would put the area before in office.
-//! - *A mark behind each item*, because a power cut leaves none, and decay does not take it away:
-//!   an item with a mark was whole once.
+//! - *Every start moves the items*, because the last words may be unstable. Those that were read
+//!   may read differently later, and those after them may be half programmed.
+//! - *There are three areas*, because the number may be unstable too. If power fails while it is
+//!   written and again during the start, the area may look active once but not the next time. With
+//!   only two areas, the other would be erased by then.
+//! - *The number is stored twice*, because one flipped bit would reactivate the previous area.
+//! - *Each item ends with a marker*, which a torn write lacks and bit rot does not remove. An item
+//!   with a marker was once complete.
 //!
-//! All this stands two power cuts one after the other, if only one of them leaves something half
-//! done. A journal that is full fails: compact before.
+//! This survives two consecutive power cuts if only one of them tears an operation. Writes fail
+//! when the journal is full, so compact before that.
 
 use embedded_storage::nor_flash::NorFlash;
 use raft_core::{RECORD_HEADER_BYTES_MAX, Snapshot, Write};
 use simulator::contract::{Failed, Medium, Refusal, Store, checksum};
 
-/// All fields are so many bytes, a multiple of every size of a word.
+/// The size of every field, a multiple of every word size.
 const FIELD: usize = 8;
 const MARK: [u8; FIELD] = *b"is whole";
 const BLANK: [u8; FIELD] = [0xff; FIELD];
@@ -54,7 +54,7 @@ pub(super) enum Mistake {
 pub(super) struct Journal<F> {
     flash: F,
     mistake: Mistake,
-    /// Which area is in office, and its number.
+    /// The active area and its sequence number.
     office: Option<(usize, u32)>,
     /// Where the next item goes, from the beginning of the area.
     end: usize,
@@ -122,7 +122,7 @@ impl<F: NorFlash> Journal<F> {
         self.flash.erase(from, to).map_err(|_| Failed)
     }
 
-    /// The items of an area that is in office.
+    /// The items of an active area.
     fn items(&self, bytes: &[u8]) -> Result<Vec<Item>, Refusal> {
         let (mut items, mut place) = (Vec::new(), HEADER_BYTES);
         loop {
@@ -148,7 +148,7 @@ impl<F: NorFlash> Journal<F> {
         Ok(())
     }
 
-    /// The next area gets these items, and comes into office.
+    /// Writes these items to the next area and activates it.
     fn move_on(&mut self, items: &[Item]) -> Result<(), Failed> {
         let (next, number) = match self.office {
             Some((area, number)) => ((area + 1) % self.areas(), number + 1),

@@ -22,7 +22,7 @@ type Fallible<T = ()> = Result<T, Box<dyn Error>>;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// A command with this number and so many bytes of padding.
+    /// A command with this number and this many bytes of padding.
     Write(u32, u8),
     Read(u32),
     Join(GroupId),
@@ -32,9 +32,9 @@ pub(super) enum Request {
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Report {
     Applied(State),
-    /// This command was applied as the last of so many.
+    /// This command was applied as the last of this many.
     Written(u32, u32),
-    /// This read saw so many commands.
+    /// This read saw this many commands.
     Read(u32, u32),
     Failed(String),
 }

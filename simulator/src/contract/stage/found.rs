@@ -1,9 +1,9 @@
-//! How the group of an examination comes into being: founded, grown, complete.
+//! Bootstraps the test cluster and adds its members.
 
 use super::*;
 
 impl Stage<'_> {
-    /// Makes the group: founder first, then the others are let in.
+    /// Starts the bootstrap node, then adds the others.
     pub(in crate::contract) fn found(&mut self) -> Result<Flow, (Duty, String)> {
         if self.is_founder {
             if self.begin_rig()? == Flow::Cut {
@@ -15,7 +15,7 @@ impl Stage<'_> {
         self.found_rest()
     }
 
-    /// Makes whoever is not there yet, and lets everybody in.
+    /// Creates the nodes that are still missing, and adds them all.
     pub(in crate::contract) fn found_rest(&mut self) -> Result<Flow, (Duty, String)> {
         for who in 1..NODES {
             if self.others[who - 1].identity().is_none() {
@@ -43,7 +43,7 @@ impl Stage<'_> {
         })
     }
 
-    /// Whoever leads lets in who is up and not in.
+    /// Has the leader add the running nodes that are not yet members.
     fn admit(&mut self) -> Result<Flow, (Duty, String)> {
         let mut names: Vec<Identity> = Vec::new();
         names.extend(

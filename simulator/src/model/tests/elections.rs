@@ -1,4 +1,4 @@
-//! Terms, votes, roles, and what of them survives.
+//! Terms, votes and roles, and their persistence.
 
 use super::*;
 use crate::model::check_restart;

@@ -1,4 +1,4 @@
-//! What may be said, and what two messages say of each other.
+//! Allowed messages, and consistency between messages.
 
 use super::*;
 use crate::model::{Compacted, History, check_sent};

@@ -1,4 +1,4 @@
-//! For each rule a step that is right and one, made by hand, that breaks it.
+//! Each rule is tested with a valid step and with a hand-made step that violates it.
 
 mod elections;
 mod logs;

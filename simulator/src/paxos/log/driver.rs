@@ -1,4 +1,4 @@
-//! What the driver of a log does, one thing at a time: gives decisions to the application, stores, sends.
+//! The driver of a Multi-Paxos log. One step at a time, it applies decisions, persists and sends.
 
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::multi::{Frame, Link, Multi, ReadState, Recovered, Slot, Survey};
@@ -12,7 +12,7 @@ use super::state::State;
 use super::{FRAME, HEAD_BYTES, JOURNAL, Log, Outbox, STATE, Seat, Wait};
 use crate::paxos::Fact;
 
-/// Records after which a journal begins anew.
+/// The journal is rewritten after this many records.
 const RECORDS_MAX: usize = 12;
 /// No record takes more with its epoch, nor a frame.
 const BUFFER_BYTES: usize = 512;

@@ -1,8 +1,9 @@
-//! A member of a group that agrees on a log of commands, with its journal, its stored state, and copies of states for those who
-//! lack them.
+//! A simulated Multi-Paxos member, with its journal, its snapshot, and state transfer to lagging
+//! members.
 //!
-//! A frame says in which epoch its sender is. Who is told of a later one asks for the state there, and who hears of an earlier one
-//! offers its own, so that a member that missed a change of members learns of it.
+//! Each frame carries its sender's epoch. A member that sees a later epoch requests the sender's
+//! state, and one that sees an earlier epoch offers its own. That is how a member learns of a
+//! membership change that it missed.
 
 mod driver;
 mod mode;
@@ -200,7 +201,7 @@ impl<M: Mode> Process for Log<M> {
             }
             _ => "nonsense",
         };
-        // Two packets with the same words would be one in a story.
+        // Two packets with the same description would be indistinguishable in a trace.
         let fold = |sum: u32, byte: &u8| sum.wrapping_mul(0x0100_0193) ^ u32::from(*byte);
         let print = packet.iter().fold(0, fold);
         let ballot = packet.get(HEAD_BYTES + 1..).map(Ballot::take);

@@ -1,4 +1,4 @@
-//! What stands in the log, and how: commands alone, or each together with those before it.
+//! The forms of a log entry: a command alone, or a command chained to those before it.
 
 use core::fmt::Debug;
 use core::hash::Hash;

@@ -1,4 +1,4 @@
-//! What the log leads to: some values, what became of each command, and who the members are.
+//! The replicated state: a few values, the outcome of each command, and the membership.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! One register at one member: its machine, and who waits for it.
+//! One register at one member: its Paxos instance and the requests that wait for it.
 
 use std::collections::VecDeque;
 
@@ -31,7 +31,7 @@ pub(super) struct Page {
 #[derive(Clone, Hash)]
 pub(super) struct Cell {
     key: u32,
-    /// Where registers are forgotten, versions begin anew, and are no decisions.
+    /// If registers can be garbage-collected, their versions restart and do not identify decisions.
     is_kept: bool,
     /// None where others keep it.
     pub(super) node: Option<Register<Word, Quorums, Quorums>>,

@@ -1,7 +1,7 @@
-//! A member that keeps some registers, one machine for each.
+//! A simulated member that holds several registers, each with its own Paxos instance.
 //!
-//! A register that was deleted everywhere is forgotten, and made anew when somebody wants it. In other groups each register goes
-//! from epoch to epoch by itself, and from members to members.
+//! A register that was deleted on all members is garbage-collected, and recreated on demand. In
+//! other clusters each register instead changes its epoch and membership independently.
 
 mod cell;
 

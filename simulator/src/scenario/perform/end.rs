@@ -1,4 +1,4 @@
-//! The end of a story: when the group is judged, and how the world goes on when the storm is over.
+//! The end of a scenario: the recovery phase and its liveness checks.
 
 use clocks::Duration;
 
@@ -21,8 +21,8 @@ impl Teller {
         Ok(())
     }
 
-    /// Behind the last line: where the end of the storm was told the judges look once more, and if
-    /// that does not decide it the world goes on by itself.
+    /// Runs after the last line. If the recovery phase was scripted, the oracles check once more;
+    /// if that is inconclusive, the simulation continues on its own.
     pub(super) fn finish(&mut self) -> Result<(), Violation> {
         if let Some(at) = self.look_at {
             self.look_until(at)?;
@@ -33,7 +33,7 @@ impl Teller {
         }
     }
 
-    /// The storm is over.
+    /// Ends the fault phase.
     pub(super) fn calm(&mut self, place: usize) -> Result<(), Violation> {
         for host in 0..self.world.hosts.len() {
             self.concern(place, host);
@@ -41,7 +41,7 @@ impl Teller {
         self.go_on()
     }
 
-    /// From here on the world goes on as that of a seed does when the storm is over.
+    /// Continues as a seeded run does in its recovery phase.
     fn go_on(&mut self) -> Result<(), Violation> {
         let world = &mut self.world;
         world.pool = None;

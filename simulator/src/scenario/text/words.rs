@@ -1,4 +1,4 @@
-//! The words of a line of a scenario: numbers, times, hosts and message patterns.
+//! The tokens of a scenario line: numbers, times, hosts and message patterns.
 
 use clocks::Duration;
 

@@ -1,4 +1,4 @@
-//! What must hold, and what is remembered to judge it.
+//! The invariants, and the history variables needed to check them.
 
 use paxos_core::Ballot;
 use proof_kit::{Court, Event, Fault, Group, Judge, Law, Print, law};
@@ -9,7 +9,7 @@ use super::node::Node;
 use super::register::BASE;
 use super::votes::{Rule, Value, Votes, place};
 
-/// The name of each law, its sentence, and the fault that it notices alone.
+/// Defines each invariant's name, its statement, and the fault that it detects on its own.
 macro_rules! laws {
     ($($id:ident $name:literal $says:literal $fault:expr;)*) => {
         $(pub(super) const $id: &str = $name;)*
@@ -80,7 +80,7 @@ pub(super) enum Fact {
     Knows(usize, Value),
     /// It says that it has what is chosen, and has this.
     Holds(usize, Value),
-    /// Its disk, or what its application knows, shows that it breaks a law.
+    /// The member's disk or application state violates this invariant.
     Breaks(&'static str),
     /// A request of a register begins.
     Began,

@@ -1,4 +1,4 @@
-//! A log: every slot is a choice of its own.
+//! The model of a log, in which each slot is a separate consensus instance.
 
 use std::hash::{Hash, Hasher};
 

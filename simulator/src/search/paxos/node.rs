@@ -1,4 +1,4 @@
-//! A member: one of the machines of `paxos-core`, and the application that uses it.
+//! A member: a state machine of `paxos-core` and the application that uses it.
 
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::synod::{Memory, Message, Synod, Transmit, Vote, Witness};
@@ -39,13 +39,13 @@ pub(super) enum Want {
     Lead,
 }
 
-/// What is wanted, and a digit that no other wish has.
+/// A client request, and a digit that is unique to it.
 pub(super) type Wish = (Want, u8);
 
 #[derive(Clone)]
 pub(super) struct Node {
     machine: Machine,
-    /// Of the write under way.
+    /// The ticket of the write in flight.
     ticket: Option<Ticket>,
     /// Somebody wants something here: the others repeat nothing.
     has_timers: bool,
@@ -77,7 +77,7 @@ fn memory<V: Canonical>(disk: &Disk) -> Option<Memory<V>> {
     })
 }
 
-/// Time stands at its end, so with as much patience nothing is drawn by chance.
+/// Time is fixed at its maximum, so an equally long timeout involves no randomness.
 pub(super) fn config(seat: &Seat<'_, World>) -> Config<Threshold, Threshold> {
     let (promise, accept) = match (seat.fault, seat.me) {
         ("rules-differ", 0) => (1, NODES),

@@ -1,4 +1,4 @@
-//! A value that changes: its value is the list of the changes that led to it.
+//! The model of a register, whose value is the list of all changes applied to it.
 
 use clocks::{Canonical, Instant};
 use paxos_core::register::{Floor, Outcome};

@@ -1,4 +1,4 @@
-//! What was proposed and accepted in each ballot, by whoever did: what is chosen follows from that alone.
+//! The proposals and acceptances of each ballot, which alone determine the chosen value.
 
 use paxos_core::Ballot;
 use proof_kit::Court;

@@ -1,4 +1,4 @@
-//! The worlds that are explored, and where each law proves that it sees.
+//! The configurations that are explored, and the one in which each invariant detects its fault.
 
 #[cfg(test)]
 mod tests;
@@ -130,8 +130,8 @@ impl World {
         self.name.split('-').next().unwrap_or("")
     }
 
-    /// Whether what is proposed later is in accord with what was chosen earlier: for a register, if it goes on from there. With
-    /// deletions lists begin anew.
+    /// The test of whether a later proposal is consistent with an earlier chosen value. For a
+    /// register it must extend that value; a deletion restarts the list.
     pub(super) fn accord(&self) -> fn(earlier: Value, later: Value) -> bool {
         match self.kind() {
             "register" | "tied" if self.wishes.concat().contains(&Delete) => |_, _| true,
@@ -141,7 +141,7 @@ impl World {
     }
 
     fn bounds(&self) -> Bounds<Wish> {
-        // Digits begin with 1, and no two wishes have the same.
+        // Digits start at 1 and are unique per request.
         let digit = |who, nth| (nth * NODES + who + 1) as u8;
         let wishes = self.wishes.iter().enumerate().map(|(who, wants)| {
             let wishes = wants.iter().enumerate();
@@ -190,14 +190,14 @@ pub fn laws() -> Vec<Law> {
     Past::laws()
 }
 
-/// Where a law notices a fault, judging alone.
+/// A configuration in which an invariant detects an injected fault on its own.
 #[derive(Clone, Copy, Debug)]
 pub struct Seeded {
     /// In which world.
     pub world: &'static str,
     /// By which rule.
     pub rule: &'static str,
-    /// If it is not that which the law is there for.
+    /// The fault, if it differs from the invariant's default one.
     fault: Option<Fault>,
 }
 

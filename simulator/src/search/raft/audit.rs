@@ -1,4 +1,4 @@
-//! The reductions, held against every state of closed worlds that are explored without them.
+//! Validates the reductions against every state of spaces that are fully explored without them.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -72,7 +72,7 @@ impl Both {
         Some(self.reduced(&bare).1)
     }
 
-    /// What is under way in a state, and its steps that the other one has not.
+    /// Describes a state's frames in flight, and those of its steps that the other state lacks.
     fn tell(&mut self, state: &State, others: &BTreeSet<u64>) {
         let (kept, print) = self.reduced(state);
         println!(

@@ -1,4 +1,4 @@
-//! Changes of the membership: which are tried, and by what name.
+//! The membership changes that are explored, and their names.
 
 use raft_core::{Change, Raft};
 

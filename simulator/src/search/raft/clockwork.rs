@@ -1,14 +1,14 @@
-//! Clocks that run step by step, some slow and some fast.
+//! Discrete clocks with drift, for checking leases.
 //!
-//! A lease holds where nobody else can lead until it is over, `[Ongaro14 §6.4.1]`: that compares
-//! clocks. So here time is one for all. At the beginning each clock is given a rate, a fifth too slow
-//! or too fast, which is all that is declared. Then at any moment a unit of time passes for everybody;
-//! frames and disks may take none of it, or any. Whoever has a deadline behind it may look at the
-//! clock, or do so later: being late is allowed.
+//! A lease is safe if no other node can lead before it expires, `[Ongaro14 §6.4.1]`. That relates
+//! different clocks, so this mode has a global time. Each clock starts out 20 % slow or fast, the
+//! declared maximum drift. At any point one unit of time may pass for all nodes, and frames and
+//! writes may take any number of units, including none. A node whose deadline has passed may wake
+//! now or later.
 //!
-//! Times are written into the form of a node as they are, less what has passed anyway, so the states
-//! are finitely many. The settings are such that whatever is drawn for an election timeout ends
-//! between the same two units, whichever the rate.
+//! A node's canonical form holds times relative to the present, which keeps the state space finite.
+//! The settings make every randomised election timeout expire between the same two units, at either
+//! rate.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -105,8 +105,8 @@ impl RaftSpace {
         }
     }
 
-    /// Whether a node has a reason to look at the clock. Where nobody asks again, whoever asks for votes
-    /// goes on waiting.
+    /// Whether a node has a reason to wake. If the profile has no retries, a node that is
+    /// requesting votes keeps waiting.
     pub(super) fn looks(&self, view: &View) -> bool {
         view.is_due && (self.nodes.profile.asks_again() || !view.is_asking)
     }

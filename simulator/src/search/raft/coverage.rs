@@ -1,24 +1,22 @@
-//! How much of what the search enumerates the random worlds visit.
+//! Measures how much of the model checker's state space the random simulation visits.
 //!
-//! # The problem
+//! A random simulation counts what it did, but not what it missed. A fault that it cannot inject,
+//! or a delay that it never draws, can leave whole regions untested without any sign.
 //!
-//! A random world counts what it did, never what it missed. A fault that it cannot inject, a delay
-//! that it never draws, and whole regions stay dark without anybody noticing.
+//! # Method
 //!
-//! # The idea
+//! A fully explored profile gives the denominator: its states, as situations
+//! ([`super::situation`]), or for larger profiles the coarser shapes ([`super::shape`]). Random
+//! runs start from the profile's initial state with the same kind of cluster (three members, no
+//! membership changes, no compaction, instant writes), inject faults as usual, and mark the state
+//! after each step. A run ends when its terms exceed the bounds. A state is sampled only if all
+//! hosts are up, no write is in flight, and the frames in flight are within the profile's limit.
 //!
-//! A closed profile is a denominator: all its states, as situations ([`super::situation`]), or the
-//! coarser shapes ([`super::shape`]) of larger profiles. Random worlds, held to the same kind of group
-//! (three members, no changes, no compaction, writes that take no time), begin where the profile begins,
-//! and after each step what they are in is marked. They draw their faults as all random worlds do. A run
-//! ends when it leaves the bounds for good, because its terms grew beyond them. Worlds are looked at
-//! when all hosts are up, no write is under way and no more frames are than the profile allows.
+//! # Limits
 //!
-//! # What it cannot see
-//!
-//! A world may crash more often and have more frames under way than the profile, so that it meets what
-//! the profile does not have; of that what lies within its terms and entries is counted too. Frames and
-//! timers are no part of a shape.
+//! A run may have more crashes and frames in flight than the profile, and so reach states outside
+//! it. Those within the profile's terms and entries are counted too. A shape does not include
+//! frames or timers.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -38,7 +36,7 @@ use crate::world::host::{Machine, node};
 use crate::world::random::{Random, Stream};
 use crate::world::{Progress, World};
 
-/// A run that has not left the bounds after so many steps ends.
+/// A run that has not left the bounds after this many steps ends.
 const STEPS_MAX: u32 = 3000;
 
 type Kind = [Class; MEMBERS];
@@ -146,8 +144,8 @@ impl Coverage {
         self.others.clear();
     }
 
-    /// Forms that were visited and that the profile does not have, though its terms and entries
-    /// would allow them: more frames were under way, or more crashes happened.
+    /// The number of visited states that are outside the profile, though within its terms and
+    /// entries, because of more crashes or more frames in flight.
     pub fn others(&self) -> u64 {
         self.others.len() as u64
     }
@@ -269,7 +267,7 @@ impl Coverage {
     }
 }
 
-/// The frames under way in a world.
+/// The frames in flight in a world.
 fn under_way(world: &World, viewpoint: &Viewpoint<'_>) -> Vec<FrameForm> {
     let frames = world.queue.frames().filter_map(|frame| {
         let frame = world.network.get(frame)?;

@@ -1,4 +1,4 @@
-//! What a disk holds, as a number: two contents from which a machine comes back the same are one.
+//! Interned disk contents. Two contents that restore the same node have the same id.
 
 use std::collections::HashMap;
 
@@ -54,8 +54,7 @@ impl Disks {
         }
     }
 
-    /// The machine that comes back from a content, if it can; for the first time, or after so many
-    /// lives.
+    /// The node restored from `content` after `life` earlier restarts, if it can be restored.
     pub(super) fn restore(&self, place: usize, content: &Content, life: u64) -> Option<Machine> {
         let (config, seed) = (self.pace.config(place), FIRST_SEED + life);
         let zero = LogIndex::ZERO;

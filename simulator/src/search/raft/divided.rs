@@ -1,9 +1,9 @@
-//! A group that begins with two leaders: the first node still leads the second, and the others have replaced it and
-//! committed more.
+//! An initial state with two leaders: the first node still leads the second, while the others have
+//! elected a new leader and committed more.
 //!
-//! In a group of three, a follower that asks its leader for something makes a majority with it. So some mistakes of
-//! leaders show only in a group of five, and all states of that are too many. But how a group comes to have two leaders
-//! is one known history, and after it few things can happen within the bounds.
+//! In a cluster of three, a leader and the follower that queries it form a majority. Some leader
+//! bugs therefore need five nodes, which have too many states to explore. Starting after one known
+//! history that produces two leaders leaves few states within the bounds.
 
 use std::collections::VecDeque;
 

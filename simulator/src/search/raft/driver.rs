@@ -1,4 +1,4 @@
-//! The driver of a node: what follows every input. Persist, transmit, apply, listen.
+//! The driver that runs after each input: it persists, sends, applies and handles events.
 
 use raft_core::{
     Body, ChunkData, Committed, Entries, Event, Message, RECORD_HEADER_BYTES_MAX, Ready, Transmit,
@@ -38,7 +38,7 @@ impl Acting<'_> {
         let mut scratch = [0; RECORD_HEADER_BYTES_MAX];
         let parts = write.record(&mut scratch);
         let record = parts.concat();
-        // Part of a record that begins anew counts for nothing.
+        // A partly written full record has no effect.
         let mut cuts = vec![record.len()];
         if !write.begins_anew() {
             let mut rest = record.len();

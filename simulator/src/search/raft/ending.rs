@@ -1,4 +1,4 @@
-//! How a world ends: the storm stops, or a majority stays well. What must come of that.
+//! Liveness checks: what must happen once faults stop, or while a majority stays healthy.
 
 use super::ghost::Phase;
 use super::group::{Action, NONE, RaftSpace, State};
@@ -104,7 +104,8 @@ impl RaftSpace {
 }
 
 impl Liveness for RaftSpace {
-    /// The storm is over, and no leader of the latest term has committed an entry of its own.
+    /// Whether faults have stopped and no leader of the latest term has committed an entry of its
+    /// own.
     fn is_waiting(&self, state: &State) -> bool {
         let views = || {
             let ids = state.nodes[..self.count].iter();

@@ -1,4 +1,4 @@
-//! Frames as numbers.
+//! Interned frames.
 
 use std::collections::HashMap;
 

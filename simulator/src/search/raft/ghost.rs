@@ -1,5 +1,4 @@
-//! What the checker remembers of the past, as a number: who led, what was committed, and how
-//! often a bounded thing has happened.
+//! Interned ghost state: past leaders, committed entries, and the counters of bounded events.
 
 use std::collections::HashMap;
 
@@ -11,7 +10,7 @@ use crate::search::space::fold;
 /// Terms above the beginning of which the leader is remembered.
 pub(super) const TERMS_MAX: usize = 7;
 
-/// Something of which a profile allows only so many.
+/// A kind of event whose number the profile limits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Counter {
     Crash,

@@ -1,4 +1,5 @@
-//! A group as a space: states of nodes, frames under way and the past, all as numbers.
+//! The cluster's state space. A state consists of the ids of node states, frames in flight and
+//! ghost state.
 
 use super::ghost::{Counter, Past, Pasts, Phase};
 use super::judge::Group;
@@ -13,7 +14,7 @@ use super::step::{Input, Nodes};
 use super::{disks::Disks, frames::Frames, prelude};
 use crate::search::space::{Space, Step, mix};
 
-/// The most frames that a profile has under way.
+/// The maximum number of frames in flight in any profile.
 pub(super) const FRAMES_MAX: usize = 8;
 /// The most frames that are there before some get lost.
 const CROWD: usize = 16;
@@ -289,7 +290,7 @@ impl RaftSpace {
         sums
     }
 
-    /// Adds a frame under way to the sums.
+    /// Adds a frame in flight to the sums.
     #[inline]
     fn add_frame(&self, state: &State, id: u32, sums: &mut Sums) {
         let weight = match self.nodes.frames.attempt(id) {

@@ -1,4 +1,4 @@
-//! What may happen to a node without a frame, and of which bounded thing it takes one.
+//! A node's inputs other than frames, and the bounded counter that each consumes.
 
 use super::ghost::Counter;
 use super::group::{RaftSpace, State};

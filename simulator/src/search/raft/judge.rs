@@ -1,4 +1,4 @@
-//! What must never happen, judged by what the checker itself knows.
+//! The safety invariants, checked against the model checker's own records.
 
 use raft_core::{Body, Message};
 
@@ -138,7 +138,7 @@ impl Group<'_> {
         Ok(())
     }
 
-    /// Whoever commits an index commits the same as everybody, and it is on enough disks.
+    /// Checks that all nodes commit the same entry at an index, and that it is on enough disks.
     fn commit(&self, place: usize, view: &View, past: &mut Past) -> Result<(), &'static str> {
         for index in self.index + 1..=view.commit {
             let known = past.committed.get((index - self.index - 1) as usize);

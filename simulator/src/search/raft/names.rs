@@ -1,4 +1,5 @@
-//! Renamings of the nodes, and what of a canonical form depends on counters elsewhere.
+//! Symmetry: permutations of the nodes, and the parts of a canonical form that depend on counters
+//! elsewhere.
 
 use std::cell::{Cell, RefCell};
 
@@ -16,7 +17,7 @@ pub(super) type Renaming = [u8; NODES_MAX];
 /// The renaming that changes nothing.
 pub(super) const UNCHANGED: Renaming = [0, 1, 2, 3, 4];
 
-/// So many free bytes are more than any profile ever uses.
+/// More free bytes than any profile ever uses.
 const PLENTY: u32 = 256;
 
 /// The name of the node at a place.

@@ -1,4 +1,4 @@
-//! One node: its machine, its disk, its write under way. Equal situations are one number.
+//! Interned node states: the Raft state, the disk and the write in flight.
 
 use std::collections::HashMap;
 
@@ -166,8 +166,8 @@ impl Locals {
         &self.prints[row * width..][..width]
     }
 
-    /// The number of a node's state. Attempts are counted in the frames under way too, so
-    /// states that differ in them stay apart here.
+    /// The id of a node's state. Frames in flight also carry attempt numbers, so states that differ
+    /// in those stay distinct here.
     pub(super) fn intern(&mut self, local: Local, disks: &Disks, prefixes: &mut Prefixes) -> u32 {
         let plain = Lens::new(&self.renamings[0]).timed(self.is_timed);
         let key = key_of(|word| {

@@ -1,4 +1,4 @@
-//! How fast the nodes of a profile are: their settings, and how far time passes in a step.
+//! The timing of a profile: the nodes' timeouts, and how far a step advances time.
 
 use clocks::Duration;
 use raft_core::Config;

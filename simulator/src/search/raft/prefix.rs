@@ -1,7 +1,7 @@
-//! Logs as numbers: a prefix of a log is the prefix before its last entry, and that entry.
+//! Interned log prefixes. A prefix is a shorter prefix plus one entry.
 //!
-//! Two logs that agree up to an index have the same prefix there, so log matching, leader
-//! completeness and state-machine safety are comparisons of numbers.
+//! Logs that agree up to an index have the same prefix id there, so Log Matching, Leader
+//! Completeness and State Machine Safety reduce to comparing ids.
 
 use std::collections::HashMap;
 

@@ -1,5 +1,5 @@
-//! How a group is formed, with real frames, before the exploration begins: one founds, the others
-//! join, everybody compacts what led there and is restarted.
+//! Forms the initial cluster with real frames: one node bootstraps, the others join, and then all
+//! compact their logs and restart.
 
 use std::collections::VecDeque;
 
@@ -15,9 +15,9 @@ use super::pace::Pace;
 
 /// The sum of the prefix with which all logs begin.
 const ROOT_SUM: u32 = 0x51;
-/// The founder draws the group's name first and its incarnation then, who joins draws its
-/// incarnation first. With this much between the seeds all incarnations are the same, so that
-/// nodes differ in their names alone.
+/// The bootstrap node draws the cluster id and then its incarnation, while a joining node draws its
+/// incarnation first. This offset between their seeds makes all incarnations equal, so that nodes
+/// differ only in their ids.
 const SEED: u64 = 5;
 const SEED_OF_JOINERS: u64 = SEED.wrapping_add(0x9e37_79b9_7f4a_7c15);
 
@@ -40,7 +40,7 @@ fn empty() -> Content {
     Recovered::new(vec![0; WINDOW]).expect("the window is large enough")
 }
 
-/// Forms a group of the first `members` nodes; the others wait to be let in.
+/// Forms a cluster of the first `members` nodes. The others wait to be added.
 pub(super) fn form(members: usize, joiners: usize, pace: &Pace) -> Formed {
     let now = Instant::ZERO;
     let founder = Raft::found(pace.config(0), vec![0; WINDOW], SEED, now).expect("founded");

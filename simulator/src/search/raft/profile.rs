@@ -1,12 +1,12 @@
-//! Profiles: small worlds, each with its bounds, chosen for what can be seen in it.
+//! Profiles: the bounds of each exploration, chosen to expose particular behaviour.
 
 /// How a world ends, if it does.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ending {
     /// It does not.
     None,
-    /// At any moment the storm may stop: from then on nobody crashes, every frame arrives before
-    /// anything else happens, and time passes for everybody. Then there must be a leader at last.
+    /// Faults may stop at any moment. From then on no node crashes, every frame arrives before
+    /// anything else happens, and time passes for all nodes. A leader must eventually emerge.
     Calm,
     /// At any moment at which a leader and a follower of it make a majority they may stay in
     /// touch: time stands still for them, because they always hear from each other in time,
@@ -28,8 +28,8 @@ pub enum Menu {
 pub enum Time {
     /// For each node alone, to its next deadline or past all: nothing is said of how long.
     Abstract,
-    /// On clocks that run step by step, a fifth too slow or too fast, with leases. Whoever has a
-    /// deadline and does not lead looks at the clock then.
+    /// With leases, and discrete clocks that are 20 % slow or fast. A non-leader with a deadline
+    /// wakes at that deadline.
     Clocks,
     /// The same, but anybody may look late.
     LateClocks,
@@ -45,7 +45,7 @@ pub struct Profile {
     pub purpose: &'static str,
     /// Members at the beginning.
     pub members: usize,
-    /// Nodes that wait to be let in.
+    /// The number of nodes waiting to be added.
     pub joiners: usize,
     /// Whether it begins with two leaders: one that leads the second member alone, and one that the others follow.
     pub is_divided: bool,
@@ -65,20 +65,20 @@ pub struct Profile {
     pub crashes: u8,
     /// Rounds of contact that a leader opens in a term; the first is its election.
     pub rounds: u8,
-    /// Frames under way at once. When more would be, the network loses some: any of them.
+    /// The maximum number of frames in flight. Beyond it, the network drops any of them.
     pub frames: usize,
     /// Whether a delivered frame may arrive again.
     pub repeats: bool,
     /// Whether a frame carries at most one entry.
     pub single_entries: bool,
-    /// Whether questions and answers of elections arrive before anything else happens, or never,
-    /// and do not count as frames under way. Fewer orders, so that more terms can be reached.
+    /// Whether election messages arrive immediately or never, and do not count as in flight. This
+    /// leaves fewer interleavings, so higher terms can be reached.
     pub swift_elections: bool,
     /// Whether the time in which nodes stick to a leader is over as soon as it begins.
     pub impatient: bool,
     /// Whether writes take time: what is not stored yet can be lost in any part.
     pub slow_disks: bool,
-    /// Reads, of whoever knows a leader.
+    /// The number of reads, at any node that knows a leader.
     pub reads: u8,
     /// Times that a leader is told to hand over.
     pub transfers: u8,

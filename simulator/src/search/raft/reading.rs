@@ -1,8 +1,8 @@
-//! Reads, and handing over: what a driver asks of a node besides the log.
+//! Reads and leadership transfers.
 //!
-//! A read that ends must be answered from a state that holds all that anybody had committed when it
-//! began, `[Ongaro14 §6.4]`. What was committed then is noted in the [`Past`], in the order in which a
-//! node was asked; the node keeps its tickets in the same order.
+//! A completed read must see everything that any node had committed when it began,
+//! `[Ongaro14 §6.4]`. That commit point is recorded in the [`Past`], in the order of the node's
+//! requests, which is also the order of its tickets.
 
 use raft_core::ReadOutcome;
 
@@ -26,7 +26,7 @@ impl Ended {
     }
 }
 
-/// The law that a read obeys.
+/// The invariant that reads are checked against.
 const LAW: &str = "linearizability";
 
 impl Acting<'_> {

@@ -1,31 +1,27 @@
-//! Reductions: what nobody can notice any more is left out, so that fewer states say as much.
+//! State-space reductions, which erase details that can no longer be observed.
 //!
-//! # The problem
+//! Most states differ only in irrelevant details: the votes of a finished election, a response that
+//! its receiver will ignore, or which of two requests was lost first.
 //!
-//! Most states differ in what is of no consequence: who was voted for in an election that is over,
-//! an answer under way that its receiver will ignore, which of two requests was lost first.
+//! Each rule relies on a monotonic value. The *durable* term is one, since a node never goes back
+//! behind the term on its disk.
 //!
-//! # The idea
+//! - **Stale responses** are dropped. A vote or acknowledgement is ignored forever if its receiver
+//!   has left that term or can no longer lead it. So is a response to an abandoned pre-vote, if no
+//!   more crashes are allowed.
+//! - **Stale votes** are merged. A vote is read only when another node requests one in its term.
+//!   That cannot happen once all nodes have that term, none campaigns in it, and no election frame
+//!   is in flight.
+//! - **Stale campaigns** are ended. With swift elections, no retries and no election frame in
+//!   flight, a campaigning node can get no response, so it is equivalent to a follower.
+//! - **Old ghost state** is erased. A term's leader and an entry's commit term are read only when a
+//!   node becomes leader, which cannot happen in a term that all nodes have left.
+//! - **Losses** are batched. It makes no difference when a frame is lost, so all swift frames are
+//!   lost in one step rather than in every order.
 //!
-//! Each rule rests on something that only grows. *Durable* terms do: a node never goes back behind
-//! the term on its disk. So
-//!
-//! - **answers of the past** are never under way: a vote or an acknowledgement for a term that its
-//!   receiver has left, or in which it can hold no office any more, is ignored then and for ever;
-//!   so is an answer to a pre-vote that its receiver asks no more, if nobody can crash any more;
-//! - **votes of the past** are not told apart: a vote is read only when another node asks for one
-//!   in its term. Nobody does when all have that term, nobody stands in it, and no frame of an
-//!   election is under way;
-//! - **elections of the past**: where elections are swift, nobody asks twice and no such frame is
-//!   under way, a node that asks waits for answers that cannot come: it is a follower;
-//! - **the past itself**: who led a term, and in which term something was committed, are read when
-//!   somebody comes to lead; that is never in a term that all have left;
-//! - **losses**: a frame that is lost early does what it does when it is lost late: nothing. So
-//!   swift frames are lost all at once, by one step, and not one by one in all ways.
-//!
-//! The first four are bisimulations up to what is left out: states that become one had the same
-//! ways on. [`audit`](super::audit()) holds that against every state of closed worlds; and without the
-//! reductions the same situations are reached.
+//! The first four are bisimulations up to the erased details: merged states have the same
+//! successors. [`audit`](super::audit()) checks that on every state of fully explored profiles, and
+//! the same situations are reached without the reductions.
 
 use super::frames::Kind;
 use super::ghost::{Counter, Past, Phase};
@@ -37,8 +33,8 @@ use super::step::Input;
 use crate::search::space::{Space, Step};
 
 impl RaftSpace {
-    /// Whose vote a frame under way can tell, in the lower four bits, and whose asking it can
-    /// further, in the upper four.
+    /// Bit sets of the nodes whose vote a frame in flight can reveal (low four bits) and whose
+    /// campaign it can advance (high four bits).
     #[inline]
     pub(super) fn heed(&self, state: &State, frame: u32) -> u8 {
         let frame = self.nodes.frames.get(frame);

@@ -1,8 +1,8 @@
-//! Each step of a node held against the naive model, [`crate::model`].
+//! Checks each node step against the reference model, [`crate::model`].
 //!
-//! The laws of the group see what comes of a wrong step; the model sees the step. Steps of nodes
-//! are done once and remembered, so it costs a fraction of what it costs in a world. What it says
-//! counts last: a step that breaks another law is called by that law.
+//! The cluster invariants see the effects of a wrong step, while the model sees the step itself.
+//! Steps are memoised, so this is much cheaper than in a simulation. The model has the lowest
+//! priority: a step that also violates another invariant is reported under that one.
 
 use quorum::NodeId;
 use raft_core::Message;
@@ -14,7 +14,7 @@ use crate::model::{
     Abstract, Compacted, Id, Input, Written, check_restart, check_sent, check_step,
 };
 
-/// The law that the model stands for.
+/// The invariant name under which the model reports.
 pub(super) const LAW: &str = "reference";
 
 /// A node in the middle of a step, as the model sees it.

@@ -1,4 +1,4 @@
-//! Rules broken on purpose, outside of the protocol code, to see that the search notices.
+//! Faults injected outside the protocol code, to show that the model checker detects them.
 
 use raft_core::{Ack, Body, Message, PreVoteReply, ReadReply, VoteReply};
 
@@ -21,7 +21,7 @@ pub enum Sabotage {
     RequestsRaised,
     /// Pre-votes are never granted: nobody is ever elected.
     PreVotesRefused,
-    /// Pre-votes are always granted: whoever is lonely disturbs the others.
+    /// Pre-votes are always granted, so an isolated node disrupts the others.
     PreVotesGranted,
     /// A leader answers a question for an index to read at with the one before.
     ReadsStale,
@@ -29,7 +29,7 @@ pub enum Sabotage {
     ClocksSlower,
     /// Requests for votes say that the leader wants them.
     SuccessorsUnnamed,
-    /// Whoever is refused a pre-vote stands for election at once: unsafe for nobody, and wrong.
+    /// A node whose pre-vote is rejected campaigns at once. This is safe, but wrong.
     RefusalsStir,
 }
 

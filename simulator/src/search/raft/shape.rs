@@ -1,12 +1,11 @@
-//! What can be seen of a group in the search and in a random world alike: each node as the papers
-//! know it.
+//! A coarse abstraction of a cluster's state, shared by the model checker and the simulation.
 //!
-//! The full form of a machine does not compare: a leader's deadlines are exact times, and a random
-//! world has any. So the shape of a node is coarser: term, vote, role, leader, the terms and kinds of
-//! its entries, commit index, votes gathered, what a leader knows of the others. Terms and indexes
-//! are counted from the beginning, and a vote of the beginning's term, which nobody asks for any
-//! more, is none. Frames, timers and disks are no part of it. Shapes are equal if one is a renaming
-//! of the other.
+//! Full node states are not comparable, because a leader's deadlines are exact times that vary
+//! freely in a simulation. A node's shape has only what the papers describe: term, vote, role,
+//! leader, the terms and kinds of its entries, commit index, votes received, and a leader's view of
+//! its followers. Terms and indexes are relative to the initial state, and a vote in the initial
+//! term counts as none, since it can no longer be requested. Frames, timers and disks are omitted.
+//! Shapes are equal up to a permutation of the nodes.
 
 use raft_core::{LogIndex, Raft, Role};
 

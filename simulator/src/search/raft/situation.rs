@@ -1,22 +1,16 @@
-//! A state of the search, in a form that a random world has too.
+//! A fine abstraction of a cluster's state, shared by the model checker and the simulation.
 //!
-//! # The problem
+//! Their states cannot be compared directly. The model checker uses interned ids and starts with a
+//! different cluster id and term, and a leader's deadlines vary freely in a simulation.
 //!
-//! The search knows its states by number, and a group of it begins elsewhere than a random world: with
-//! another name, in another term. A leader's deadlines are exact times, of which a random world has
-//! any.
+//! A situation consists of the canonical forms of the three nodes and of the frames in flight, with
+//! terms and indexes relative to the initial state, and without cluster ids or durations. It
+//! captures all that the protocol can observe except a leader's timers. Those are constant in the
+//! model checker, which advances a leader's time only to a deadline.
 //!
-//! # The idea
-//!
-//! The canonical forms of the three machines and of the frames under way, seen through a lens that
-//! counts terms and indexes from the beginning and writes neither names of groups nor lengths of time.
-//! It says all that the protocol can notice but how long a leader's times are: the search lets no time
-//! pass for a leader without a deadline, so there it is always the same.
-//!
-//! Not counted are frames that do nothing when they arrive, now and for ever
-//! ([`reduce`](super::reduce)): a random world has them where the search has them not. How often a
-//! node crashed and who led before is the checker's own and no part of it. Rounds of contact after the
-//! first are written as the first.
+//! Frames that can never have an effect are omitted ([`reduce`](super::reduce)), since only the
+//! simulation has them. So is ghost state, such as crash counts and past leaders. All heartbeat
+//! rounds are written as the first.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -34,7 +28,7 @@ use crate::search::space::{fold, mix};
 /// What is told apart.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Grain {
-    /// States: machines and frames under way, as far as the protocol can notice them.
+    /// Node states and frames in flight, as far as the protocol can observe them.
     Situations,
     /// Nodes as the papers know them, without frames and timers.
     Shapes,
@@ -209,9 +203,8 @@ impl Viewpoint<'_> {
         form
     }
 
-    /// The fingerprint of a group, its nodes in the order of their places: the same for groups that
-    /// are renamings of each other. `None` if more frames are under way than `frames_max`; the same
-    /// frame twice is one.
+    /// The fingerprint of a cluster, given its nodes in index order. It is invariant under
+    /// permutation. Returns `None` if more than `frames_max` distinct frames are in flight.
     pub(super) fn print(
         &self,
         nodes: &[&NodeForm],

@@ -1,7 +1,7 @@
-//! One step of one node: the real machine, its driver and its disk, from one state to the next.
+//! One transition of one node: the real Raft code, its driver and its disk.
 //!
-//! A step depends on the node's state and on what happens, and on nothing else, so it is done
-//! once and remembered. A sample of the remembered steps is done again and compared.
+//! A step depends only on the node's state and the input, so it is memoised. A sample of the
+//! memoised steps is recomputed and compared.
 
 use clocks::Instant;
 use raft_core::{Body, Identity, Role, wire};
@@ -28,7 +28,7 @@ pub enum Input {
     Deliver(u32),
     /// A frame is lost.
     Lose(u32),
-    /// All frames of elections under way are lost.
+    /// All election frames in flight are lost.
     LoseAll,
     /// The ending begins; with this leader and this follower, if it is about a majority.
     End(u8, u8),
@@ -56,8 +56,8 @@ pub enum Input {
     Read,
     /// It is told to hand over to the node at this place.
     Transfer(u8),
-    /// It crashes and comes back. Of the record under way the disk has kept nothing, or all up
-    /// to this cut.
+    /// The node crashes and restarts. The disk keeps the record in flight up to this cut, or not at
+    /// all.
     Crash(Option<u8>),
     /// The write is done.
     Stored,
@@ -187,7 +187,7 @@ impl Nodes {
             acting.calm();
         }
         if acting.nodes.profile.has_clocks() {
-            // The leader of the past is forgotten, and whoever likes may stand.
+            // Let leader stickiness expire, so that any node may campaign.
             acting.see(Instant::ZERO.saturating_add(acting.nodes.pace.long));
         }
         let local = acting.local;
@@ -447,7 +447,8 @@ impl Acting<'_> {
     fn crash(&mut self, cut: Option<u8>) {
         self.keep(cut);
         let place = self.local.place;
-        // Each life draws another seed; it matters where answers to an earlier one are under way.
+        // Each incarnation gets a new seed, which matters if responses to an earlier one are in
+        // flight.
         self.local.life += u64::from(self.nodes.profile.reads > 0);
         let disks = &self.nodes.disks;
         let content = &disks.get(self.local.disk).content;
@@ -461,7 +462,7 @@ impl Acting<'_> {
         self.came_back();
     }
 
-    /// The disk keeps the record under way up to a cut, if any.
+    /// The disk keeps the record in flight up to a cut, if any.
     fn keep(&mut self, cut: Option<u8>) {
         let Some(cut) = cut else { return };
         let Some(writing) = &self.local.writing else {

@@ -1,4 +1,4 @@
-//! Random worlds that begin where a profile of the search begins, to see what they visit of it.
+//! Random simulations that start from a profile's initial state, to measure their coverage of it.
 
 use clocks::Duration;
 
@@ -18,9 +18,9 @@ use crate::world::swarm::{NEVER, Swarm, Weights};
 pub(super) const MEMBERS: usize = 3;
 /// Worlds that are kept to go on from, 4 MiB each.
 const KEPT: usize = 256;
-/// A run ends whose form is the same for so many steps,
+/// A run ends if its state is unchanged for this many steps.
 const STALE: u32 = 150;
-/// or one that goes on from another if it met nothing new for so many.
+/// A forked run ends if it reaches no new state for this many steps.
 const FORK_STALE: u32 = 20;
 
 /// A world that begins where the profile begins.
@@ -176,7 +176,7 @@ impl Wanderer {
             reconfigure_interval: None,
             has_wipes: false,
             is_shared: false,
-            // The profile has so few frames under way that many get lost.
+            // The profile allows so few frames in flight that many must be lost.
             loss: seeds.pick(&[drawn.loss, 300, 700]),
             storm: NEVER,
             propose_interval: NEVER,
@@ -198,8 +198,8 @@ impl Wanderer {
     }
 }
 
-/// What is under way and ahead is drawn anew: of the frames a third is lost and a third is late, and a
-/// third of the hosts stands still for a while. Some fault strikes soon.
+/// Re-randomises pending events: a third of the frames is lost, a third is delayed, and a third of
+/// the hosts pauses for a while. A fault follows soon.
 fn shuffle(world: &mut World, random: &mut Random) {
     let late = ELECTION_MAX.saturating_mul(3);
     for frame in world.queue.take_frames() {

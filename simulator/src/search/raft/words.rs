@@ -1,4 +1,4 @@
-//! Steps, and how far they lead, in words.
+//! Human-readable descriptions of steps and their results.
 
 use raft_core::{Body, wire};
 

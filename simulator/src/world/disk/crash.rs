@@ -1,4 +1,4 @@
-//! What a crash leaves of what a disk was doing.
+//! The effect of a crash on a disk's pending operations.
 
 use super::{Disk, Operation, keep_snapshot, store_prefix};
 use crate::world::clock::Moment;
@@ -8,8 +8,7 @@ use crate::world::stats::{Count, Stats};
 use crate::world::swarm::Swarm;
 
 impl Disk {
-    /// What a crash leaves of what is under way: some of it, the first part of the next, or
-    /// nothing.
+    /// Draws what survives a crash: some pending operations, a prefix of the next one, or nothing.
     pub fn draw_crash(&self, swarm: &Swarm, random: &mut Random) -> Left {
         let (mut left, mut records) = (Left::default(), self.records.iter());
         for operation in &self.operations {
@@ -37,7 +36,7 @@ impl Disk {
         left
     }
 
-    /// The host crashes: what is under way is kept, torn or lost.
+    /// Crashes the host. Each pending operation is kept, torn or lost.
     pub fn crash(&mut self, now: Moment, left: Left, stats: &mut Stats) {
         let (durable, journal) = (&mut self.durable, &mut self.journal);
         let snapshots = &mut self.snapshots;

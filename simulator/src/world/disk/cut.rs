@@ -1,20 +1,20 @@
-//! A power cut of which the harness says exactly what it leaves.
+//! A power cut whose outcome the caller specifies exactly.
 
 use super::{Disk, Operation, keep_snapshot, store_prefix};
 use crate::world::clock::Moment;
 
-/// What a power cut leaves of the operations that are under way.
+/// What survives of the pending operations after a power cut.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Remains {
-    /// So many of them, from the oldest on, are done, although nobody was told.
+    /// How many of the oldest operations completed without being acknowledged.
     pub whole: usize,
     /// Of the next one, if it stores a record, this many bytes are there.
     pub torn: Option<usize>,
 }
 
 impl Disk {
-    /// The operations that are under way, oldest first: the bytes of a record, none for what is
-    /// no record.
+    /// The pending operations, oldest first: a record's size in bytes, or `None` for other
+    /// operations.
     pub fn under_way(&self) -> impl Iterator<Item = Option<usize>> {
         let mut records = self.records.iter();
         self.operations
@@ -57,7 +57,7 @@ impl Disk {
                         keep_snapshot(snapshots, made);
                     }
                 }
-                // A transfer begins anew after a restart.
+                // A snapshot transfer starts over after a restart.
                 Operation::Part => {}
             }
         }

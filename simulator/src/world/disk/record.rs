@@ -1,4 +1,4 @@
-//! A record of the log on its way to the medium, and what it means once it is there.
+//! A log record that is being written, and its effect on the durable state.
 
 use raft_core::{
     ENTRY_HEADER_BYTES, EntryKind, HardState, LogIndex, RECORD_HEADER_BYTES_MAX, Snapshot, Ticket,

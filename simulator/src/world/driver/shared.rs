@@ -1,8 +1,8 @@
-//! A medium on which one frame reaches everybody: what a leader says to all who are level at once.
+//! A shared channel, on which a leader sends one frame to all followers that are caught up.
 //!
-//! Each host hears such a frame for itself, early or late or not at all, named in it or not: a copy
-//! takes each link. A host that the frame does not name, or that lacks the entry before its first,
-//! must be silent: nothing about it may change but its term.
+//! A copy of the frame takes each link, so every host receives it independently, or loses it,
+//! whether or not it is addressed. A host that is not addressed, or lacks the preceding entry, must
+//! stay silent and change nothing but its term.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet};

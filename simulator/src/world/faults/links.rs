@@ -1,4 +1,4 @@
-//! Links that fail: partitions of every shape.
+//! Link failures and partitions.
 
 use crate::world::World;
 use crate::world::queue::Due;

@@ -1,7 +1,7 @@
 //! Old log entries that a driver serves from storage after they have left the log window.
 //!
-//! A run of encoded entries of a bounded length, the oldest first; what it was once given survives
-//! a crash, because it was delivered before.
+//! The archive is a bounded sequence of encoded entries, oldest first. It survives crashes, because
+//! its entries had already been delivered.
 
 use raft_core::{ENTRY_HEADER_BYTES, Entry, EntryId, EntryKind, LogIndex, Term};
 
@@ -30,7 +30,7 @@ copies_in_place!(Archive {
 });
 
 impl Archive {
-    /// One that keeps at most so many bytes; none if that is zero.
+    /// Creates an archive of at most `bytes_max` bytes. Zero disables it.
     pub fn new(bytes_max: usize) -> Self {
         Archive {
             before: EntryId::ZERO,

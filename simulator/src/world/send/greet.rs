@@ -1,7 +1,8 @@
-//! Greetings: where hosts differ they tell each other what they can hold.
+//! The capability handshake, in which hosts of different sizes exchange their limits.
 //!
-//! They are no messages of the first version, and the stories that are told of a history have no words for them. So they arrive
-//! at once where a link works, and nothing else does in a world whose hosts are alike. Lost ones are for raft-core's own tests.
+//! Its messages are not part of the first wire version, and scenarios have no syntax for them. They
+//! therefore arrive instantly on any working link, and runs with identical hosts are unaffected.
+//! The tests of `raft-core` cover their loss.
 
 use clocks::Instant;
 use raft_core::Ready;

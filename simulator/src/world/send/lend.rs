@@ -1,4 +1,4 @@
-//! What the driver does for members that need entries of before the window.
+//! Serves entries that have left the log window to lagging members.
 
 use clocks::Instant;
 use raft_core::Ready;
@@ -11,8 +11,8 @@ use crate::world::host::host_of;
 use crate::world::stats::Count;
 
 impl World {
-    /// Lends what members need of the archive, or declines. Whoever cannot be sent to now gets it
-    /// with the next heartbeat.
+    /// Serves the archived entries that members need, or declines. A member that cannot be sent to
+    /// now gets them with the next heartbeat.
     pub(crate) fn lend(
         &mut self,
         number: usize,

@@ -1,7 +1,7 @@
-//! Bounds of what is under way, and drivers that keep older entries.
+//! Options for flow control, and for drivers that keep old entries.
 //!
-//! Most groups have neither: a window in flight that is narrow, or loans in place of snapshots,
-//! would take the faults of everything else away from them.
+//! Most runs have neither, because a narrow in-flight window, or serving old entries instead of
+//! snapshots, would hide other bugs.
 
 use core::fmt;
 

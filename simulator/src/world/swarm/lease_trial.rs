@@ -1,11 +1,11 @@
-//! Worlds in which leases are put to the test.
+//! Runs that target leader leases.
 //!
-//! A lease that is too long by the drift of two clocks gives a wrong answer only if a leader with a
-//! slow clock is cut off, voters with fast ones elect another within the little that remains, that
-//! one answers a client, and the old leader is then asked for a read. Among all faults at once that
-//! happens once in a hundred thousand histories. So some seeds make a world of few faults: links to
-//! and from leaders fail, clocks change their rates from one end of what is declared to the other,
-//! everything else is quick, and whoever believes to lead is asked again and again.
+//! A lease that ignores clock drift causes a stale read only in a narrow case. A leader with a slow
+//! clock is cut off, voters with fast clocks elect another in the short time left, the new leader
+//! answers a client, and the old one then serves a read. With all faults enabled, that happens once
+//! in 100,000 runs. Some seeds therefore use few faults: leaders' links fail, clock rates swing
+//! between the declared extremes, everything else is fast, and every node that believes it is
+//! leader gets constant reads.
 
 use crate::world::random::Random;
 use crate::world::swarm::{Swarm, Weights, scale};

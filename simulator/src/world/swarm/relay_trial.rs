@@ -1,10 +1,10 @@
-//! Worlds in which reads are relayed: a follower asks a leader that may have been replaced.
+//! Runs that target follower reads, which are forwarded to a leader that may have been deposed.
 //!
-//! In a group of three, a follower and its leader are a majority, so an answer that did not wait for a quorum
-//! is right there. In a group of five it can be wrong: a leader is cut off together with one follower, the others
-//! elect another leader and answer a client, and the two go on with each other until they notice. Among all
-//! faults at once that hardly ever happens. So some seeds make a world of few faults, in which groups fall into two
-//! parts and followers are asked for reads all the time.
+//! In a cluster of three, a follower and its leader form a majority, so skipping the quorum check
+//! is harmless. With five it can cause a stale read: the leader is cut off with one follower, the
+//! others elect a new leader and answer a client, and the pair continues until it notices. With all
+//! faults enabled, that almost never happens. Some seeds therefore use few faults, split the
+//! cluster in two, and read from followers constantly.
 
 use crate::world::quiet::Quiet;
 use crate::world::random::Random;

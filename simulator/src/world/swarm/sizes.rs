@@ -1,4 +1,4 @@
-//! Hosts that differ in what they can hold and in how patient they are, and therefore greet each other.
+//! Hosts with different capacities and timeouts, which need the capability handshake.
 
 use clocks::Duration;
 
@@ -41,7 +41,7 @@ impl Swarm {
         if random.chance(250) || differing == Differing::All {
             let mut sizes = [self.size(0); HOSTS_MAX];
             sizes.fill_with(|| Size::draw(&self, random));
-            // The one that founds the group lends it its patience.
+            // The bootstrap node's election timeout becomes the cluster's.
             sizes[0].election_timeout = self.election_timeout;
             self.sizes = Some(sizes);
             // Some commands are longer than some frames and windows take.

@@ -1,4 +1,4 @@
-//! How likely each kind of fault is in the world of a seed.
+//! The probability of each kind of fault in a run.
 
 use crate::world::random::Random;
 use crate::world::swarm::{FAULTS, Weights};

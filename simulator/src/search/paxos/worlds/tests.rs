@@ -1,6 +1,7 @@
-//! What is left out must not matter: with and without it the disks hold the same, and the past is the same.
+//! The reductions must be sound: the same disk contents and histories are reached with and without
+//! them.
 //!
-//! Members themselves can differ in what they owe: who is asked twice while it writes answers twice.
+//! Pending responses may differ: a member that is asked twice during a write responds twice.
 
 use std::collections::BTreeSet;
 
