@@ -1,33 +1,33 @@
-//! Time without the pauses of the own process.
+//! A clock that excludes pauses of the local process.
 //!
-//! # The problem
+//! After a process has been suspended for ten seconds, or has had its interrupts off, all its peers
+//! seem to have been silent for that long. Their heartbeats are unread in its own queue, and a
+//! detector that checks the clock first would declare them failed.
 //!
-//! A process that was suspended for ten seconds, or whose interrupts were off, finds that all others have been silent for ten
-//! seconds. Their heartbeats lie unread in its own queue. A detector that looks at the clock first blames them.
-//!
-//! # The idea
-//!
-//! A loop that waits knows when it wanted to be woken. If it wakes much later, it saw nothing of what passed since it last looked,
-//! so that time does not count for others. Only if it oversleeps twice in a row does time go on, up to the moment that it waited
-//! for: a loop that is always late still finds out who is gone, only later.
+//! An event loop knows when it asked to be woken. If it wakes much later, it has observed nothing
+//! since its last wake-up, so that time is not counted. If it oversleeps twice in a row, time
+//! advances to the deadline that it waited for. A loop that is always late therefore still detects
+//! failures, only more slowly.
 //!
 //! A reading far in the future looks like such a pause. When [`Latest`] finds that the clock was
 //! corrected, time continues from where it was, so the detectors never see the jump back.
 //!
 //! # Bounds
 //!
-//! 40 bytes; additions and comparisons.
+//! It takes 40 bytes, and uses only additions and comparisons.
 
 use clocks::{Latest, Reading};
 
 use crate::{Duration, Instant};
 
-/// A loop with nothing to wait for counts as due here, so that no reading can use up all time.
+/// The deadline assumed for a loop that has none, so that one reading cannot exhaust the time
+/// range.
 const HORIZON: Instant = Instant::from_micros(1 << 63);
 
-/// Time in which the own process was awake. Detectors that are fed with it do not take a pause here for silence there.
+/// A clock that runs only while the local process does, so that failure detectors do not mistake a
+/// local pause for a peer's silence.
 ///
-/// One of them serves all detectors of a loop. [`Swim`](crate::Swim) has its own.
+/// One instance serves all detectors of an event loop. [`Swim`](crate::Swim) has its own.
 ///
 /// ```
 /// use membership_core::{Awake, Duration, Instant};
@@ -46,16 +46,17 @@ const HORIZON: Instant = Instant::from_micros(1 << 63);
 pub struct Awake {
     /// The latest time that was read from the clock.
     latest: Latest,
-    /// The time without pauses at that reading.
+    /// The pause-free time at that reading.
     now: Instant,
     tolerance: Duration,
-    /// The next pause that begins before, in time without pauses, counts in part.
+    /// A pause that starts before this pause-free time is the second in a row, and partly counts.
     rested: Instant,
 }
 
 impl Awake {
-    /// Begins at `now`. Who wakes later than wanted by more than `tolerance` was not awake: some times what the system usually
-    /// takes, and little beside the timeouts of the detectors.
+    /// Starts at `now`. A wake-up that is more than `tolerance` late counts as a pause.
+    ///
+    /// Choose a few times the usual scheduling delay, and much less than the detectors' timeouts.
     #[must_use]
     pub const fn new(now: Instant, tolerance: Duration) -> Self {
         Self {
@@ -66,8 +67,10 @@ impl Awake {
         }
     }
 
-    /// Time goes on to what the clock shows, and the caller wanted to look at `due`: a time without pauses, or
-    /// [`Instant::MAX`] if there was nothing to wait for. Returns the time without pauses, which never runs back.
+    /// Takes a clock reading and returns the pause-free time, which never decreases.
+    ///
+    /// `due` is the pause-free time at which the caller wanted to wake, or [`Instant::MAX`] if it
+    /// had no deadline.
     pub fn pass(&mut self, now: Instant, due: Instant) -> Instant {
         let (before, read) = (self.now, self.latest.now());
         if self.latest.observe(now) != Reading::Current {
@@ -85,17 +88,17 @@ impl Awake {
         self.now
     }
 
-    /// The time without pauses when the clock was last read.
+    /// The pause-free time at the latest reading.
     #[inline]
     #[must_use]
     pub const fn now(&self) -> Instant {
         self.now
     }
 
-    /// What the clock will show at a time without pauses, if there are no more.
+    /// Converts a pause-free time to a clock reading, assuming no further pauses.
     ///
-    /// After a reading far behind the latest one it is a moment later than that reading, because
-    /// only the next one shows whether the clock was corrected.
+    /// After a reading far behind the latest one, it returns a time just after that reading,
+    /// because only the next reading shows whether the clock was corrected.
     #[inline]
     #[must_use]
     pub const fn alarm(&self, at: Instant) -> Instant {

@@ -1,54 +1,55 @@
 //! A heartbeat failure detector that is configured by its quality of service (Chen et al.).
 //!
-//! # The problem
+//! "Dead after three missed heartbeats" specifies neither the detection time nor the rate of false
+//! positives, which are what users want to choose. Both follow from the interval, the timeout and
+//! the network.
 //!
-//! "Declare it dead after three missed heartbeats" says neither how soon a crash is noticed nor how often somebody is declared dead
-//! who is not. Both follow from the interval, the timeout and the network, and are what people really want to choose.
-//!
-//! # The idea
-//!
-//! [`Schedule::new`] computes the interval and the timeout from the wanted quality, for any distribution of delays with the stated
-//! deviation `[Chen02]`. The [`Monitor`] then expects each heartbeat by its number: it learns when those before it came, so that one
-//! late heartbeat does not put off the deadline of the next. A timer that starts with each heartbeat would do that.
+//! [`Schedule::new`] computes the interval and the timeout from the required quality, for any delay
+//! distribution with the given standard deviation `[Chen02]`. The [`Monitor`] predicts each
+//! heartbeat's arrival from its sequence number and from earlier arrivals. Unlike a timer that
+//! restarts at every heartbeat, it does not let one late heartbeat postpone the next deadline.
 //!
 //! # Deviations
 //!
-//! The paper averages the last heartbeats, here each one moves the expectation by an eighth. A heartbeat that is farther from it than
-//! the allowance starts it anew: the sender was suspended, or has started again. How long a mistake may last is not asked: it ends with
+//! The paper averages the latest arrivals. Here each one moves the estimate by an eighth of its
+//! error. A heartbeat that is off by more than the allowance resets the estimate, since the sender
+//! was suspended or restarted. The duration of a false positive is not a parameter: it ends with
 //! the next heartbeat.
 //!
 //! # Bounds
 //!
-//! Constant time; [`Schedule::new`] takes some hundreds of steps, in a constant none at run time.
+//! Calls take constant time. [`Schedule::new`] takes a few hundred steps, and can run at compile
+//! time.
 
 use crate::{Duration, Instant};
 
-/// A heartbeat moves the expectation by one part in 2^3 of what it is off.
+/// Each heartbeat moves the estimate by 1/2^3 of its error.
 const SHARE: u32 = 3;
-/// The interval is a multiple of this part of the detection time.
+/// The interval is a multiple of the detection time divided by this.
 const PARTS: u64 = 64;
-/// Mistakes that are rarer than once in 2^47 microseconds, four years, are not told apart.
+/// The cap on the time between false positives: 2^47 microseconds, about four years.
 const RARE_MAX: u64 = 1 << 47;
 
-/// What is wanted of a detector.
+/// The required quality of service of a failure detector.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Quality {
-    /// A crash is noticed after so long at the latest, not counting the mean time that heartbeats take.
+    /// The maximum time to detect a crash, excluding the mean network delay.
     pub detection_max: Duration,
-    /// On average so much time lies between two mistakes, at least: 24 hours for one a day. At most four years.
+    /// The minimum mean time between false positives, such as 24 hours for one a day. At most four
+    /// years.
     pub between_mistakes: Duration,
 }
 
-/// What is known of the way that heartbeats take. Measure it, or assume the worst.
+/// The loss and jitter of the network. Measure them, or assume the worst.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Network {
-    /// Of a million heartbeats so many are lost, each by chance.
+    /// The rate of independent heartbeat losses, in parts per million.
     pub lost_ppm: u32,
-    /// The standard deviation of the time that they take.
+    /// The standard deviation of the delay.
     pub deviation: Duration,
 }
 
@@ -72,20 +73,22 @@ pub struct Network {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Schedule {
-    /// From one heartbeat to the next.
+    /// The time between heartbeats.
     pub interval: Duration,
-    /// A heartbeat may come so much later than expected.
+    /// How much later than expected a heartbeat may arrive.
     pub allowance: Duration,
 }
 
 impl Schedule {
-    /// The fewest heartbeats that give this quality, or `None` if 64 of them in the detection time are not enough: then wait longer,
-    /// or accept more mistakes.
+    /// The schedule with the fewest heartbeats that meets `quality`.
+    ///
+    /// Returns `None` if 64 heartbeats per detection time are not enough. Allow a longer detection
+    /// time, or more false positives.
     #[must_use]
     pub const fn new(quality: Quality, network: Network) -> Option<Self> {
         let within = quality.detection_max.as_micros();
         let between = quality.between_mistakes.as_micros();
-        // In parts of 2^32 of the detection time squared, and rounded up, so that the answer errs on the safe side.
+        // The variance is in units of 2^-32 of the squared detection time, rounded up to be safe.
         let deviation = network.deviation.as_micros();
         let Some(ratio) = deviation.saturating_mul(1 << 16).checked_div(within) else {
             return None;
@@ -107,10 +110,11 @@ impl Schedule {
     }
 }
 
-/// The least mean time between two mistakes, if the interval is so many parts of the detection time.
+/// A lower bound on the mean time between false positives, for an interval of `parts` / `PARTS` of
+/// the detection time.
 ///
-/// A mistake needs that each heartbeat that could still prevent it is lost or late, and the chance that one is late by more than
-/// `left` is at most V / (V + left²).
+/// A false positive requires every heartbeat that could prevent it to be lost or late. The
+/// probability of being more than `left` late is at most V / (V + left²).
 const fn recurrence(parts: u64, interval: u64, variance: u64, lost_ppm: u32) -> u64 {
     let mut between = interval;
     let mut left = PARTS - parts;
@@ -129,8 +133,8 @@ const fn recurrence(parts: u64, interval: u64, variance: u64, lost_ppm: u32) -> 
 
 /// A failure detector that gives the deadline for the next heartbeat of one sender.
 ///
-/// The sender numbers its heartbeats. All times are those of the receiver; give it times of [`Awake`](crate::Awake), or a pause here
-/// looks like a silence there.
+/// The sender numbers its heartbeats. All times are the receiver's. Take them from
+/// [`Awake`](crate::Awake), or a local pause will look like the sender's silence.
 ///
 /// ```
 /// use membership_core::heartbeat::{Monitor, Schedule};
@@ -152,12 +156,12 @@ pub struct Monitor {
     schedule: Schedule,
     /// When the next heartbeat is expected.
     expected: Instant,
-    /// The latest one.
+    /// The sequence number of the latest heartbeat.
     number: Option<u32>,
 }
 
 impl Monitor {
-    /// Begins to listen at `now`, and expects the first heartbeat an interval later.
+    /// Starts monitoring at `now`, and expects the first heartbeat one interval later.
     #[must_use]
     pub const fn new(now: Instant, schedule: Schedule) -> Self {
         Self {
@@ -167,7 +171,7 @@ impl Monitor {
         }
     }
 
-    /// The heartbeat with this number came. Numbers may begin anywhere and go on at 0 after the last one.
+    /// Records a heartbeat. Sequence numbers may start anywhere, and wrap around.
     ///
     /// A lower number is an old heartbeat or the first one after a restart. It is ignored while the
     /// next heartbeat is not yet due and the schedule can wait for one more, and otherwise counts
@@ -184,7 +188,7 @@ impl Monitor {
         let is_ignored = if number == before {
             self.number.is_some() && now < self.deadline()
         } else {
-            // A quarter of the allowance is left for the delay of that one.
+            // Reserve a quarter of the allowance for the next heartbeat's delay.
             let spare = allowance.as_micros() - allowance.as_micros() / 4;
             !is_newer && now < self.expected && spare >= interval.as_micros()
         };
@@ -207,7 +211,7 @@ impl Monitor {
         self.expected = came.saturating_add(interval);
     }
 
-    /// Who was not heard until then is taken for dead, until the next heartbeat.
+    /// The time from which the sender counts as failed, until another heartbeat arrives.
     #[inline]
     #[must_use]
     pub const fn deadline(&self) -> Instant {

@@ -1,27 +1,24 @@
 //! The phi accrual failure detector: a suspicion level that grows while heartbeats are missing.
 //!
-//! # The problem
+//! A fixed timeout is too short for one network and too long for another. A program may also want
+//! to act at several levels: stop sending work at the first doubt, and move data when it is nearly
+//! certain.
 //!
-//! A fixed timeout is too short for one network and too long for another, and one program wants to act on a first doubt
-//! (send it no new work) and on near certainty (move its data).
+//! The monitor learns the distribution of intervals between heartbeats. Φ is -log10 of the
+//! probability that a heartbeat arrives later than now, assuming a normal distribution
+//! `[Hayashibara04]`. Under that assumption, Φ = 8 is a false positive at most once in 10^8
+//! heartbeats. To avoid polling, [`Monitor::deadline`] computes when Φ will reach a threshold.
 //!
-//! # The idea
-//!
-//! The intervals between heartbeats are learned. Φ is the negative decimal logarithm of the chance that a heartbeat comes still
-//! later than this one, if intervals are normally distributed `[Hayashibara04]`. For such intervals,
-//! Φ = 8 is wrong at most once in 10^8 heartbeats. A
-//! loop that sleeps does not want to ask again and again, so there is the inverse too:
-//! [`Monitor::deadline`] says when Φ reaches a threshold.
-//!
-//! Above the mean, Φ differs from the logarithm by at most 0.01; below the mean it is 0. It ends at [`Phi::MAX`], which is
-//! 50.435, and stays there.
+//! Above the mean interval, Φ is accurate to 0.01; below it, Φ is 0. It saturates at [`Phi::MAX`],
+//! 50.435.
 //!
 //! # Deviations
 //!
-//! The paper keeps the last 1,000 intervals. Here each new one moves the mean, and the mean distance from it, by a 32nd: 40 bytes
-//! for each peer instead of 8 KB, no sum that drifts, no difference of large squares. An interval counts as no farther from the
-//! mean than 8 times the usual distance, so that an outage does not make the monitor patient; if the pace has really changed, it
-//! follows within some tens of heartbeats.
+//! The paper keeps the last 1,000 intervals. Here the mean and the mean absolute deviation are
+//! moving averages with a weight of 1/32. That takes 40 bytes per peer instead of 8 KB, and avoids
+//! drifting sums and differences of large squares. Outliers are clamped to 8 mean absolute
+//! deviations, so an outage does not desensitise the monitor. It adapts to a real change of rate
+//! within a few dozen heartbeats.
 //!
 //! So short a memory often underestimates the deviation by a tenth, and those moments cause most
 //! false positives. The learned deviation therefore counts a fifth more. Up to Φ = 8, false
@@ -29,16 +26,17 @@
 //!
 //! # Bounds
 //!
-//! Constant time, no loop but a search among 61 numbers. What is learned is right to 32 microseconds. A silence of 71 minutes is the most
-//! suspicious there is, however rare heartbeats are.
+//! Calls take constant time; the only loop searches a table of 61 values. The estimates are
+//! accurate to 32 microseconds. After 71 minutes of silence Φ is at its maximum, however rare
+//! heartbeats are.
 
 use clocks::{Latest, Reading};
 
 use crate::{Duration, Instant};
 
-/// Each interval counts for one part in so many of what is known.
+/// The inverse weight of a new interval in the moving averages.
 const SHARE: u32 = 32;
-/// An interval that is farther from the mean than so many usual distances counts as so far.
+/// Intervals are clamped to this many mean absolute deviations from the mean.
 const OUTLIER: u32 = 8;
 
 /// Φ in thousandths for 0, 1/4, 2/4, ... standard deviations above the mean.
@@ -49,13 +47,14 @@ const CURVE: [u16; 61] = [
     28936, 30181, 31452, 32750, 34076, 35428, 36807, 38213, 39647, 41107, 42594, 44108, 45649,
     47218, 48813, 50435,
 ];
-/// Steps between two numbers of the curve, as a power of two.
+/// Log2 of the number of interpolation steps between two entries of `CURVE`.
 const STEPS: u32 = 8;
-/// Steps in a standard deviation, as a power of two.
+/// Log2 of the number of steps per standard deviation.
 const FINENESS: u32 = STEPS + 2;
-/// Standard deviations on the curve.
+/// The number of standard deviations that `CURVE` covers.
 const CURVE_END: u32 = 15;
-/// A standard deviation is divided by with so many bits, so that 32 are enough for all.
+/// The bits of the standard deviation that are kept for division, so that 32-bit arithmetic
+/// suffices.
 const PRECISION: u32 = 18;
 
 /// A suspicion level: with normally distributed intervals, 1 is a false positive in at most one
@@ -66,19 +65,19 @@ const PRECISION: u32 = 18;
 pub struct Phi(u16);
 
 impl Phi {
-    /// The most that there is. Nobody waits for more.
+    /// The highest level, at which Φ saturates.
     pub const MAX: Self = Self(50_435);
 
-    /// A whole number, at most 50.
+    /// Creates a level from a whole number, capped at 50.
     #[inline]
     #[must_use]
     pub const fn new(whole: u8) -> Self {
-        // Of 255 at most, which 16 bits hold in hundreds.
+        // Cap it first, so that the thousandths fit in 16 bits.
         let whole = if whole > 50 { 50 } else { whole };
         Self(whole as u16 * 1_000)
     }
 
-    /// From thousandths, at most [`Phi::MAX`].
+    /// Creates a level from thousandths, capped at [`Phi::MAX`].
     #[inline]
     #[must_use]
     pub const fn from_thousandths(thousandths: u16) -> Self {
@@ -89,14 +88,14 @@ impl Phi {
         }
     }
 
-    /// In thousandths.
+    /// The level in thousandths.
     #[inline]
     #[must_use]
     pub const fn as_thousandths(self) -> u16 {
         self.0
     }
 
-    /// So many steps above the mean.
+    /// The level at `steps` steps above the mean.
     fn at(steps: u32) -> Self {
         let (step, part) = (steps >> STEPS, steps & ((1 << STEPS) - 1));
         let mut curve = CURVE.iter().skip(step as usize);
@@ -125,22 +124,23 @@ impl Phi {
     }
 }
 
-/// What is known of a sender before it is heard.
+/// The parameters of a [`Monitor`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Config {
-    /// How often it sends heartbeats. Only the beginning depends on it.
+    /// The expected heartbeat interval. It is only the initial estimate.
     pub interval: Duration,
-    /// The standard deviation counts as at least so much. With very regular heartbeats anything later would be an alarm.
+    /// A lower bound on the standard deviation. Without it, very regular heartbeats would make the
+    /// slightest delay an alarm.
     pub deviation_min: Duration,
-    /// So much silence is excused before Φ starts to grow: an interval for each heartbeat in a row that the network may lose, and
-    /// the pauses of senders that collect garbage.
+    /// The extra silence tolerated before Φ starts to grow. Allow one interval for each consecutive
+    /// heartbeat that may be lost, plus the sender's garbage collection pauses.
     pub pause: Duration,
 }
 
 impl Config {
-    /// For heartbeats of this interval: the deviation is at least a 16th of it, and nothing is excused.
+    /// Defaults for this interval: a minimum deviation of 1/16 of it, and no extra pause.
     #[must_use]
     pub const fn new(interval: Duration) -> Self {
         Self {
@@ -153,7 +153,8 @@ impl Config {
 
 /// A phi accrual failure detector, which learns how regular the heartbeats of one sender are.
 ///
-/// All times are those of the receiver. Give it times of [`Awake`](crate::Awake), or a pause here looks like a silence there.
+/// All times are the receiver's. Take them from [`Awake`](crate::Awake), or a local pause will look
+/// like the sender's silence.
 ///
 /// ```
 /// use membership_core::phi::{Config, Monitor, Phi};
@@ -176,19 +177,20 @@ impl Config {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Monitor {
-    /// When the latest heartbeat came, or the monitor began.
+    /// The time of the latest heartbeat, or of the monitor's creation.
     heard: Latest,
-    /// In microseconds, as all that follows: the mean interval, and the mean distance from it.
+    /// The mean interval. This and the following durations are in microseconds; `distance` is the
+    /// mean absolute deviation.
     mean: u32,
     distance: u32,
     deviation_min: u32,
     pause: u32,
-    /// Whether `heard` is a heartbeat: from anything else there is no interval.
+    /// Whether `heard` is the time of a heartbeat, from which an interval can be measured.
     has_heard: bool,
 }
 
 impl Monitor {
-    /// Begins to listen at `now`.
+    /// Starts monitoring at `now`.
     #[must_use]
     pub const fn new(now: Instant, config: Config) -> Self {
         Self {
@@ -201,7 +203,8 @@ impl Monitor {
         }
     }
 
-    /// A heartbeat came. After a reading far in the future, the second one corrects the time.
+    /// Records a heartbeat. After a reading far in the future, the second heartbeat corrects the
+    /// time.
     pub fn handle_heartbeat(&mut self, now: Instant) {
         let interval = micros(now.saturating_since(self.heard.now()));
         let is_current = self.heard.observe(now) == Reading::Current;
@@ -223,7 +226,7 @@ impl Monitor {
         };
     }
 
-    /// How suspicious the silence is. It does not fall until the next heartbeat.
+    /// The current suspicion level. It does not decrease until the next heartbeat.
     #[must_use]
     pub fn phi(&self, now: Instant) -> Phi {
         let Ok(silence) = u32::try_from(now.saturating_since(self.heard.now()).as_micros()) else {
@@ -241,7 +244,7 @@ impl Monitor {
         }
     }
 
-    /// When Φ reaches `threshold` if no heartbeat comes before: the first such moment.
+    /// The first instant at which Φ reaches `threshold`, unless a heartbeat arrives before.
     #[must_use]
     pub fn deadline(&self, threshold: Phi) -> Instant {
         if threshold == Phi::default() {
@@ -255,15 +258,15 @@ impl Monitor {
         self.heard.now().saturating_add(silence)
     }
 
-    /// The longest silence that means nothing.
+    /// The longest silence that raises no suspicion.
     fn expected(&self) -> u32 {
         self.mean.saturating_add(self.pause)
     }
 
-    /// The standard deviation: so much, times two to the power of the second.
+    /// The standard deviation as `(mantissa, shift)`.
     ///
-    /// Of a normal distribution it is 1.2533 times the mean distance; 3/2 adds the margin for the
-    /// error of that estimate.
+    /// For a normal distribution it is 1.2533 times the mean absolute deviation. Using 3/2 adds a
+    /// margin for the error of that estimate.
     fn deviation(&self) -> (u32, u32) {
         let learned = self.distance.saturating_add(self.distance / 2);
         let deviation = learned.max(self.deviation_min).max(1);
@@ -272,7 +275,7 @@ impl Monitor {
     }
 }
 
-/// What a timer of 32 bits can count.
+/// Converts to microseconds, saturating at 32 bits.
 const fn micros(time: Duration) -> u32 {
     let micros = time.as_micros();
     if micros > u32::MAX as u64 {

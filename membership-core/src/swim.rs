@@ -1,50 +1,54 @@
 //! SWIM gossip membership with Lifeguard, at a cost per member that does not grow with the group.
 //!
-//! # The problem
+//! With all-to-all heartbeats, a thousand members send a million packets per interval. A central
+//! monitor is cheaper, but is not monitored itself.
 //!
-//! If everybody sends heartbeats to everybody, a thousand members send a million packets for each interval. If one member watches the
-//! others, nobody watches it.
+//! In each interval a member pings one other, and covers all of them in random order within a round
+//! `[Das02]`. If there is no ack, it asks three others to ping indirectly, because the link may be
+//! at fault. A member that answers none of them becomes a suspect, which is gossiped to all. It can
+//! refute the suspicion, and otherwise is declared failed. Gossip is piggybacked on the protocol's
+//! own frames.
 //!
-//! # The idea
+//! A slow member would suspect healthy ones. With Lifeguard `[Dadgar18]`, a member that gets no
+//! acks, or has to refute suspicions, lengthens its own timeouts. The suspicion timeout also
+//! shrinks with each independent confirmation.
 //!
-//! Each member asks one other member for a sign of life in each interval, and all of them within a round, in an order that is drawn
-//! `[Das02]`. If no answer comes, three others ask for it, because the fault may lie between the two. Who answers nobody is suspected,
-//! and that is told to all. It can object; if it does not, it has failed. What is told rides on the frames that are sent anyway.
-//!
-//! A member that is slow itself suspects others without reason. So who hears no answers, or has to object, waits longer
-//! `[Dadgar18]`, and the more members suspect somebody independently, the sooner they are believed.
-//!
-//! Whatever is known of a member is one number, and the greater one is right: first how often it has objected, then whether it is there,
-//! is suspected by one, two, three or more, has failed, or has left. So frames may be lost, doubled and late, and all members end up with the same
-//! number. Each frame tells its receiver what the sender has for it. A member that comes back without its memory hears at once that it is
-//! taken for dead, and objects.
+//! A member's status is one number, and the greater number wins. It is ordered first by incarnation
+//! (the count of refutations) and then by state: alive, suspected by one, two, three or more
+//! members, failed, left. All members therefore converge despite lost, duplicated and late frames.
+//! Each frame also carries the sender's view of the receiver, so a member that restarts without
+//! state learns at once that it is considered failed, and refutes that.
 //!
 //! # When the table is full
 //!
-//! A newcomer takes the place of the member that has been gone for longest, a seed node last. If nobody is gone, it is refused, and its frames give
-//! [`Refused::Full`]. Members whose place was taken are unknown, not dead: they are welcome when they say something. Choose a
-//! table for all who may be there at once, and some more if many come and go.
+//! A new member replaces the one that has been gone longest, with seed nodes evicted last. If none
+//! is gone, it is rejected, and its frames return [`Refused::Full`]. An evicted member is unknown
+//! rather than failed, and can rejoin by sending a frame. Size the table for all members that may
+//! be up at once, plus a margin if churn is high.
 //!
 //! # Deviations
 //!
-//! - Nobody is dead by hearsay. Who hears that somebody has failed suspects it, and waits for the shortest time that anybody waits. After a
-//!   partition both sides take each other for dead; without this rule they would first convince each other, and then everybody would
-//!   have to object.
-//! - Those that are asked to help say at once that they were asked, which needs no timer. In Lifeguard they say so late, and only if they got no
-//!   answer, and each that does not makes the asking member slower. Here it is enough if one does: where half of a group has crashed, the others
-//!   would take themselves for slow, and find out after minutes.
-//! - News is told in turn, not the newest first. Each is told so often that all hear it.
+//! - A gossiped failure is treated as a suspicion with the minimum timeout. After a partition each
+//!   side considers the other failed. Without this rule they would first convince each other, and
+//!   then every member would have to refute.
+//! - A helper confirms an indirect ping request at once, which needs no timer. In Lifeguard it
+//!   sends a late nack only if it got no ack, and each missing nack slows the requester. Here one
+//!   confirmation is enough. Otherwise, after half of a group has crashed, the survivors would
+//!   consider themselves slow and take minutes to detect it.
+//! - Updates are gossiped round-robin rather than newest first. Each is repeated often enough to
+//!   reach all members.
 //! - If a frame has no room for a member record, the table is sent one name at a time in the
 //!   header, and the receiver pings each member that it does not know.
-//! - Time in which the own process was suspended does not count, see [`Awake`](crate::Awake).
+//! - Time during which the local process was suspended does not count; see [`Awake`](crate::Awake).
 //!
 //! # Bounds
 //!
-//! `N` other members. A call takes time in proportion to `N` when something has changed or an interval ends, and to its logarithm
-//! otherwise. Eight frames wait for the driver at most; if it takes none, later ones are lost as the network might lose them.
+//! The table holds `N` other members. A call takes O(`N`) time when something has changed or an
+//! interval ends, and O(log `N`) otherwise. At most eight frames are queued for the driver; further
+//! ones are dropped, as the network might drop them.
 //!
-//! Frames are neither encrypted nor signed: that is what the transport is for. No frame can stop a member; one that lies can make
-//! others suspect, and object.
+//! Frames are neither encrypted nor signed; that is the transport's job. No frame can stop a
+//! member, but a forged one can cause suspicions and refutations.
 
 mod event;
 mod frame;

@@ -1,15 +1,18 @@
 //! An atomic circuit breaker, token bucket and steady clock, shared by threads and interrupt handlers.
 //!
-//! They follow the same rules as [`Breaker`](crate::Breaker) and [`Bucket`](crate::Bucket), whose state is one number, and replace it
-//! in one step. Nobody waits for anybody: an attempt is repeated only because somebody else succeeded. The storage is that of
-//! [`clocks::atomic`], which has one for each kind of processor, those without compare-and-swap included.
+//! The state of a [`Breaker`](crate::Breaker) or a [`Bucket`](crate::Bucket) is one word. These
+//! types follow the same rules and replace that word atomically. They are lock-free: an update is
+//! retried only because another one succeeded. [`clocks::atomic`] provides the storage for each
+//! kind of target, including those without compare-and-swap.
 //!
-//! Each call brings its own `now`, and it need not be in order: a thread that was interrupted after it had read the clock is late. What
-//! is late can only be refused. To recover from a reading far ahead, take `now` from an
-//! [`AtomicSteadyClock`].
+//! Each call passes its own `now`, and these need not be in order, since a thread may be preempted
+//! after reading the clock. A stale time can only cause a rejection. To recover from a reading far
+//! ahead, take `now` from an [`AtomicSteadyClock`].
 //!
-//! Where a processor compares and swaps 32 bits, [`CONTEXTS_MAX`](clocks::atomic::CONTEXTS_MAX) threads and handlers can be in the
-//! middle of a call at once. One more is told to try again at once, and what it reports is lost: a probe then counts as failed.
+//! On targets with a 32-bit compare-and-swap, at most
+//! [`CONTEXTS_MAX`](clocks::atomic::CONTEXTS_MAX) threads and handlers can be inside a call at
+//! once. A further one is told to retry immediately, and any outcome that it reports is lost, so a
+//! probe counts as failed.
 
 use clocks::atomic::{Native, Refused, Storage};
 use clocks::{Instant, Latest};
@@ -18,7 +21,7 @@ use crate::SteadyClock;
 use crate::breaker::{self, Open, Permit};
 use crate::rate::{self, Rate};
 
-/// A [`Bucket`](crate::Bucket) for many.
+/// A token [`Bucket`](crate::Bucket) that threads and interrupt handlers share.
 ///
 /// ```
 /// use resilience_core::atomic::AtomicBucket;
@@ -36,7 +39,7 @@ use crate::rate::{self, Rate};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct AtomicBucket<S = Native>(S);
 
-/// A [`Breaker`](crate::Breaker) for many.
+/// A circuit [`Breaker`](crate::Breaker) that threads and interrupt handlers share.
 ///
 /// ```
 /// use resilience_core::atomic::AtomicBreaker;
@@ -83,7 +86,7 @@ pub struct AtomicSteadyClock<S = Native> {
     behind: S,
 }
 
-/// Replaces the number, unless that changes nothing. Gives the new one.
+/// Updates the word atomically and returns its new value. Skips the write if it is unchanged.
 #[inline]
 fn replace<S: Storage, E>(
     storage: &S,
@@ -103,14 +106,14 @@ fn replace<S: Storage, E>(
 }
 
 impl<S: Storage> AtomicBucket<S> {
-    /// A full one.
+    /// Creates a full bucket.
     #[cfg(not(loom))]
     #[must_use]
     pub const fn new() -> Self {
         Self(S::ZERO)
     }
 
-    /// A full one.
+    /// Creates a full bucket.
     #[cfg(loom)]
     pub fn new() -> Self {
         Self(S::zero())
@@ -142,14 +145,14 @@ impl<S: Storage> AtomicBucket<S> {
 }
 
 impl<S: Storage> AtomicBreaker<S> {
-    /// A closed one.
+    /// Creates a closed breaker.
     #[cfg(not(loom))]
     #[must_use]
     pub const fn new() -> Self {
         Self(S::ZERO)
     }
 
-    /// A closed one.
+    /// Creates a closed breaker.
     #[cfg(loom)]
     pub fn new() -> Self {
         Self(S::zero())

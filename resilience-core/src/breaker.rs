@@ -1,25 +1,22 @@
 //! A circuit breaker: it opens after too many failures, and later admits one half-open probe.
 //!
-//! # The problem
+//! Calls to a service that is down waste the callers' time and keep it from recovering. A breaker
+//! rejects them immediately for a while, and then admits a probe. In many implementations, a probe
+//! whose caller is cancelled or crashes leaves the breaker half-open forever.
 //!
-//! A service that is down takes the time of everybody who goes on calling it, and cannot get up while all of them do. So a
-//! breaker refuses calls at once for a while, and then lets a probe pass. In most breakers a probe that never reports back, because
-//! its caller was cancelled or crashed, keeps the breaker half open for ever, and nobody calls any more.
+//! Here a permit is a lease. One probe is in flight at a time, and it counts as failed if it does
+//! not report in time. Each permit identifies the period in which it was issued, and reports from
+//! earlier periods are ignored.
 //!
-//! # The idea
-//!
-//! A permit is a lease. One probe is under way at a time; if it does not report within its time, it has failed. Every permit names
-//! the period in which it was given, and what is reported of an earlier period changes nothing.
-//!
-//! Failures are a debt: each counts one, and so many successes pay for one. It takes no window of calls, no clock and no
-//! percentages, and is the same for ten calls a day and ten thousand a second: where a smaller share fails than
-//! `1 / (successes + 1)` the debt shrinks, where more fail it grows until the breaker opens. That is the cumulative sum of
-//! `[Page54]`.
+//! Failures accumulate as a debt: each adds one, and [`Rules::successes`] successes repay one. The
+//! debt shrinks while the failure rate is below `1 / (successes + 1)`, and otherwise grows until
+//! the breaker opens. This is the cumulative sum (CUSUM) of `[Page54]`. It needs no sliding window
+//! or clock, and works alike for ten calls a day and ten thousand a second.
 //!
 //! # Bounds
 //!
-//! A breaker takes 8 bytes, so that there can be one for each peer; the rules stand beside it. Each call is constant time. At most
-//! `open_max` and `probe_time` pass from one probe to the next, and up to 4 ms more.
+//! A breaker takes 8 bytes, excluding its rules, so each peer can have one. Calls take constant
+//! time. Probes are at most `open_max` + `probe_time` + 4 ms apart.
 
 use core::fmt;
 
@@ -32,22 +29,23 @@ use crate::word::{REST_BITS, after, begin, doubled, tick};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Rules {
-    /// It opens with the failure that makes this debt.
+    /// The debt, in failures, at which the breaker opens.
     pub failures: u8,
-    /// So many successes pay for one failure.
+    /// The number of successes that repay one failure.
     pub successes: u8,
-    /// For so long it stays open; twice as long after each probe that fails.
+    /// How long the breaker first stays open. This doubles after each failed probe.
     pub open_min: Duration,
-    /// The longest that it stays open.
+    /// The maximum time for which it stays open.
     pub open_max: Duration,
-    /// A probe that takes longer has failed.
+    /// The timeout of a probe.
     pub probe_time: Duration,
-    /// It closes when so many probes, one after the other, have succeeded.
+    /// The number of consecutive successful probes that close the breaker.
     pub probes: u8,
 }
 
 impl Rules {
-    /// Opens after 5 failures, of which 10 successes pay for one, for 1 to 60 seconds. One probe of 10 seconds at most.
+    /// Opens after 5 failures, with 10 successes repaying one, and stays open for 1 to 60 seconds.
+    /// Closes after one probe, with a timeout of 10 seconds.
     pub const DEFAULT: Self = Self {
         failures: 5,
         successes: 10,
@@ -93,9 +91,11 @@ impl Default for Rules {
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct Breaker(u64);
 
-/// May call once. Tell the breaker how that went; if nobody does, a probe counts as failed and any other call not at all.
+/// Permission for one call, whose outcome must be reported to the breaker.
 ///
-/// It can be copied with the state of a program, but what is reported twice may count twice.
+/// An unreported probe counts as failed, and any other unreported call is ignored.
+///
+/// A permit can be cloned along with a program's state, but reporting it twice may count twice.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "tell the breaker how the call went"]
@@ -106,7 +106,7 @@ pub struct Permit(u64);
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Open {
-    /// Try again then. It may close earlier, if a probe is under way.
+    /// When to try again. The breaker may close earlier if a probe is in flight.
     pub until: Instant,
 }
 
@@ -119,46 +119,47 @@ impl fmt::Display for Open {
 impl core::error::Error for Open {}
 
 impl Breaker {
-    /// A closed one: calls pass.
+    /// Creates a closed breaker, which admits calls.
     #[must_use]
     pub const fn new() -> Self {
         Self(CLOSED)
     }
 
-    /// Asks whether to call now.
+    /// Requests a permit for a call.
     ///
     /// # Errors
     ///
-    /// [`Open`]; nothing changed. A `now` that is too early can only lead to this.
+    /// [`Open`]; nothing changed. A stale `now` can cause this, but nothing worse.
     #[inline]
     pub fn admit(&mut self, now: Instant, rules: &Rules) -> Result<Permit, Open> {
         self.0 = admit(self.0, now, rules)?;
         Ok(Permit::of(self.0))
     }
 
-    /// The call has succeeded: the service has answered, if only to say no.
+    /// Reports a success: the service responded, even if it rejected the request.
     #[inline]
     pub fn handle_success(&mut self, now: Instant, permit: Permit, rules: &Rules) {
         self.0 = succeed(self.0, now, &permit, rules);
     }
 
-    /// The call has failed, or took too long.
+    /// Reports a failure or a timeout.
     #[inline]
     pub fn handle_failure(&mut self, now: Instant, permit: Permit, rules: &Rules) {
         self.0 = fail(self.0, now, &permit, rules);
     }
 
-    /// The call says nothing about the service. If it was the probe, the next call is one.
+    /// Returns a permit without an outcome. If it was the probe's, the next call becomes the probe.
     pub(crate) fn release(&mut self, now: Instant, permit: &Permit, rules: &Rules) {
         let word = self.0;
         let now = reported(word, now, rules);
         if *permit == Permit::of(word) && kind(word) == PROBING && now < time(word) {
-            // Not at once, or the next probe would have the name of this one.
+            // Use a later tick, or the next probe would get the same permit as this one.
             self.0 = join(after(now, Duration::ZERO), OPEN | within(word));
         }
     }
 
-    /// Opens it as failures would: the application knows that the service is down. Nothing happens if it is open already.
+    /// Opens the breaker, for an application that knows that the service is down. Does nothing if
+    /// it is already open.
     pub fn trip(&mut self, now: Instant, rules: &Rules) {
         self.0 = trip(self.0, now, rules);
     }
@@ -171,18 +172,18 @@ impl Breaker {
     }
 }
 
-// A word has a time in its upper bits, and in the lower ones its kind and how far things have come. Time and kind name the period:
-// no two have the same name.
+// A word holds a time in its upper bits, and the state and counters in its lower bits. Time and
+// state together identify a period uniquely.
 
-/// Calls pass, since that time. The lowest bits are the debt, counted in successes.
+/// Closed since the word's time. The counter is the debt, in units of successes.
 pub(crate) const CLOSED: u64 = 0;
-/// Nobody calls before that time. The next call is a probe. The lowest bits are a series.
+/// Open until the word's time, after which the next call is a probe. The counters track probes.
 const OPEN: u32 = 1 << WITHIN_BITS;
-/// A probe is under way, and has failed at that time. The lowest bits are the same series.
+/// Half-open: a probe is in flight, and times out at the word's time. The counters track probes.
 const PROBING: u32 = 2 << WITHIN_BITS;
 
-/// How far things have come. Of a series: how many probes have succeeded in the lowest eight, how many have failed before in the
-/// eight above.
+/// The mask of the counters. For probes, the low eight bits count successes and the next eight
+/// count earlier failures.
 const WITHIN: u32 = (1 << WITHIN_BITS) - 1;
 const WITHIN_BITS: u32 = 20;
 const FAILED_BITS: u32 = 8;
@@ -213,14 +214,14 @@ fn join(time: u64, rest: u32) -> u64 {
 }
 
 impl Permit {
-    /// Of the period of this word.
+    /// The permit for this word's period.
     #[inline]
     pub(crate) fn of(word: u64) -> Self {
         Self(join(time(word), kind(word)))
     }
 }
 
-/// The word after a call has passed.
+/// The word after admitting a call.
 #[inline]
 pub(crate) fn admit(word: u64, now: Instant, rules: &Rules) -> Result<u64, Open> {
     match kind(word) {
@@ -229,13 +230,13 @@ pub(crate) fn admit(word: u64, now: Instant, rules: &Rules) -> Result<u64, Open>
     }
 }
 
-/// Lets a probe pass if it is time.
+/// Admits a probe if the open period has ended.
 fn probe(mut word: u64, now: u64, rules: &Rules) -> Result<u64, Open> {
     while now >= time(word) {
         if kind(word) == OPEN {
             return Ok(join(after(now, rules.probe_time), PROBING | within(word)));
         }
-        // Whoever had the permit never reported. So the probe failed when its time was over.
+        // The probe never reported, so it failed at its timeout.
         word = opened_again(word, time(word), rules);
     }
     let until = begin(time(word));
@@ -278,7 +279,7 @@ pub(crate) fn fail(word: u64, now: Instant, permit: &Permit, rules: &Rules) -> u
     }
 }
 
-/// The word after somebody has opened it.
+/// The word after opening the breaker.
 pub(crate) fn trip(word: u64, now: Instant, rules: &Rules) -> u64 {
     match kind(word) {
         0 => opened(tick(now).max(time(word)), 0, rules),
@@ -286,31 +287,31 @@ pub(crate) fn trip(word: u64, now: Instant, rules: &Rules) -> u64 {
     }
 }
 
-/// The tick in which a probe reports: not before it began, whatever the clock says.
+/// The tick of a probe's report, clamped so that it is not before the probe's start.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 fn reported(word: u64, now: Instant, rules: &Rules) -> u64 {
     let began = time(word).saturating_sub(after(0, rules.probe_time));
     tick(now).max(began)
 }
 
-/// After a probe that has succeeded.
+/// The word after a successful probe.
 fn answered(word: u64, now: u64, rules: &Rules) -> u64 {
     let series = within(word) + 1;
     match series & ((1 << FAILED_BITS) - 1) {
         good if good >= u32::from(rules.probes) => join(now, 0),
-        // Not at once, or the next probe would have the name of this one.
+        // Use a later tick, or the next probe would get the same permit as this one.
         _ => join(after(now, Duration::ZERO), OPEN | series),
     }
 }
 
-/// After a probe that has failed.
+/// The word after a failed probe.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 fn opened_again(word: u64, now: u64, rules: &Rules) -> u64 {
     let [.., failed, _] = word.to_be_bytes();
     opened(now, failed.saturating_add(1), rules)
 }
 
-/// Open from that tick on, for longer after each probe that has failed.
+/// The word of a breaker that opens at tick `from`, with exponential backoff for `failed` probes.
 #[cfg_attr(target_pointer_width = "32", inline(never))]
 fn opened(from: u64, failed: u8, rules: &Rules) -> u64 {
     let pause = doubled(rules.open_min, failed, rules.open_max);

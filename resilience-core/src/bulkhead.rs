@@ -1,19 +1,15 @@
 //! A bulkhead: a concurrency limit that keeps one slow service from using up all resources.
 //!
-//! # The problem
+//! When a service hangs, calls to it pile up until no memory, thread or socket is left for other
+//! services. A counter of calls in flight limits them, but leaks a slot whenever a caller forgets
+//! to decrement it, until none is left.
 //!
-//! When a service hangs, calls to it pile up until no memory, thread or socket is left for the others. A counter of calls under way
-//! limits them, until some caller forgets to count down: after as many mistakes as there are places, nobody calls any more.
-//!
-//! # The idea
-//!
-//! Each place is a lease, which ends with the deadline of the call. Whoever leaves in time makes room earlier; whoever never does
-//! keeps nobody out for longer than that. There is no queue in front of a full bulkhead. Waiting makes late answers of calls that
-//! would have failed in time.
+//! Here each slot is a lease that expires at the call's deadline, or earlier if the caller releases
+//! it. A full bulkhead has no queue, because waiting turns fast failures into late answers.
 //!
 //! # Bounds
 //!
-//! 8 bytes a place. To enter looks at each place until one is free.
+//! Each slot takes 8 bytes. Entering scans the slots for a free one.
 
 use core::fmt;
 
@@ -22,7 +18,7 @@ use clocks::Instant;
 use crate::word::{REST_BITS, after, begin, tick};
 use crate::{Deadline, Duration};
 
-/// How often a place was taken.
+/// The mask of a slot's generation counter.
 const TURN: u64 = (1 << REST_BITS) - 1;
 
 /// A concurrency limit of `PLACES` calls in flight.
@@ -46,7 +42,7 @@ const TURN: u64 = (1 << REST_BITS) - 1;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Bulkhead<const PLACES: usize> {
-    /// The tick in which each lease ends, and which turn that is.
+    /// For each slot, the tick at which its lease expires and its generation.
     places: [u64; PLACES],
 }
 
@@ -60,12 +56,12 @@ pub struct Place {
     lease: u64,
 }
 
-/// So many calls are under way already.
+/// The concurrency limit has been reached.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Full {
-    /// There will be a place then, or earlier.
+    /// The latest time at which a slot becomes free.
     pub until: Instant,
 }
 
@@ -78,7 +74,7 @@ impl fmt::Display for Full {
 impl core::error::Error for Full {}
 
 impl<const PLACES: usize> Bulkhead<PLACES> {
-    /// An empty one.
+    /// Creates an empty bulkhead.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -86,7 +82,7 @@ impl<const PLACES: usize> Bulkhead<PLACES> {
         }
     }
 
-    /// Takes a place for a call.
+    /// Acquires a slot for a call.
     ///
     /// # Errors
     ///
@@ -112,7 +108,7 @@ impl<const PLACES: usize> Bulkhead<PLACES> {
         Err(Full { until })
     }
 
-    /// The call has ended.
+    /// Releases the slot of a finished call.
     pub fn leave(&mut self, place: Place) {
         if let Some(lease) = self.places.get_mut(place.index)
             && *lease == place.lease
@@ -121,7 +117,7 @@ impl<const PLACES: usize> Bulkhead<PLACES> {
         }
     }
 
-    /// How many calls are under way.
+    /// The number of calls in flight.
     #[must_use]
     pub fn calls(&self, now: Instant) -> usize {
         let now = tick(now);

@@ -1,34 +1,33 @@
 //! A client that combines deadline, bulkhead, circuit breaker, rate limit and retries.
 //!
-//! # The problem
+//! These patterns are simple alone, but interfere when combined. A retry may come after the
+//! deadline, the rate limit may hold back the breaker's probe, a rejected call may already have
+//! taken a token, and each part needs its own timer.
 //!
-//! Each pattern is easy, and together they get in each other's way. A retry that comes after the deadline helps nobody. A probe that
-//! the rate limit holds back never reports. A call that is refused has already taken a token. And each part has a timer of its own.
+//! A [`Client`] holds the state that all calls to a service share, and a [`Call`] that of one call.
+//! The client says when to send, and with what timeout. The caller sends the request and reports
+//! the outcome. The checks run in this order:
 //!
-//! # The idea
+//! 1. the deadline: nothing is sent once it has passed;
+//! 2. the bulkhead: a call holds its slot from start to end, including retries;
+//! 3. the breaker: if it is open, the call fails at once, so that a fallback can be tried;
+//! 4. the rate limit: calls wait in arrival order, unless that would leave too little time for an
+//!    answer;
+//! 5. the retry budget, after a failed attempt.
 //!
-//! A [`Client`] knows what all calls to a service share, a [`Call`] what one call needs. The client says when to send, with the time
-//! by which the answer has to be there; the caller sends, and says what came of it. What is asked in which order:
+//! A rejection by one part leaves all the others unchanged.
 //!
-//! 1. the deadline: nothing is sent when it has come;
-//! 2. the bulkhead: a call has its place from its beginning to its end, retries included;
-//! 3. the breaker: if it is open, the call fails at once, and something else can be tried;
-//! 4. the rate: calls wait in order of arrival, unless a turn leaves too little time for an answer;
-//! 5. the budget for retries, after an attempt has failed.
-//!
-//! Whoever refuses leaves all others as they were.
-//!
-//! An attempt that the caller's deadline cuts short is no failure of the service, unless it had
-//! time enough: twice as long as recent answers took, and a 16th of [`Rules::attempt_time`] or
-//! 100 ms, whichever is less. So impatient callers do not open the breaker, and a service that
-//! hangs opens it even if deadlines are shorter than `attempt_time`.
+//! An attempt that the caller's deadline cuts short counts against the service only if it had
+//! enough time: twice the recent latency, and at least the lesser of 1/16 of
+//! [`Rules::attempt_time`] and 100 ms. Short deadlines therefore do not open the breaker, but a
+//! hung service does, even if deadlines are shorter than `attempt_time`.
 //!
 //! # Bounds
 //!
-//! 8 bytes for each call that can be under way, and 192 for the rest, most of them rules. A function
-//! takes time in proportion to `CALLS` at most. A call that is dropped keeps its slot until its
-//! deadline, but for no more than 10 seconds after its [`Call::poll_timeout`], and its permit until
-//! the breaker takes it for a failure. [`Client::cancel`] frees both at once.
+//! A client takes 8 bytes per slot plus 192, mostly for the rules. Methods take O(`CALLS`) time at
+//! most. A dropped call keeps its slot until its deadline, but for no more than 10 seconds after
+//! its [`Call::poll_timeout`]. It keeps its permit until the breaker counts it as failed.
+//! [`Client::cancel`] frees both at once.
 //!
 //! A clock reading far ahead ends the calls whose deadlines it passes. Later calls are served as
 //! usual; see [`SteadyClock`].
@@ -51,23 +50,23 @@ use crate::{Deadline, SteadyClock};
 /// A call that is not polled for this long after its timeout counts as dropped.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// How calls to a service go.
+/// The policy for calls to a service.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Rules {
-    /// An attempt that takes longer has failed.
+    /// The timeout of one attempt.
     pub attempt_time: Duration,
-    /// How many attempts there may be.
+    /// The rate limit on attempts.
     pub rate: Rate,
-    /// When nobody calls for a while. A probe always has the time of an attempt.
+    /// The circuit breaker's rules. Its probe timeout is raised to at least `attempt_time`.
     pub breaker: breaker::Rules,
-    /// What happens after a failure.
+    /// The retry policy.
     pub retry: retry::Rules,
 }
 
 impl Rules {
-    /// Attempts of one second, as many as anybody likes, and the defaults of all parts.
+    /// A timeout of one second per attempt, no rate limit, and the defaults of the other parts.
     pub const DEFAULT: Self = Self {
         attempt_time: Duration::from_secs(1),
         rate: Rate::UNLIMITED,
@@ -82,11 +81,13 @@ impl Default for Rules {
     }
 }
 
-/// Calls to one service, at most `CALLS` at a time.
+/// A client for one service, with at most `CALLS` calls in flight.
 ///
-/// - Something is wanted: [`call`](Self::call), [`call_once`](Self::call_once), [`cancel`](Self::cancel).
-/// - Something is to be done: [`poll_attempt`](Self::poll_attempt), and at [`Call::poll_timeout`] again.
-/// - Something happened: [`handle_success`](Self::handle_success), [`handle_failure`](Self::handle_failure).
+/// - Start or abandon a call with [`call`](Self::call), [`call_once`](Self::call_once) and
+///   [`cancel`](Self::cancel).
+/// - Drive it with [`poll_attempt`](Self::poll_attempt), again at each [`Call::poll_timeout`].
+/// - Report outcomes with [`handle_success`](Self::handle_success) and
+///   [`handle_failure`](Self::handle_failure).
 ///
 /// ```
 /// use resilience_core::client::{Client, NoAnswer, Rules};
@@ -124,7 +125,7 @@ pub struct Client<const CALLS: usize> {
     /// The parts below run on its time.
     clock: SteadyClock,
     latency: Latency,
-    /// How many calls wait for the rate.
+    /// The number of calls waiting for the rate limit.
     queued: usize,
     bulkhead: Bulkhead<CALLS>,
     breaker: Breaker,
@@ -132,7 +133,7 @@ pub struct Client<const CALLS: usize> {
     retries: Retries,
 }
 
-/// A call that is under way.
+/// A call in flight.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "ask the client what to do for it"]
@@ -154,21 +155,21 @@ pub struct Call {
 enum Stage {
     /// The next attempt begins when the stage ends, or later.
     Waiting,
-    /// The same, and the call counts among those that wait for the rate.
+    /// Like `Waiting`, but counted in the rate limit's queue.
     Queued,
-    /// An attempt has been under way since then.
+    /// An attempt has been in flight since the given time.
     Trying(Permit, Instant, Wait),
     Over(NoAnswer),
 }
 
-/// Send the request now.
+/// An instruction to send the request now.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Attempt {
-    /// The answer has to be here by then. [`Deadline::left_for`] is what the service may know of it.
+    /// The deadline of this attempt. Use [`Deadline::left_for`] to pass it on to the service.
     pub until: Deadline,
-    /// 0 for the first one.
+    /// The attempt's number, starting at 0.
     pub number: u8,
 }
 
@@ -180,11 +181,11 @@ pub enum NoAnswer {
     /// Its deadline has come, or would come before the next attempt, or it was polled so late that
     /// it lost its slot.
     Late,
-    /// Too many calls are under way, and this one did not begin.
+    /// The concurrency limit was reached, so the call did not start.
     Full(Full),
-    /// The service does not work, and nobody calls for a while.
+    /// The circuit breaker is open.
     Open(Open),
-    /// The last attempt has failed, and there must not be another one.
+    /// The last attempt failed, and no retry is allowed.
     Failed,
 }
 
@@ -202,7 +203,7 @@ impl fmt::Display for NoAnswer {
 impl core::error::Error for NoAnswer {}
 
 impl Call {
-    /// When to ask [`Client::poll_attempt`] again, at the latest. `None` if the call is over.
+    /// The latest time to call [`Client::poll_attempt`] again, or `None` if the call has ended.
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
@@ -214,10 +215,10 @@ impl Call {
 }
 
 impl<const CALLS: usize> Client<CALLS> {
-    /// One that has not called yet. Each device, and each start, needs another seed: see [`retry`].
+    /// Creates a client. Use a different seed for each device and each start; see [`retry`].
     #[must_use]
     pub const fn new(mut rules: Rules, seed: u64) -> Self {
-        // An answer that comes in time must not come too late for the breaker.
+        // A response within the attempt's timeout must also be within the probe's.
         if rules.breaker.probe_time.as_micros() < rules.attempt_time.as_micros() {
             rules.breaker.probe_time = rules.attempt_time;
         }
@@ -239,7 +240,8 @@ impl<const CALLS: usize> Client<CALLS> {
         }
     }
 
-    /// Begins a call whose request may arrive more than once: it only reads, or the service knows it again.
+    /// Starts a call that may be retried. The request must be idempotent, or deduplicated by the
+    /// service.
     ///
     /// # Errors
     ///
@@ -249,7 +251,7 @@ impl<const CALLS: usize> Client<CALLS> {
         self.begin(now, deadline, self.rules.retry.retries_max)
     }
 
-    /// Begins a call that must not happen twice. After a failure nobody knows whether it has happened.
+    /// Starts a call that is never retried. After a failure, it is unknown whether it took effect.
     ///
     /// # Errors
     ///
@@ -258,8 +260,10 @@ impl<const CALLS: usize> Client<CALLS> {
         self.begin(now, deadline, 0)
     }
 
-    /// Says whether to send the request now. Ask after [`call`](Self::call), after a failure, and at [`Call::poll_timeout`]. An
-    /// attempt whose time is over has failed.
+    /// Returns an attempt if the request should be sent now.
+    ///
+    /// Call it after [`call`](Self::call), after a failure, and at [`Call::poll_timeout`]. An
+    /// attempt that has timed out counts as failed.
     ///
     /// # Errors
     ///
@@ -293,7 +297,7 @@ impl<const CALLS: usize> Client<CALLS> {
         }
     }
 
-    /// The service has answered, if only to say no: it works.
+    /// Reports a success: the service responded, even if it rejected the request.
     pub fn handle_success(&mut self, now: Instant, mut call: Call) {
         let now = &Now::observe(&mut self.clock, now);
         if let Stage::Trying(permit, began, _) = &call.stage {
@@ -313,9 +317,10 @@ impl<const CALLS: usize> Client<CALLS> {
         self.enter(now, &mut call, Stage::Over(NoAnswer::Failed));
     }
 
-    /// An attempt has failed. If the service says for how long to stay away, that is `least`: the next attempt comes later still.
+    /// Reports a failed attempt. `least` is the minimum backoff, such as the service's
+    /// `Retry-After`.
     ///
-    /// What is told of an earlier attempt than the latest changes nothing.
+    /// A report for any attempt but the latest is ignored.
     pub fn handle_failure(
         &mut self,
         now: Instant,
@@ -329,7 +334,7 @@ impl<const CALLS: usize> Client<CALLS> {
         }
     }
 
-    /// Whether a call would be refused now because the service does not work.
+    /// Whether the circuit breaker would reject a call now.
     #[must_use]
     pub fn is_open(&self, now: Instant) -> bool {
         let now = Now::observe(&mut self.clock.clone(), now);
@@ -367,7 +372,8 @@ impl<const CALLS: usize> Client<CALLS> {
         })
     }
 
-    /// Asks everybody, and tells them only when all agree.
+    /// Checks all parts, and consumes the permit and the token only if all of them allow the
+    /// attempt.
     fn begin_attempt(&mut self, now: &Now, call: &mut Call) -> Result<(), NoAnswer> {
         if call.ends.is_over(now.steady) {
             return Err(NoAnswer::Late);
@@ -401,7 +407,7 @@ impl<const CALLS: usize> Client<CALLS> {
         Ok(())
     }
 
-    /// What the breaker would be after it has admitted a call at that time.
+    /// Admits a call at `at` on a copy of the breaker, and returns the copy with the permit.
     fn admit(&self, now: &Now, at: Instant) -> Result<(Breaker, Permit), NoAnswer> {
         let mut breaker = self.breaker.clone();
         match breaker.admit(at, &self.rules.breaker) {
@@ -412,7 +418,7 @@ impl<const CALLS: usize> Client<CALLS> {
         }
     }
 
-    /// The attempt that is under way has failed, if there is one.
+    /// Fails the attempt in flight, if there is one.
     fn fail(&mut self, now: &Now, call: &mut Call, least: Duration) {
         let Stage::Trying(permit, began, wait) = &call.stage else {
             return;
@@ -445,7 +451,7 @@ impl<const CALLS: usize> Client<CALLS> {
         if call.ends.is_over(at) {
             return Err(NoAnswer::Late);
         }
-        // To wait for what will be refused helps nobody.
+        // Do not wait for a retry that the breaker will reject.
         let _ = self.admit(now, at)?;
         let spent = self.retries.spend(&self.rules.retry);
         spent.map_err(|_| NoAnswer::Failed)?;
@@ -466,7 +472,7 @@ impl<const CALLS: usize> Client<CALLS> {
         call.timeout = now.to_reading(call.until);
         match mem::replace(&mut call.stage, stage) {
             Stage::Queued => self.queued = self.queued.saturating_sub(1),
-            // A permit that was reported is of no use any more, and this changes nothing.
+            // This has no effect if the permit's outcome was already reported.
             Stage::Trying(permit, ..) => {
                 self.breaker
                     .release(now.steady, &permit, &self.rules.breaker);

@@ -1,8 +1,8 @@
-//! A moment by which all of a call has to be over, however many machines and attempts take part.
+//! A deadline for a whole call, across all its hops and retries.
 //!
-//! Timeouts of single steps add up: three machines that each wait for two seconds and try three times keep a user waiting who left
-//! long ago. A deadline is set once, where the user is, and everybody on the way gets what is left of it. It travels as a length of
-//! time, because clocks of different machines do not agree.
+//! Per-step timeouts add up: three hops that each wait two seconds and try three times keep working
+//! long after the user has left. A deadline is set once, at the origin, and each hop gets what
+//! remains of it. It is sent as a duration, because the hosts' clocks differ.
 
 use clocks::{Duration, Instant};
 
@@ -31,24 +31,24 @@ use clocks::{Duration, Instant};
 pub struct Deadline(Instant);
 
 impl Deadline {
-    /// One that is never reached.
+    /// A deadline that never expires.
     pub const NEVER: Self = Self(Instant::MAX);
 
-    /// At this moment all is over.
+    /// A deadline that expires at `at`.
     #[inline]
     #[must_use]
     pub const fn new(at: Instant) -> Self {
         Self(at)
     }
 
-    /// So long from now.
+    /// A deadline that expires `time` after `now`.
     #[inline]
     #[must_use]
     pub const fn after(now: Instant, time: Duration) -> Self {
         Self(now.saturating_add(time))
     }
 
-    /// The same, or so long from now if that is earlier. It never becomes later.
+    /// The earlier of this deadline and `time` after `now`.
     #[inline]
     #[must_use]
     pub const fn within(self, now: Instant, time: Duration) -> Self {
@@ -60,21 +60,22 @@ impl Deadline {
         }
     }
 
-    /// The moment.
+    /// The instant at which the deadline expires.
     #[inline]
     #[must_use]
     pub const fn at(self) -> Instant {
         self.0
     }
 
-    /// Whether it has come.
+    /// Whether the deadline has expired.
     #[inline]
     #[must_use]
     pub const fn is_over(self, now: Instant) -> bool {
         now.as_micros() >= self.0.as_micros()
     }
 
-    /// What somebody else may take who is asked now, if the answer needs `way_back`. `None` if nothing is left: do not ask.
+    /// The time budget for a downstream service whose response takes `way_back` to return. If it is
+    /// `None`, no time is left and the request should not be sent.
     #[inline]
     #[must_use]
     pub const fn left_for(self, now: Instant, way_back: Duration) -> Option<Duration> {

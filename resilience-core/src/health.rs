@@ -1,9 +1,9 @@
 //! Health checks: readiness (may others send work?) and liveness (do all tasks still run?).
 //!
-//! Two questions, with two answers. A program whose database is down is not *ready*, and gets no work for a while. It is *alive* all
-//! the same: to start it again helps nobody, and if all instances are started again because of one database, then one outage has
-//! become two. So here readiness is made of [`Check`]s of what the program needs, and liveness of signs that its own tasks give.
-//! Nothing leads from one to the other.
+//! The two are independent. A program whose database is down is not *ready*, and should get no
+//! work. It is still *alive*: a restart would not help, and restarting all instances because of one
+//! database causes a second outage. Readiness is therefore built from [`Check`]s of dependencies,
+//! and liveness from heartbeats of the program's own tasks.
 //!
 //! # Bounds
 //!
@@ -16,14 +16,14 @@ use clocks::{Instant, TimerKey, TimerTable};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Rules {
-    /// So many successes make it good.
+    /// The number of consecutive successes that make a check healthy.
     pub rise: u8,
-    /// So many failures make it bad.
+    /// The number of consecutive failures that make it unhealthy.
     pub fall: u8,
 }
 
 impl Rules {
-    /// Good after 2 successes, bad after 3 failures.
+    /// Healthy after 2 successes, unhealthy after 3 failures.
     pub const DEFAULT: Self = Self { rise: 2, fall: 3 };
 }
 
@@ -33,7 +33,7 @@ impl Default for Rules {
     }
 }
 
-/// Whether something works that the program needs. A single odd result changes nothing, so that it does not flicker.
+/// The health of a dependency, with hysteresis so that one stray result does not make it flap.
 ///
 /// ```
 /// use resilience_core::health::{Check, Rules};
@@ -52,12 +52,12 @@ impl Default for Rules {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Check {
     is_good: bool,
-    /// Results in a row that say otherwise.
+    /// The number of consecutive results that contradict the current state.
     contrary: u8,
 }
 
 impl Check {
-    /// Of which nothing is known: it is bad until something has worked.
+    /// Creates a check that is unhealthy until it has seen enough successes.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -66,19 +66,19 @@ impl Check {
         }
     }
 
-    /// It worked.
+    /// Records a success.
     #[inline]
     pub fn handle_success(&mut self, rules: &Rules) {
         self.handle(true, rules.rise);
     }
 
-    /// It did not work, or not in time.
+    /// Records a failure or a timeout.
     #[inline]
     pub fn handle_failure(&mut self, rules: &Rules) {
         self.handle(false, rules.fall);
     }
 
-    /// Whether it works, as far as anybody can tell.
+    /// Whether the dependency is considered healthy.
     #[inline]
     #[must_use]
     pub const fn is_good(&self) -> bool {
@@ -97,10 +97,11 @@ impl Check {
     }
 }
 
-/// Whether all tasks still run: each says by when it will give the next sign.
+/// A software watchdog: each task declares the deadline for its next heartbeat.
 ///
-/// Feed the watchdog of the processor while [`is_alive`](Self::is_alive), and not in a timer's interrupt, which goes on when
-/// everything else hangs. Before the reset, [`missing`](Self::missing) says whose fault it was.
+/// Feed the hardware watchdog only while [`is_alive`](Self::is_alive) holds, rather than from a
+/// timer interrupt, which keeps running when everything else hangs. Before the reset,
+/// [`missing`](Self::missing) identifies the hung task.
 ///
 /// Take its time from a [`SteadyClock`](crate::SteadyClock), or one reading far ahead can hide a
 /// task that hangs until that time.
@@ -134,7 +135,7 @@ pub struct Liveness<K: TimerKey, const COUNT: usize> {
 }
 
 impl<K: TimerKey, const COUNT: usize> Liveness<K, COUNT> {
-    /// Nobody has promised anything yet.
+    /// Creates a watchdog that monitors no task yet.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -142,24 +143,24 @@ impl<K: TimerKey, const COUNT: usize> Liveness<K, COUNT> {
         }
     }
 
-    /// This task gives a sign, and promises the next one before `by`.
+    /// Records a heartbeat of `task`, whose next one is due before `by`.
     pub fn promise(&mut self, task: K, by: Instant) {
         self.signs.set(task, by);
     }
 
-    /// This task waits for something that may never come, or has ended: nothing is expected of it.
+    /// Stops monitoring a task, because it has ended or may wait indefinitely.
     pub fn excuse(&mut self, task: K) {
         self.signs.clear(task);
     }
 
-    /// Whether no sign is missing.
+    /// Whether no heartbeat is overdue.
     #[inline]
     #[must_use]
     pub fn is_alive(&self, now: Instant) -> bool {
         self.signs.next().is_none_or(|by| now < by)
     }
 
-    /// A task whose sign is missing, the one that has been for longest.
+    /// The task whose heartbeat has been overdue longest, if any.
     #[must_use]
     pub fn missing(&self, now: Instant) -> Option<K> {
         if self.is_alive(now) {
@@ -169,7 +170,7 @@ impl<K: TimerKey, const COUNT: usize> Liveness<K, COUNT> {
         tasks.find(|task| self.signs.deadline(*task) == self.signs.next())
     }
 
-    /// When the next sign will be missing, unless it comes.
+    /// The earliest heartbeat deadline.
     #[inline]
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {

@@ -1,33 +1,29 @@
 //! A rate limiter: a token bucket, implemented as the generic cell rate algorithm (GCRA).
 //!
-//! # The problem
+//! A conventional token bucket stores a level and a timestamp, which must be updated together. If
+//! they are not, or if a backward clock step is mistaken for a long elapsed time, it grants many
+//! times its limit.
 //!
-//! A token bucket is filled by time, so its state is a level and the moment at which that held, and both have to change
-//! together. Where they do not, or where a clock runs back and its reading is taken for a long time that has passed, the bucket
-//! grants many times what it should.
-//!
-//! # The idea
-//!
-//! One number says it all: when the bucket will be full again, if nobody takes anything. To take a token puts that off by an
-//! interval, and is refused if it would then lie further ahead than an empty bucket takes to fill. A clock that runs back, or a
-//! thread that read it long ago, makes that moment seem further away, so that it can only be refused. It is the generic cell rate
-//! algorithm `[ATM99]`.
+//! GCRA `[ATM99]` stores one number: the time at which the bucket will be full again. Taking a
+//! token postpones that by one interval, and is rejected if it would then be further ahead than an
+//! empty bucket takes to fill. A clock that goes back, or a stale reading, makes that time seem
+//! further away, so it can only cause a rejection.
 //!
 //! # Bounds
 //!
-//! In any stretch of time no more is granted than the burst and one in each interval, exactly: the burst is not one too many. A
-//! bucket takes 8 bytes, so that there can be one for each client. Intervals are counted in 1,024ths of a microsecond and
-//! rounded up, time lasts for 571 years.
+//! In any period, the bucket grants at most the burst plus one token per interval, exactly. It
+//! takes 8 bytes, so each client can have one. Intervals are rounded up to 1/1,024 of a
+//! microsecond, and the time range is 571 years.
 
 use core::fmt;
 
 use clocks::{Duration, Instant};
 
-/// Parts of a microsecond.
+/// The fractional bits of a microsecond.
 const FINE_BITS: u32 = 10;
 const FINE: u64 = 1 << FINE_BITS;
 
-/// How many pass, in the long run and at once.
+/// A rate limit: a sustained rate and a burst size.
 ///
 /// A full bucket grants its burst on top of what it gains meanwhile. For a limit that must hold in
 /// every window of time, use [`Rate::within`].
@@ -44,9 +40,9 @@ const FINE: u64 = 1 << FINE_BITS;
 #[cfg_attr(feature = "serde", serde(from = "(u64, u64)", into = "(u64, u64)"))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Rate {
-    /// From one token to the next, in parts of a microsecond.
+    /// The time between tokens, in 1/1,024 of a microsecond.
     interval: u64,
-    /// Their product fits.
+    /// The bucket's capacity. `interval * burst` does not overflow.
     burst: u64,
 }
 
@@ -57,13 +53,14 @@ impl Rate {
         burst: u64::MAX,
     };
 
-    /// `burst` at once, 1 at least, and one more in each interval. A bucket that would take 571 years to fill is smaller.
+    /// One token per `interval`, with a burst of at least 1. The burst is reduced if the bucket
+    /// would take more than 571 years to fill.
     #[must_use]
     pub const fn every(interval: Duration, burst: u32) -> Self {
         Self::new(interval.as_micros().saturating_mul(FINE), burst as u64)
     }
 
-    /// `burst` at once, 1 at least, and so many more in each second, 1 at least.
+    /// `count` tokens per second, with the given burst. Both are at least 1.
     #[must_use]
     pub const fn per_second(count: u32, burst: u32) -> Self {
         const SECOND: u32 = 1_000_000 << FINE_BITS;
@@ -92,7 +89,7 @@ impl Rate {
     }
 
     const fn new(interval: u64, mut burst: u64) -> Self {
-        // An empty bucket that takes longer to fill than time lasts is as good as a smaller one.
+        // A bucket that takes longer to fill than the time range is equivalent to a smaller one.
         while interval.checked_mul(burst).is_none() {
             burst /= 2;
         }
@@ -140,14 +137,14 @@ impl From<Rate> for (u64, u64) {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Bucket(u64);
 
-/// Why nothing was taken.
+/// Why no tokens were taken.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refused {
-    /// There are too few tokens. There will be enough then, if nobody else takes them.
+    /// There are too few tokens. There will be enough at this time, unless others take them.
     Until(Instant),
-    /// There will never be so many at once. Ask for fewer, or allow a larger burst.
+    /// The request exceeds the burst size. Ask for fewer tokens, or allow a larger burst.
     Never,
 }
 
@@ -163,7 +160,7 @@ impl fmt::Display for Refused {
 impl core::error::Error for Refused {}
 
 impl Bucket {
-    /// A full one.
+    /// Creates a full bucket.
     #[must_use]
     pub const fn new() -> Self {
         Self(FULL)
@@ -180,8 +177,9 @@ impl Bucket {
         Ok(())
     }
 
-    /// Takes tokens that will be there by `latest`, and says from when on they may be used. So those who wait do not all come back
-    /// at once: each has a turn of its own.
+    /// Reserves tokens that will be available by `latest`, and returns when they may be used.
+    ///
+    /// Each waiting caller gets its own time, which avoids a thundering herd.
     ///
     /// # Errors
     ///
@@ -218,7 +216,7 @@ impl Bucket {
     /// When there is a token for a caller that lets `ahead` others take theirs first.
     pub(crate) fn turn(&self, now: Instant, ahead: usize, rate: &Rate) -> Instant {
         let mut bucket = self.clone();
-        // A multiplication that saturates takes a small processor more room.
+        // A saturating multiplication would take more flash on small targets.
         for _ in 0..ahead.saturating_add(1) {
             bucket.spend(now, rate);
         }
@@ -246,10 +244,11 @@ pub(crate) fn convert(full_at: u64, now: Instant, old: &Rate, new: &Rate) -> u64
     fine(now).saturating_add(missing.saturating_mul(new.interval))
 }
 
-/// A bucket that is full since the beginning of time.
+/// The state of a bucket that has been full since time zero.
 pub(crate) const FULL: u64 = 0;
 
-/// When the bucket is full again once `count` more are taken from it, if that many are there by `latest`.
+/// The time at which the bucket is full again after taking `count` tokens, provided that they are
+/// available by `latest`.
 #[inline]
 pub(crate) fn book(
     full_at: u64,
@@ -274,7 +273,7 @@ pub(crate) fn book(
     }
 }
 
-/// Since when what was booked last is there.
+/// The time at which the tokens booked last become available.
 #[inline]
 fn usable(full_at: u64, rate: &Rate) -> Instant {
     let fills_in = rate.interval.wrapping_mul(rate.burst);

@@ -1,22 +1,20 @@
 //! Retries with exponential backoff, full jitter and a retry budget.
 //!
-//! # The problem
+//! Callers that fail together retry together, at the worst moment. An overloaded service then gets
+//! several times its load.
 //!
-//! Callers that fail together try again together, in step, at the worst moment. And a service that fails because it has too much to
-//! do gets several times as much when everybody tries three times.
+//! The delay before a retry is uniform between zero and a limit that doubles each time. This "full
+//! jitter" spreads callers best and needs the fewest calls `[Brooker15]`. The seed is an argument,
+//! because devices with the same seed stay synchronised forever. A client also has one retry budget
+//! for all its calls. Each call earns a fraction of a retry, so an outage raises the load by at
+//! most that fraction `[Beyer16]`.
 //!
-//! # The idea
-//!
-//! The pause before a retry is anything from nothing to a limit that doubles each time: "full jitter" spreads callers best and
-//! needs the fewest calls `[Brooker15]`. The seed is an argument, because devices with the same seed stay in step for good. And a
-//! client has one budget for all of its calls: each call pays for a part of a retry, so that in an outage the load grows by that part
-//! and no more `[Beyer16]`.
-//!
-//! Retry only what may happen twice.
+//! Retry only idempotent requests.
 //!
 //! # Bounds
 //!
-//! 16 bytes a client. Constant time but for the draw, see [`Jitter::below`].
+//! The state takes 16 bytes per client. Calls take constant time, except for the random draw; see
+//! [`Jitter::below`].
 
 use core::fmt;
 
@@ -24,25 +22,26 @@ use clocks::{Duration, Jitter};
 
 use crate::word::doubled;
 
-/// How long to wait, and how often.
+/// The backoff and the limits on retries.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Rules {
-    /// The longest pause before the first retry. Twice as long before each further one.
+    /// The maximum delay before the first retry. It doubles for each further one.
     pub wait_first: Duration,
-    /// The longest pause before any.
+    /// The cap on the delay before any retry.
     pub wait_max: Duration,
-    /// Retries of one call.
+    /// The maximum number of retries per call.
     pub retries_max: u8,
-    /// So many calls pay for one retry; 0: retries cost nothing.
+    /// The number of calls that earn one retry. Zero disables the budget.
     pub calls_per_retry: u8,
-    /// What was not used is saved for so many retries. A new client has as many.
+    /// The maximum number of retries that the budget holds. It starts full.
     pub saved_max: u8,
 }
 
 impl Rules {
-    /// Up to 100 ms, then 200 ms and so on up to 10 s; two retries of a call, and one for 10 calls, with 10 saved.
+    /// A backoff limit that doubles from 100 ms to 10 s, two retries per call, and a budget of 10
+    /// retries that gains one per 10 calls.
     pub const DEFAULT: Self = Self {
         wait_first: Duration::from_millis(100),
         wait_max: Duration::from_secs(10),
@@ -80,7 +79,7 @@ impl Default for Rules {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Retries {
     jitter: Jitter,
-    /// For which no call has paid yet, counted in calls.
+    /// The spent part of the budget, in units of calls.
     debt: u32,
 }
 
@@ -99,14 +98,14 @@ impl fmt::Display for Spent {
 impl core::error::Error for Spent {}
 
 impl Retries {
-    /// Those of a new client. Each device, and each start, needs another seed.
+    /// Starts with a full budget. Use a different seed for each device and each start.
     #[must_use]
     pub const fn new(seed: u64) -> Self {
         let jitter = Jitter::new(seed);
         Self { jitter, debt: 0 }
     }
 
-    /// A call begins, and pays for a part of a retry.
+    /// Records a new call, which earns a fraction of a retry.
     #[inline]
     pub fn handle_call(&mut self) {
         self.debt = self.debt.saturating_sub(1);
@@ -128,8 +127,10 @@ impl Retries {
         Ok(())
     }
 
-    /// How long to wait before the next retry of a call that was retried so many times already: from `least` to `least` and
-    /// the limit, both possible. A service that says when to come again gives `least`, and nobody comes earlier.
+    /// The delay before the next attempt of a call that has been retried `retries` times.
+    ///
+    /// It is `least` plus a random time from zero to the backoff limit, inclusive. Pass the
+    /// service's `Retry-After` as `least`.
     pub fn pause(&mut self, retries: u8, least: Duration, rules: &Rules) -> Duration {
         let limit = doubled(rules.wait_first, retries, rules.wait_max);
         let beyond = limit.saturating_add(Duration::from_micros(1));

@@ -1,11 +1,7 @@
 //! A clock filter that lets the small state machines recover from a wrong clock reading.
 //!
-//! # The problem
-//!
 //! A bucket, a breaker and a bulkhead store the times at which their waits end. After one reading a
 //! day ahead they would refuse for a day, and in 8 bytes they have no room to notice that.
-//!
-//! # The idea
 //!
 //! One [`SteadyClock`] reads the clock for all of them. When [`Latest`] finds that the clock was
 //! corrected, steady time continues from where it was. So the machines never see time run back, and

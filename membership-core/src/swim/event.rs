@@ -1,38 +1,38 @@
-//! What the application is told, and why something is refused.
+//! Membership events and errors.
 
 use core::fmt;
 
-/// Something that has changed in the group. What changes back before it is asked for is not told.
+/// A change of membership. One that is undone before it is polled is not reported.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum Event<I> {
-    /// It is there, for the first time or again.
+    /// The member joined or came back.
     Joined(I),
-    /// It has answered nobody for some time, and did not object.
+    /// The member stopped responding, and did not refute the suspicion in time.
     Failed(I),
-    /// It said that it leaves.
+    /// The member left gracefully.
     Left(I),
-    /// It has published another note.
+    /// The member published a new note.
     Changed(I),
 }
 
-/// Why a frame or a contact was refused. Nothing has changed.
+/// Why a frame or a seed node was rejected. No state has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum Refused {
-    /// This is no frame, or it is damaged. Whoever sent or carried it is at fault.
+    /// The frame is malformed or corrupt. The sender or the transport is at fault.
     NotAFrame,
     /// The sender speaks another version of the protocol. Update the older one.
     OtherVersion,
     /// The frame belongs to another group.
     OtherGroup,
-    /// The sender has the name of this member. Give each of them a name of its own.
+    /// The sender has this member's name. Give each member a unique name.
     Namesake,
-    /// The table has no place for this member: see [the module](crate::swim#when-the-table-is-full).
+    /// The member table is full; see [the module](crate::swim#when-the-table-is-full).
     Full,
 }
 

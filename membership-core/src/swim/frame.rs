@@ -1,7 +1,8 @@
-//! Frames, byte by byte.
+//! The wire format.
 //!
-//! All of them begin alike: version and kind in one byte, the group, a number, who sends, how it stands, how the receiver stands
-//! as far as the sender knows, one more member, and the sender's note. Then come records of other members until the end.
+//! Every frame has the same header: version and kind in one byte, the group, a number, the sender,
+//! its status, its view of the receiver's status, one other member, and the sender's note. Records
+//! of further members fill the rest of the frame.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 
@@ -14,21 +15,22 @@ const VERSION: u8 = 1;
 /// sender without room for a record names it, so that the receiver can ping it.
 pub(super) const NAMES_NEXT: u16 = 2;
 
-/// What a frame wants. Each says what its number and its other member are.
+/// The message type, which determines the meaning of the header's `number` and `other`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Kind {
-    /// A sign of life, for the other member, which is the sender unless it helps somebody.
+    /// A probe on behalf of `other`, which is the sender itself unless the probe is indirect.
     Ping,
-    /// The sign of life that the other member asked for.
+    /// The ack of a probe that `other` originated.
     Pong,
-    /// Help: ask the other member.
+    /// SWIM's ping-req: asks the receiver to ping `other`.
     Ask,
-    /// The other member has answered. If that is the sender itself, it says that it was asked for help.
+    /// A relayed ack from `other`. If that is the sender itself, it confirms receipt of the
+    /// ping-req.
     Passed,
-    /// The table, from behind the other member on; with number 0 from the beginning.
+    /// Requests the member table after `other`, or from the start if `number` is 0.
     Pull,
-    /// A part of the table, as large as the frame.
+    /// As much of the member table as fits in the frame.
     Table,
 }
 
@@ -54,7 +56,7 @@ impl Kind {
     }
 }
 
-/// The beginning of each frame.
+/// The header of every frame.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Head<I, T> {
     pub(super) kind: Kind,
@@ -62,7 +64,7 @@ pub(super) struct Head<I, T> {
     pub(super) number: u16,
     pub(super) from: I,
     pub(super) standing: Standing,
-    /// The receiver's.
+    /// The sender's view of the receiver's status.
     pub(super) yours: Standing,
     pub(super) other: I,
     pub(super) note: T,
@@ -80,7 +82,7 @@ impl<I: Canonical, T: Canonical> Head<I, T> {
         self.note.put(buffer)
     }
 
-    /// Reads it, and returns what follows.
+    /// Decodes the header, and returns it with the remaining bytes.
     #[inline]
     pub(super) fn take(frame: &[u8]) -> Result<(Self, &[u8]), Refused> {
         let [first, ..] = frame else {
@@ -118,7 +120,7 @@ impl<I: Canonical, T: Canonical> Head<I, T> {
     }
 }
 
-/// What is told of a member that is neither sender nor receiver.
+/// A gossiped update about a member other than the sender and the receiver.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Record<I, T> {
     pub(super) name: I,
@@ -140,12 +142,12 @@ impl<I: Canonical, T: Canonical> Record<I, T> {
         Ok((record, rest))
     }
 
-    /// Whether all these bytes are records.
+    /// Whether `bytes` consists entirely of valid records.
     #[inline]
     pub(super) fn are(mut bytes: &[u8]) -> bool {
         while !bytes.is_empty() {
             match Self::take(bytes) {
-                // A record of no bytes would never end.
+                // An empty record would loop forever.
                 Ok((_, rest)) if rest.len() < bytes.len() => bytes = rest,
                 _ => return false,
             }

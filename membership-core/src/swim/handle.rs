@@ -1,4 +1,4 @@
-//! What follows from a frame.
+//! Handling of incoming frames.
 
 use clocks::Canonical;
 
@@ -9,11 +9,11 @@ use super::standing::Standing;
 use crate::Instant;
 
 impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I, N, T> {
-    /// A frame arrived. Frames that are late, doubled or out of order are none of the errors.
+    /// Handles an incoming frame. Late, duplicated and reordered frames are not errors.
     ///
     /// # Errors
     ///
-    /// [`Refused`] says whose fault it is; nothing has changed.
+    /// [`Refused`] gives the reason. No state has changed.
     pub fn handle_frame(&mut self, now: Instant, frame: &[u8]) -> Result<(), Refused> {
         let (head, records) = Head::<I, T>::take(frame)?;
         if head.group != self.config.group {
@@ -40,7 +40,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         Ok(())
     }
 
-    /// What a member says of itself.
+    /// Merges the status that the sender reports for itself.
     #[inline]
     fn hear_from(&mut self, now: Instant, place: usize, head: &Head<I, T>) {
         let Some(known) = self.table.members.get(place) else {
@@ -49,12 +49,14 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         if head.standing.beats(known.standing) {
             self.learn(now, place, head.standing, head.note);
         } else if head.standing == known.standing && head.note != known.note {
-            // It has started again and does not know what it said before. Suspected, it says it anew.
+            // It restarted and forgot its previous note. Suspecting it makes it refute with the new
+            // one.
             self.learn(now, place, known.standing.suspected(), known.note);
         }
     }
 
-    /// What somebody says of this member. Whatever this member did not say itself, it contradicts.
+    /// Handles another member's view of this one, and refutes it if it is newer than this member's
+    /// own status.
     #[inline]
     fn hear_of_me(&mut self, heard: Standing) {
         if heard == self.standing || self.standing.beats(heard) {
@@ -71,7 +73,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         self.announce();
     }
 
-    /// Returns who was told of last.
+    /// Merges the gossiped records, and returns the name in the last one.
     #[inline]
     fn hear_of_others(&mut self, now: Instant, mut records: &[u8]) -> Option<I> {
         let mut last = None;
@@ -100,7 +102,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         last
     }
 
-    /// Takes a stranger in if it is present and there is room.
+    /// Adds an unknown member if it is alive and there is room.
     fn meet(&mut self, now: Instant, name: I, standing: Standing, note: T) {
         if !standing.is_here() {
             return;
@@ -110,9 +112,10 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
     }
 
-    /// Something newer is known of a member.
+    /// Records a newer status for a member, and schedules it for gossip.
     pub(super) fn learn(&mut self, now: Instant, place: usize, standing: Standing, note: T) {
-        // To each that is told, two frames a interval go or come; the news needs as many intervals as a number of members has bits.
+        // A member sends about two frames per interval, and an update needs log2(members) intervals
+        // to spread.
         let bits = usize::BITS - self.table.members.len().leading_zeros();
         let tell = u8::try_from(bits + 3).unwrap_or(u8::MAX);
         let Some(member) = self.table.members.get_mut(place) else {
@@ -149,7 +152,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
     }
 
-    /// What the frame asks for.
+    /// Responds to the frame according to its kind.
     #[inline]
     fn answer(&mut self, head: &Head<I, T>, mut last: Option<I>) {
         let Head {
@@ -166,7 +169,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             }
             last = Some(other);
         }
-        // Frames are relayed to members only, whatever a stranger asks for.
+        // Relay only to members, whatever the sender asks for.
         let knows_other = || self.table.find(other).is_ok();
         match kind {
             Kind::Ping => self.owe(Kind::Pong, from, number, other),

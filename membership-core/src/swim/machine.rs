@@ -1,4 +1,4 @@
-//! A member of the group: what it remembers, and what the application wants of it.
+//! The state of a SWIM member, and the operations that the application calls.
 
 use clocks::{Canonical, Jitter};
 use heapless::Vec;
@@ -9,18 +9,18 @@ use super::member::{Member, Table};
 use super::standing::Standing;
 use crate::{Awake, Duration, Instant};
 
-/// Frames that wait for the driver, at most.
+/// The maximum number of frames queued for the driver.
 const ERRANDS_MAX: usize = 8;
 
-/// What all members of a group agree on.
+/// Settings that must be the same on all members of a group.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Config {
-    /// A number that frames of other groups on the same network do not have.
+    /// An id that distinguishes this group from others on the same network.
     pub group: u16,
-    /// Each member asks one other in each interval. Half of it has to be enough for an answer, so at least four times what a frame
-    /// usually takes. At least 2 microseconds.
+    /// The protocol period, in which each member probes one other. A round trip must fit in half of
+    /// it, so use at least four times the usual one-way delay. The minimum is 2 microseconds.
     pub interval: Duration,
 }
 
@@ -34,7 +34,7 @@ impl Default for Config {
     }
 }
 
-/// A frame that is owed. What it tells is decided when the driver takes it.
+/// A queued frame. Its contents are filled in when the driver takes it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Errand<I> {
@@ -44,13 +44,14 @@ pub(super) struct Errand<I> {
     pub(super) other: I,
 }
 
-/// How far a table has been looked through. All are in the same order, so anybody can go on with it.
+/// The progress of a table sync. All tables have the same order, so it can continue with any
+/// member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Looked<I> {
     Nothing,
     Until(I),
-    /// A table has ended with this member. A longer one may still go on.
+    /// One member's table ended at this name. A longer table may still continue.
     Ended(I),
     All,
 }
@@ -61,30 +62,31 @@ impl<I> Looked<I> {
     }
 }
 
-/// The sign of life that is waited for.
+/// The current probe.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Probe<I> {
-    /// Of whom, unless it has come.
+    /// The member being probed, or `None` once it has answered.
     pub(super) target: Option<I>,
     pub(super) number: u16,
-    /// Whether somebody who was asked for help has said so.
+    /// Whether a helper has confirmed the ping-req.
     pub(super) is_heard: bool,
 }
 
-/// One member of a group, which knows up to `N` others by names of the type `I`.
+/// A SWIM member, which tracks up to `N` others by names of type `I`.
 ///
-/// A name is best the address that frames are sent to, such as a [`SocketAddrV4`](core::net::SocketAddrV4) or a `u16` on a radio; it has
-/// to be of one length. `T` is a note that each member publishes about itself and all others see: what it offers, its version, how much
-/// room it has. Nobody pays for one that is not there.
+/// The best name is the address that frames are sent to, such as a
+/// [`SocketAddrV4`](core::net::SocketAddrV4) or a `u16` on a radio. It must have a fixed length.
+/// `T` is a *note*: metadata that each member publishes to all others, such as its services,
+/// version or free space. The default is empty and costs nothing.
 ///
-/// | | |
+/// | purpose | methods |
 /// |---|---|
-/// | construct | [`new`](Self::new) |
-/// | something happened | [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout) |
-/// | the application wants | [`join`](Self::join), [`publish`](Self::publish), [`leave`](Self::leave) |
-/// | the machine wants | [`poll_transmit`](Self::poll_transmit), [`poll_event`](Self::poll_event), [`poll_timeout`](Self::poll_timeout) |
-/// | questions | [`members`](Self::members), [`member`](Self::member), [`slowness`](Self::slowness) |
+/// | construction | [`new`](Self::new) |
+/// | inputs | [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout) |
+/// | operations | [`join`](Self::join), [`publish`](Self::publish), [`leave`](Self::leave) |
+/// | outputs | [`poll_transmit`](Self::poll_transmit), [`poll_event`](Self::poll_event), [`poll_timeout`](Self::poll_timeout) |
+/// | queries | [`members`](Self::members), [`member`](Self::member), [`slowness`](Self::slowness) |
 ///
 /// ```
 /// use membership_core::swim::{Config, Event, Swim};
@@ -117,23 +119,24 @@ pub struct Swim<I, const N: usize, T = [u8; 0]> {
     pub(super) table: Table<I, N, T>,
     pub(super) errands: Vec<Errand<I>, ERRANDS_MAX>,
     pub(super) probe: Probe<I>,
-    /// When the next one is asked, the present one has not answered, and a suspect has failed; without pauses.
+    /// The deadlines, in pause-free time, of the next probe, the current probe's direct ack, and
+    /// the next suspicion check.
     pub(super) turn: Instant,
     pub(super) patience: Instant,
     pub(super) verdict: Instant,
     pub(super) awake: Awake,
     pub(super) jitter: Jitter,
-    /// Changes when all have been asked.
+    /// Flips once all members have been probed.
     pub(super) round: bool,
-    /// Intervals since a table was looked through.
+    /// The intervals since the last table sync.
     pub(super) turns: usize,
-    /// Whether the next one is that of a member that is gone, for it may be back.
+    /// Whether the next table sync is with a member that is gone, in case it is back.
     pub(super) wants_gone: bool,
-    /// How far the table of somebody has been looked through, if there is more.
+    /// The progress of the current table sync.
     pub(super) looked: Looked<I>,
-    /// Intervals are longer by so many times.
+    /// The local health multiplier: an interval lasts `slowness + 1` times its configured length.
     pub(super) slowness: u8,
-    /// Whom to tell about next.
+    /// The table index at which gossip continues.
     pub(super) cursor: usize,
     pub(super) has_events: bool,
 }
@@ -149,9 +152,10 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// The smallest buffer with room for gossip: the header and one member record.
     pub const GOSSIP_FRAME_MIN: usize = Self::FRAME_MIN + I::LEN_MAX + 4 + T::LEN_MAX;
 
-    /// A member that knows nobody yet. Give each start another `seed`.
+    /// Creates a member that knows no others yet. Use a different `seed` for each start.
     ///
-    /// Nothing has to be stored: a member that was there before learns from the others how it stands.
+    /// Nothing needs to be persisted: a restarted member learns its previous status from the
+    /// others.
     #[must_use]
     pub fn new(now: Instant, me: I, note: T, config: Config, seed: u64) -> Self {
         let interval = config.interval.max(Duration::from_micros(2));
@@ -182,15 +186,17 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
     }
 
-    /// Looks for a group through a member of it, or comes back to it after [`leave`](Self::leave).
+    /// Joins a group through the seed node `contact`, or rejoins after [`leave`](Self::leave).
     ///
-    /// Call it once for each of some members that are usually there. As long as none answers, one of them is asked in each interval,
-    /// and later, now and then, one of those that are gone: so the halves of a group find each other after a partition.
-    /// That includes a `contact` that has left, so it can restart without a contact of its own.
+    /// Call it once for each of a few members that are usually up. Until one answers, one of them
+    /// is tried in each interval. Later, members that are gone are tried occasionally, so that a
+    /// partitioned group merges again. That includes a `contact` that has left, so it can restart
+    /// without a seed node of its own.
     ///
     /// # Errors
     ///
-    /// [`Refused::Namesake`] if it is this member, [`Refused::Full`] if there is no room for it. Nothing has changed.
+    /// [`Refused::Namesake`] if `contact` is this member, and [`Refused::Full`] if the table has no
+    /// room for it. No state has changed.
     pub fn join(&mut self, now: Instant, contact: I) -> Result<(), Refused> {
         if contact == self.me {
             return Err(Refused::Namesake);
@@ -209,7 +215,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         Ok(())
     }
 
-    /// Publishes another note about this member. All others will have it after some intervals.
+    /// Publishes a new note for this member. It reaches all others within a few intervals.
     pub fn publish(&mut self, note: T) {
         self.note = note;
         let renewed = self.standing.renewed();
@@ -229,13 +235,13 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         self.announce();
     }
 
-    /// The others that are present, in the order of their names. Those that are suspected are among them.
+    /// The other live members, including suspects, sorted by name.
     pub fn members(&self) -> impl Iterator<Item = &Member<I, T>> {
         let members = self.table.members.iter();
         members.filter(|it| it.standing.is_here())
     }
 
-    /// A member by its name, if it is present.
+    /// Looks up a live member by name.
     #[must_use]
     pub fn member(&self, name: I) -> Option<&Member<I, T>> {
         self.table.get(name).filter(|it| it.standing.is_here())
@@ -244,14 +250,15 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// Lifeguard's local health multiplier, from 0 to 8: the number of extra intervals for which
     /// this member waits for others.
     ///
-    /// It grows if nobody answers and if others suspect this member. If it stays high, look at this machine or its network first.
+    /// It grows when probes get no answer and when others suspect this member. If it stays high,
+    /// check this host and its network first.
     #[doc(alias("local health multiplier", "LHM"))]
     #[must_use]
     pub const fn slowness(&self) -> u8 {
         self.slowness
     }
 
-    /// Takes somebody in of whom nothing is known, if there is room, and says where.
+    /// Adds a member of unknown status if there is room, and returns its index.
     pub(super) fn add(&mut self, name: I, note: T) -> Option<usize> {
         self.table.insert(Member {
             name,
@@ -267,7 +274,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         })
     }
 
-    /// The first turn comes after a part of an interval, so that members that start together do not send together.
+    /// Starts probing after a random fraction of an interval, so that members that start together
+    /// do not send together.
     pub(super) fn begin(&mut self, now: Instant) {
         if self.turn == Instant::MAX && !self.standing.has_left() {
             let part = (self.jitter.next_u64() >> 56) + 1;
@@ -276,7 +284,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
     }
 
-    /// A frame to send. If too many wait already, it is lost, as others are on the way.
+    /// Queues a frame. If the queue is full it is dropped, which the protocol treats like network
+    /// loss.
     #[inline]
     pub(super) fn owe(&mut self, kind: Kind, to: I, number: u16, other: I) {
         let errand = Errand {

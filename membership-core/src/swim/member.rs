@@ -1,4 +1,4 @@
-//! The table of the other members, in the order of their names.
+//! The table of the other members, sorted by name.
 
 use core::mem;
 
@@ -14,31 +14,31 @@ pub struct Member<I, T> {
     pub(super) name: I,
     pub(super) standing: Standing,
     pub(super) note: T,
-    /// Since when it is suspected or gone.
+    /// When it became suspected or gone.
     pub(super) since: Instant,
-    /// How many frames still have to tell of it.
+    /// How many more frames must gossip its status.
     pub(super) tell: u8,
-    /// The round in which it was asked last.
+    /// The round in which it was last probed.
     pub(super) round: bool,
-    /// Whether this member has suspected it itself, since it last objected.
+    /// Whether this member's own probe has suspected it in its current incarnation.
     pub(super) is_accused: bool,
-    /// Whether the application takes it for present.
+    /// Whether it was last reported to the application as live.
     pub(super) is_told: bool,
-    /// Whether the application does not know its note yet.
+    /// Whether its note has changed since it was last reported.
     pub(super) has_news: bool,
     /// Whether the application has named it in `join`.
     pub(super) is_seed: bool,
 }
 
 impl<I: Copy, T> Member<I, T> {
-    /// Its name.
+    /// The member's name.
     #[inline]
     #[must_use]
     pub const fn name(&self) -> I {
         self.name
     }
 
-    /// What it has published last.
+    /// The note that the member published last.
     #[inline]
     #[must_use]
     pub const fn note(&self) -> &T {
@@ -54,7 +54,8 @@ impl<I: Copy, T> Member<I, T> {
         }
     }
 
-    /// Whether somebody got no answer from it. It may still object, and counts as present until then.
+    /// Whether a probe of the member failed. It can still refute that, and counts as live
+    /// meanwhile.
     #[inline]
     #[must_use]
     pub const fn is_suspected(&self) -> bool {
@@ -62,12 +63,12 @@ impl<I: Copy, T> Member<I, T> {
     }
 }
 
-/// The others.
+/// The other members.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Table<I, const N: usize, T> {
     pub(super) members: Vec<Member<I, T>, N>,
-    /// How many of them there is something to tell about.
+    /// The number of members with an update to gossip.
     pub(super) to_tell: usize,
     pub(super) present: usize,
 }
@@ -81,7 +82,7 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
         }
     }
 
-    /// Where it is, or would be.
+    /// Binary search: the member's index, or where it would be inserted.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(super) fn find(&self, name: I) -> Result<usize, usize> {
@@ -94,8 +95,8 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
         self.members.get(self.find(name).ok()?)
     }
 
-    /// Who gives way to a newcomer: the one that has been gone for longest, if the application knows.
-    /// Seed nodes go last, because they may be the only way back to the others.
+    /// The member to evict: the one that has been gone longest, among those already reported as
+    /// gone. Seed nodes go last, because they may be the only way back to the others.
     fn dispensable(&self) -> Option<I> {
         let mut longest: Option<&Member<I, T>> = None;
         for member in &self.members {
@@ -113,13 +114,13 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
         !self.members.is_full() || self.dispensable().is_some()
     }
 
-    /// Takes a newcomer in, of whom there is nothing to tell, if there is room. Says where it is.
+    /// Inserts a member that has no update to gossip, if there is room. Returns its index.
     pub(super) fn insert(&mut self, newcomer: Member<I, T>) -> Option<usize> {
         if self.members.is_full() {
             self.remove(self.dispensable()?);
         }
         let (Ok(place) | Err(place)) = self.find(newcomer.name);
-        // `Vec::insert` would panic if there were no such place.
+        // `Vec::insert` could panic on a bad index.
         self.members.push(newcomer).ok()?;
         let behind = self.members.get_mut(place..);
         if let Some((last, after)) = behind.and_then(<[_]>::split_last_mut) {
@@ -141,14 +142,14 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
         self.to_tell = self.to_tell.saturating_sub(usize::from(moved.tell > 0));
     }
 
-    /// The place after this one, and the first one after the last.
+    /// The next index, wrapping around.
     #[inline]
     pub(super) fn after(&self, place: usize) -> usize {
         let next = place.saturating_add(1);
         if next < self.members.len() { next } else { 0 }
     }
 
-    /// The place of the first one from `place` on, and around the end, that is wanted.
+    /// The index of the first matching member from this index on, wrapping around.
     pub(super) fn next(&self, mut place: usize, wanted: Wanted, except: &[I]) -> Option<usize> {
         for _ in &self.members {
             let member = self.members.get(place);
@@ -161,12 +162,12 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
     }
 }
 
-/// Who is looked for.
+/// A filter for `Table::next`.
 #[derive(Clone, Copy)]
 pub(super) enum Wanted {
-    /// Present.
+    /// Live.
     Present,
-    /// Present, and not asked in this round.
+    /// Live, and not yet probed in this round.
     Unasked(bool),
     /// Failed, or a seed node that has left.
     Gone,

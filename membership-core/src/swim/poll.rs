@@ -1,4 +1,4 @@
-//! What the machine wants: frames sent, events told, to be woken.
+//! The outputs: frames, events and the next deadline.
 
 use core::mem;
 
@@ -12,11 +12,12 @@ use super::standing::Standing;
 use crate::Instant;
 
 impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I, N, T> {
-    /// Writes the next frame to the front of `buffer`, and returns it with the member that it is for. Ask until there is none.
+    /// Writes the next frame to the front of `buffer`, and returns it with its recipient. Call it
+    /// until it returns `None`.
     ///
-    /// No frame is longer than the buffer. Give it as many bytes as a packet has; what does not fit is told by later frames. It has to have
-    /// [`FRAME_MIN`](Self::FRAME_MIN), or nothing is sent, and
-    /// [`GOSSIP_FRAME_MIN`](Self::GOSSIP_FRAME_MIN) for news to spread quickly.
+    /// Pass a buffer of one packet's size; gossip that does not fit goes into later frames. Below
+    /// [`FRAME_MIN`](Self::FRAME_MIN) nothing is sent, and below
+    /// [`GOSSIP_FRAME_MIN`](Self::GOSSIP_FRAME_MIN) updates spread slowly.
     pub fn poll_transmit<'b>(&mut self, buffer: &'b mut [u8]) -> Option<(I, &'b [u8])> {
         let Errand {
             kind,
@@ -75,7 +76,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     fn put_table(part: &[Member<I, T>], to: I, mut rest: &mut [u8]) -> usize {
         let mut left = rest.len();
         for member in part {
-            // Contacts that nobody has heard are no news.
+            // Skip seed nodes that have never been heard from.
             if member.name == to || member.standing == Standing::CONTACT {
                 continue;
             }
@@ -89,7 +90,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         left
     }
 
-    /// Writes what fits of the news, each in its turn, and returns how many bytes are left.
+    /// Writes as many updates as fit, round-robin, and returns the number of unused bytes.
     fn put_news(&mut self, to: I, mut rest: &mut [u8]) -> usize {
         let mut left = rest.len();
         let mut to_tell = self.table.to_tell;
@@ -117,7 +118,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         left
     }
 
-    /// What has changed in the group, one at a time. Ask until there is nothing.
+    /// Returns the next membership change. Call it until it returns `None`.
     pub fn poll_event(&mut self) -> Option<Event<I>> {
         if !self.has_events {
             return None;
@@ -142,7 +143,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         None
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) has something to do; `None` while this member knows nobody.
+    /// When to call [`handle_timeout`](Self::handle_timeout), or `None` while no other member is
+    /// known.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let due = self.due();

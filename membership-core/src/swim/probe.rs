@@ -1,4 +1,4 @@
-//! Time: who is asked, who is asked for help, who is suspected, and who has failed.
+//! The failure detector: direct and indirect probes, suspicion and its timeout.
 
 use clocks::Canonical;
 use heapless::Vec;
@@ -8,18 +8,21 @@ use super::machine::{Looked, Swim};
 use super::member::Wanted;
 use crate::{Duration, Instant};
 
-/// Members that are asked for help.
+/// The number of helpers for an indirect probe.
 const HELPERS: usize = 3;
 const SLOWNESS_MAX: u8 = 8;
-/// Before a suspect has failed, everybody asks it itself in so many intervals.
+/// In this many final intervals of a suspicion, every member pings the suspect directly.
 const LAST_WORDS: u64 = 3;
-/// The table of another member is looked through after so many intervals, and an eighth of the members: so it costs the same for each.
+/// The intervals between table syncs. An eighth of the member count is added, which keeps the cost
+/// per member constant.
 const TABLE_TURNS: usize = 32;
-/// How long a suspect may take to object, in shortest times: if one member suspects it, two, three, or more.
+/// The suspicion timeout as a multiple of its minimum, for one, two, three and more suspecting
+/// members.
 const PATIENCE: [u64; 4] = [6, 4, 2, 1];
 
 impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I, N, T> {
-    /// Time has passed. Call it when [`poll_timeout`](Self::poll_timeout) says so; earlier it does nothing.
+    /// Runs the timers. Call it when [`poll_timeout`](Self::poll_timeout) says; an earlier call
+    /// does nothing.
     ///
     /// A reading far in the future counts as a pause of this process, and accuses no member. The
     /// timers run again after two readings of the corrected clock; see [`clocks::Latest`].
@@ -42,18 +45,18 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
     }
 
-    /// When there is something to do, in time without pauses.
+    /// The next deadline, in pause-free time.
     #[inline]
     pub(super) fn due(&self) -> Instant {
         self.turn.min(self.patience).min(self.verdict)
     }
 
-    /// Whoever was asked has had its time.
+    /// Ends the current probe, and suspects its target if it has not answered.
     fn end_probe(&mut self, now: Instant) {
         let Some(target) = self.probe.target.take() else {
             return;
         };
-        // Whoever heard the cry for help proves that the fault is not here.
+        // A helper's confirmation shows that the local member is healthy.
         if !self.probe.is_heard {
             self.slow_down();
         }
@@ -87,13 +90,14 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
         self.turns = self.turns.saturating_add(1);
         let is_due = self.turns > TABLE_TURNS + self.table.members.len() / 8;
-        // If a part was lost, it goes on with somebody else.
+        // If part of a table was lost, continue the sync with another member.
         if target.is_none() || is_due || !self.looked.is_done() {
             self.look_for_others(target.is_none());
         }
     }
 
-    /// Somebody who was not asked in this round. The search begins anywhere, so that two members seldom ask in the same order.
+    /// Picks a member not yet probed in this round. The search starts at a random index, so that
+    /// members rarely probe in the same order.
     fn next_target(&mut self) -> Option<I> {
         for _ in 0..2 {
             let (start, round) = (self.draw(), self.round);
@@ -107,17 +111,17 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         None
     }
 
-    /// Any place in the table.
+    /// A random table index.
     fn draw(&mut self) -> usize {
         let drawn = self.jitter.next_u64() >> 32;
         let places = self.table.members.len() as u64;
         usize::try_from(drawn.wrapping_mul(places) >> 32).unwrap_or(0)
     }
 
-    /// Asks for the table of somebody who is present, and the next time of somebody who is gone.
+    /// Syncs the table, alternately with a live member and with one that is gone.
     fn look_for_others(&mut self, is_alone: bool) {
         if is_alone {
-            // Nobody who could be accused too early.
+            // There is no member to suspect prematurely.
             self.slowness = 0;
         }
         if self.looked.is_done() {
@@ -142,7 +146,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
     }
 
-    /// Asks for as much of the table as fits into a frame.
+    /// Requests the next part of a member's table.
     pub(super) fn look_through(&mut self, name: I) {
         match self.looked {
             Looked::Until(last) => self.owe(Kind::Pull, name, 1, last),
@@ -152,7 +156,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
     }
 
-    /// The one that is named, and some others that are present, from all over the table.
+    /// Returns `first`, followed by a few live members spread over the table.
     fn some(&mut self, first: I) -> Vec<I, { HELPERS + 1 }> {
         let mut some = Vec::new();
         let _ = some.push(first);
@@ -178,14 +182,14 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
     }
 
-    /// Tells some others how this member stands. Each frame does.
+    /// Sends this member's status, which every header carries, to a few others.
     pub(super) fn announce(&mut self) {
         for other in self.some(self.me).iter().skip(1) {
             self.owe(Kind::Pong, *other, 0, *other);
         }
     }
 
-    /// The member that was asked has answered, or somebody says so.
+    /// Handles a direct or relayed ack.
     #[inline]
     pub(super) fn note_answer(&mut self, from: I, number: u16) {
         if self.probe.target == Some(from) && self.probe.number == number {
@@ -195,7 +199,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
     }
 
-    /// Somebody has heard the cry for help.
+    /// Handles a helper's confirmation of a ping-req.
     pub(super) fn note_help(&mut self, number: u16) {
         self.probe.is_heard |= self.probe.number == number;
     }
@@ -204,12 +208,13 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         self.slowness = self.slowness.saturating_add(1).min(SLOWNESS_MAX);
     }
 
-    /// How long a member may be suspected by so many before it has failed, in a group with so many others.
+    /// The suspicion timeout with `suspects` suspecting members, in a group with `others` other
+    /// members.
     pub(super) fn wait(&self, suspects: u32, others: usize) -> Duration {
-        // As long as news takes to reach all, and the objection to come back.
+        // Long enough for the suspicion to reach all members and the refutation to come back.
         let bits = usize::BITS - others.leading_zeros();
         let shortest = self.config.interval.saturating_mul(u64::from(bits) + 3);
-        // In a small group there are not so many who could suspect it too.
+        // A small group has too few members to provide all confirmations.
         let missing = 3_usize.saturating_sub(others.saturating_sub(1));
         let sure = (suspects as usize)
             .saturating_sub(1)
@@ -217,12 +222,13 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         shortest.saturating_mul(PATIENCE.get(sure).copied().unwrap_or(1))
     }
 
-    /// A suspect whose time ends then is asked for its last words from now on: its objection may have been lost.
+    /// When to start pinging a suspect whose timeout expires at `end`, in case its refutation was
+    /// lost.
     pub(super) fn last_words(&self, end: Instant) -> Instant {
         end.saturating_sub(self.config.interval.saturating_mul(LAST_WORDS))
     }
 
-    /// Suspects that did not object in time have failed.
+    /// Declares failed the suspects whose timeout has expired, and pings those close to it.
     fn judge(&mut self, now: Instant) {
         let present = self.table.present;
         let mut next = Instant::MAX;

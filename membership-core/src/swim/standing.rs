@@ -1,25 +1,26 @@
-//! What is known of a member, as one number of which the greater one is right.
+//! A member's status as one number, of which the greater wins.
 //!
-//! The low three bits say how it is, the others how often it has objected. Numbers go on at 0 after the last one, so that no damaged
-//! frame can use them up: of two numbers the greater one is that which is reached from the other by going on less than half of the way.
+//! The low three bits are the state, and the rest is the incarnation. Comparison uses wrapping
+//! serial-number arithmetic, so a corrupt frame cannot exhaust the range: a number is greater if it
+//! is ahead by less than half of the range.
 
-/// See the module.
+/// A member's incarnation and state.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Standing(pub(super) u32);
 
 const STATES: u32 = 8;
-/// 1 to 4: suspected by so many, or more. 5 is not used, and counts as 4.
+/// States 1 to 4 count the suspecting members, saturating at 4. State 5 is unused and counts as 4.
 const SUSPECTS_MAX: u32 = 4;
 const FAILED: u32 = 6;
 const LEFT: u32 = 7;
 
 impl Standing {
-    /// Of somebody of whom nothing is known: whatever it says is greater.
+    /// An unknown member. Any status that it reports is greater.
     pub(super) const UNKNOWN: Self = Self(0);
-    /// Of somebody who was never heard, but is said to exist.
+    /// A seed node that has never been heard from.
     pub(super) const CONTACT: Self = Self(FAILED);
-    /// Of a member that has just begun.
+    /// A member that has just started.
     pub(super) const FIRST: Self = Self(STATES);
 
     const fn state(self) -> u32 {
@@ -35,7 +36,7 @@ impl Standing {
         ahead != 0 && ahead < 1 << 31
     }
 
-    /// Whether both are about the time between the same two objections.
+    /// Whether both have the same incarnation.
     pub(super) const fn is_of_one_time(self, other: Self) -> bool {
         self.0 / STATES == other.0 / STATES
     }
@@ -48,7 +49,7 @@ impl Standing {
         self.state() == LEFT
     }
 
-    /// How many suspect it.
+    /// The number of members that suspect it.
     pub(super) const fn suspects(self) -> u32 {
         match self.state() {
             state @ 0..=SUSPECTS_MAX => state,
@@ -57,7 +58,7 @@ impl Standing {
         }
     }
 
-    /// Suspected by one more.
+    /// Adds one suspecting member.
     pub(super) const fn suspected(self) -> Self {
         let suspects = self.suspects() + 1;
         self.with(if suspects > SUSPECTS_MAX {
@@ -75,7 +76,7 @@ impl Standing {
         self.with(LEFT)
     }
 
-    /// What to think of it if others say so: nobody has failed by hearsay.
+    /// The status to adopt from gossip: a reported failure counts only as a suspicion.
     pub(super) const fn by_hearsay(self) -> Self {
         match self.state() {
             FAILED => self.with(SUSPECTS_MAX),
@@ -83,7 +84,7 @@ impl Standing {
         }
     }
 
-    /// Here, whatever was said so far.
+    /// Alive in the next incarnation, which overrides all states of this one.
     pub(super) const fn renewed(self) -> Self {
         Self(self.with(0).0.wrapping_add(STATES))
     }

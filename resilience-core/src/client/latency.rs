@@ -1,17 +1,17 @@
-//! How long a service takes to answer, to tell an impatient caller from a service that hangs.
+//! Tracks a service's latency, to distinguish a short deadline from a hung service.
 
 use clocks::Duration;
 
-/// The upper bound of the time in which no service is expected to answer.
+/// The cap on the time that counts as too short for any service to answer.
 const BRIEF_MAX: Duration = Duration::from_millis(100);
 
-/// Both times rise at once, and are forgotten by a 16th with each answer.
+/// Two peak estimates, which rise immediately and decay by 1/16 with each response.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Latency {
-    /// The longest of the recent times that an answer took.
+    /// The highest recent latency.
     longest: Duration,
-    /// A call waits for the rate only if it has more than this left afterwards.
+    /// A call queues for the rate limit only if it will have more than this left afterwards.
     pub(super) reserve: Duration,
 }
 
@@ -26,8 +26,8 @@ impl Latency {
         self.reserve = faded(self.reserve).max(took);
     }
 
-    /// A deadline has cut an attempt short after `had`. Says whether a service that works may well
-    /// have needed longer.
+    /// Records that a deadline cut an attempt short after `had`. Returns whether a healthy service
+    /// might have needed longer.
     pub(super) fn note_cut(&mut self, had: Duration, attempt_time: Duration, wait: Wait) -> bool {
         let brief = sixteenth(attempt_time).min(BRIEF_MAX);
         let enough = doubled(self.longest).max(brief);
@@ -41,7 +41,7 @@ impl Latency {
     }
 }
 
-/// Whether an attempt has waited for the rate.
+/// Whether an attempt waited for the rate limit.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Wait {

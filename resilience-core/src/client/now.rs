@@ -4,7 +4,7 @@ use clocks::Instant;
 
 use crate::SteadyClock;
 
-/// The present on both scales, which converts the times that lie ahead.
+/// The current time on both clocks, for converting future times between them.
 pub(super) struct Now {
     pub(super) steady: Instant,
     pub(super) reading: Instant,
