@@ -2,7 +2,7 @@
 
 use crate::{Sequence, View};
 
-/// Larger sequence numbers are not read, so adding a window to one cannot overflow.
+/// The largest sequence number that is accepted, so that adding a window to one cannot overflow.
 const SEQUENCE_MAX: Sequence = 1 << 62;
 /// The last view. One more still fits a [`View`].
 pub(crate) const VIEW_MAX: View = View::MAX - 1;
@@ -17,13 +17,13 @@ impl<'a> Reader<'a> {
         Some(array)
     }
 
-    /// A count of one byte, and so many arrays.
+    /// A one-byte count, followed by that many arrays.
     pub(crate) fn arrays<const L: usize>(&mut self) -> Option<&'a [[u8; L]]> {
         let len = usize::from(self.u8()?) * L;
         Some(self.take(len)?.as_chunks().0)
     }
 
-    /// A length of two bytes, and so many bytes.
+    /// A two-byte length, followed by that many bytes.
     pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
         let len = self.u16()?;
         self.take(usize::from(len))
@@ -69,7 +69,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Fills a buffer. Each call gives `None` if there is no room, or if a length does not fit its field.
+/// Writes into a buffer. Each call returns `None` if there is no room, or if a length overflows its
+/// field.
 pub(crate) struct Writer<'a> {
     buffer: &'a mut [u8],
     len: usize,
@@ -148,7 +149,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Copies as much as both have room for. `copy_from_slice` would link a panic.
+/// Copies the shorter of the two lengths. `copy_from_slice` would link panic code.
 #[inline]
 pub(crate) fn copy<T: Copy>(into: &mut [T], from: &[T]) {
     into.iter_mut()

@@ -1,7 +1,8 @@
-//! A client sends its request to all members, and believes a result when f + 1 of them have given it, `[Castro99 §4.1]`.
+//! The PBFT client. It sends each request to all members, and accepts a result once f + 1 of them
+//! agree, `[Castro99 §4.1]`.
 //!
-//! Reads are requests like all others. The shortcut of the paper, which answers them without an order, can keep a client from ever
-//! getting a result, `[Berger21]`.
+//! Reads are ordered like all other requests. The paper's read-only optimisation can keep a client
+//! from ever getting a result, `[Berger21]`.
 
 use core::fmt;
 
@@ -13,10 +14,11 @@ use crate::request::Held;
 use crate::wire::{ENVELOPE_BYTES, REQUEST_BYTES};
 use crate::{Digest, Duration, Frame, Group, Instant, Keys, Message, Party, Refusal, Request};
 
-/// One client, with one request at a time. Commands have at most `B` bytes.
+/// A client with one request in flight. Commands have at most `B` bytes.
 ///
-/// Call [`request`](Client::request), send what [`poll_transmit`](Client::poll_transmit) gives, and pass frames and timeouts in until
-/// there is an [`Outcome`].
+/// Call [`request`](Client::request), send the frames from
+/// [`poll_transmit`](Client::poll_transmit), and pass in frames and timeouts until there is an
+/// [`Outcome`].
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Client<K, const B: usize> {
     group: Group,
@@ -25,13 +27,13 @@ pub struct Client<K, const B: usize> {
     interval: Duration,
     time: Latest,
     request: Held<B>,
-    /// When the request is sent again; `None` once it has an outcome.
+    /// When to retransmit the request; `None` once it has an outcome.
     again: Option<Instant>,
     owed: Set,
-    /// Members that have answered this number, and what they said.
+    /// The members that have replied to this request, and the digests of their results.
     answered: Set,
     results: Table<Digest, 4>,
-    /// Members that have executed a later number.
+    /// The members that have executed a later request of this client.
     beyond: Set,
 }
 
@@ -42,18 +44,19 @@ impl<K: fmt::Debug, const B: usize> fmt::Debug for Client<K, B> {
     }
 }
 
-/// How a request has ended.
+/// The outcome of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Outcome<'a> {
-    /// The request with this number was executed once, with this result.
+    /// The request was executed exactly once, with this result.
     Done(&'a [u8]),
-    /// The group has executed a later number of this client, and will not execute this one any more. Go on with larger numbers.
+    /// The group has executed a later request of this client, and will no longer execute this one.
+    /// Continue with larger numbers.
     Superseded,
 }
 
-/// Why a request was not made. Nothing has changed.
+/// Why a request was rejected. Nothing has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -79,7 +82,8 @@ impl<K: Keys, const B: usize> Client<K, B> {
     /// The longest frame that a client sends or gets.
     pub const FRAME_BYTES: usize = ENVELOPE_BYTES + REQUEST_BYTES + B;
 
-    /// Client `me` of a group. It sends its request again after each `interval`, which is at least a microsecond.
+    /// Creates client `me` of a group. It retransmits after each `interval`, which is at least a
+    /// microsecond.
     pub fn new(group: Group, me: u16, keys: K, interval: Duration) -> Self {
         const { assert!(B <= 60_000, "a command has at most 60,000 bytes") };
         Client {
@@ -97,10 +101,12 @@ impl<K: Keys, const B: usize> Client<K, B> {
         }
     }
 
-    /// Makes a request. An earlier one without an outcome is given up: it may still be executed, but not after this one.
+    /// Submits a request, and abandons any pending one. The abandoned request may still be
+    /// executed, but not after this one.
     ///
-    /// The number must be larger than all that this client has used, also before a restart: store it first, or take it from a clock.
-    /// A number that was used for another command may get the result of that command.
+    /// `number` must exceed every number that this client has used, even before a restart: persist
+    /// it first, or take it from a clock. A reused number may return the result of the earlier
+    /// command.
     ///
     /// # Errors
     ///
@@ -126,7 +132,7 @@ impl<K: Keys, const B: usize> Client<K, B> {
         Ok(())
     }
 
-    /// A frame has arrived. Gives the outcome of the request, once.
+    /// Handles an incoming frame. Returns the request's outcome exactly once.
     ///
     /// # Errors
     ///
@@ -167,7 +173,7 @@ impl<K: Keys, const B: usize> Client<K, B> {
         Ok(Some(outcome))
     }
 
-    /// Time has passed. A clock reading far in the future is corrected by later calls, see
+    /// Runs the retransmit timer. Later calls correct a clock reading far in the future; see
     /// [`clocks::Latest`].
     pub fn handle_timeout(&mut self, now: Instant) {
         let Some(due) = self.poll_timeout() else {
@@ -182,7 +188,8 @@ impl<K: Keys, const B: usize> Client<K, B> {
         }
     }
 
-    /// The next frame and the member that it is for. A frame that does not fit is lost, see [`FRAME_BYTES`](Self::FRAME_BYTES).
+    /// The next frame and its recipient. A frame that does not fit is dropped; see
+    /// [`FRAME_BYTES`](Self::FRAME_BYTES).
     pub fn poll_transmit<'b>(&mut self, buffer: &'b mut [u8]) -> Option<(Party, &'b [u8])> {
         let to = Party::Member(self.owed.pop()?);
         let (parties, message) = (

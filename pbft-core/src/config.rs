@@ -1,4 +1,4 @@
-//! What all members of a group must agree on, and the settings of one member.
+//! The parameters that a group shares, and the settings of one member.
 
 use core::fmt;
 use core::num::NonZeroU8;
@@ -6,19 +6,20 @@ use core::num::NonZeroU8;
 use crate::members::Set;
 use crate::{Duration, View};
 
-/// A group. Every signature and every tag covers it, so nothing that is said in one group counts in another.
+/// A group's identity and size. Every signature and MAC covers it, so messages cannot be replayed
+/// in another group.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Group {
     /// The protocol, its version, the size of the group and its identifier.
     name: [u8; 14],
     members: NonZeroU8,
-    /// Follows from `members`, and is needed for each vote.
+    /// Derived from `members`, and cached because every vote needs it.
     quorum: u8,
 }
 
 impl Group {
-    /// The largest group. It tolerates four liars.
+    /// The largest group size, which tolerates four Byzantine members.
     pub const MEMBERS_MAX: u8 = 13;
 
     /// A group of members `0..members`. Groups that share a key need different identifiers.
@@ -41,7 +42,7 @@ impl Group {
         }
     }
 
-    /// How many members there are: n.
+    /// The number of members, n.
     #[must_use]
     pub const fn members(self) -> u8 {
         self.members.get()
@@ -54,7 +55,7 @@ impl Group {
         (self.members() as usize - 1) / 3
     }
 
-    /// How many members make a quorum: 2f + 1 of 3f + 1. Any two quorums share an honest member.
+    /// The quorum size: 2f + 1 of 3f + 1. Any two quorums share an honest member.
     #[must_use]
     pub const fn quorum(self) -> usize {
         self.quorum as usize
@@ -81,17 +82,19 @@ impl Group {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Config {
-    /// Its group.
+    /// The group that the member belongs to.
     pub group: Group,
-    /// Its number in the group.
+    /// The member's index in the group.
     pub me: u8,
-    /// How often it asks the others for what it lacks. Choose a little more than a round trip and a write.
+    /// How often the member asks the others for missing messages. Choose a little more than a round
+    /// trip plus a write.
     pub retransmit_interval: Duration,
-    /// How long waiting requests may make no progress before the primary is suspected: at least
-    /// three intervals. It doubles with each view change, and comes down again with progress.
-    /// Choose at least twice the time of a request, and twice that of a state transfer.
+    /// How long pending requests may make no progress before the primary is suspected. It must be
+    /// at least three retransmit intervals. It doubles with each view change, and shrinks again
+    /// with progress. Choose at least twice the duration of a request, and twice that of a state
+    /// transfer.
     pub view_timeout: Duration,
-    /// The doubling ends here. A group whose view change takes longer than this makes no progress.
+    /// The cap on the view timeout. A group whose view change takes longer makes no progress.
     pub view_timeout_max: Duration,
 }
 
@@ -146,7 +149,7 @@ pub enum Batching {
     Propose,
 }
 
-/// Settings that cannot work. The caller has to change them.
+/// An invalid configuration.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -155,7 +158,7 @@ pub enum ConfigError {
     Members,
     /// The group has more than 3F + 1 members.
     Capacity,
-    /// `me` is no member of the group.
+    /// `me` is not a member of the group.
     NoMember,
     /// The interval is zero, or the timeouts are too short for it.
     Times,

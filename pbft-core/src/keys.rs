@@ -1,8 +1,9 @@
-//! The cryptography that the embedder brings: a hash, signatures, and tags.
+//! The cryptography that the application provides: a hash, signatures and MACs.
 //!
-//! A [`Signature`] convinces everybody. A [`Tag`], a message authentication code, convinces only the receiver, and costs about a
-//! thousandth. Every frame has a tag. What a member may have to show to others has a signature too: requests, prepares, checkpoints
-//! and view changes. Commits, replies and all repair traffic have the tag alone.
+//! Any party can verify a [`Signature`]. A [`Tag`] (a MAC) convinces only its receiver, but is
+//! about a thousand times cheaper. Every frame has a tag. Messages that may have to be shown to
+//! third parties are also signed: requests, prepares, checkpoints and view changes. Commits,
+//! replies and repair traffic have only the tag.
 
 use crate::bytes::Writer;
 use crate::{Checkpoint, Group, Sequence, View};
@@ -18,18 +19,18 @@ pub enum Party {
     Client(u16),
 }
 
-/// A hash for which nobody can find two inputs, such as SHA-256.
+/// The output of a collision-resistant hash, such as SHA-256.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Digest(pub [u8; 32]);
 
 impl Digest {
-    /// Stands for the null request.
+    /// The digest of the null request.
     pub const NULL: Digest = Digest([0; 32]);
 }
 
-/// A signature that anybody can check, such as Ed25519 or ECDSA with P-256.
+/// A digital signature, such as Ed25519 or ECDSA with P-256.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Signature(pub [u8; 64]);
@@ -49,27 +50,29 @@ pub struct Signature(pub [u8; 64]);
 pub struct Tag(pub [u8; 16]);
 
 impl Tag {
-    /// Compares all bytes at once, so the time does not tell how many were right.
+    /// Compares in constant time, so that timing does not reveal how many bytes match.
     pub(crate) const fn matches(self, other: Tag) -> bool {
         u128::from_le_bytes(self.0) ^ u128::from_le_bytes(other.0) == 0
     }
 }
 
-/// What anybody needs to check a certificate: the hash and the public keys.
+/// The hash function and the public keys, which are all that is needed to verify a certificate.
 pub trait Verifier {
-    /// The hash of these parts, one behind the other.
+    /// The hash of the concatenation of `parts`.
     fn digest(&self, parts: &[&[u8]]) -> Digest;
 
-    /// Whether the signer has signed these bytes; false for a party without a key. All members must give the same answer.
+    /// Whether `signer` signed `statement`; false for a party without a key. All members must give
+    /// the same answer.
     fn verify(&self, signer: Party, statement: &[u8], signature: &Signature) -> bool;
 }
 
-/// The secrets of one party.
+/// The secret keys of one party.
 pub trait Keys: Verifier {
     /// Signs these bytes.
     fn sign(&self, statement: &[u8]) -> Signature;
 
-    /// The tag of these parts under the key that is shared with the peer. The peer must get the same tag, and nobody else may.
+    /// The MAC of `parts` under the key shared with `peer`. Only this party and the peer may be
+    /// able to compute it.
     fn tag(&self, peer: Party, parts: &[&[u8]]) -> Tag;
 }
 
@@ -93,18 +96,20 @@ impl<T: Keys + ?Sized> Keys for &T {
     }
 }
 
-/// Everything that is ever signed.
+/// The statements that can be signed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Statement {
-    /// A client wants the request with this digest.
+    /// A client submits the request with this digest.
     Request(Digest),
-    /// A member accepts this digest at this place, in this view. The primary's pre-prepare says the same.
+    /// A member accepts this digest for this view and sequence number. The primary's pre-prepare
+    /// signs the same statement.
     Prepare(View, Sequence, Digest),
     /// A member has reached this state.
     Checkpoint(Checkpoint),
-    /// A member has left all earlier views. With its stable checkpoint, and the digest of its claims.
+    /// A member has left all earlier views. Includes its stable checkpoint and the digest of its
+    /// claims.
     ViewChange(View, Sequence, Digest),
 }
 
@@ -130,7 +135,7 @@ impl Statement {
         bytes
     }
 
-    /// Signs it.
+    /// Signs the statement.
     pub fn sign(&self, group: Group, keys: &impl Keys) -> Signature {
         keys.sign(&self.to_bytes(group))
     }
@@ -148,7 +153,8 @@ impl Statement {
     }
 }
 
-/// The first byte of what is hashed, so that a digest of one kind cannot stand for another.
+/// Domain separation: the first byte of each hash input, so that one kind of digest cannot pass for
+/// another.
 pub(crate) mod domain {
     pub(crate) const REQUEST: &[u8] = &[1];
     pub(crate) const CLAIMS: &[u8] = &[2];

@@ -138,10 +138,10 @@ pub use wire::{Frame, Refusal};
 /// The number of a view. Member `view % members` is its primary.
 pub type View = u32;
 
-/// The place of a request in the order, from 1.
+/// A request's sequence number in the total order, starting at 1.
 pub type Sequence = u64;
 
-/// The README's program is a test.
+/// The examples of the README run as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 pub struct Readme;

@@ -1,6 +1,7 @@
-//! Sets of members, and tables with a place for each member.
+//! Sets of members, and tables indexed by member.
 
-/// Members, a bit for each. Each slot has seven sets, so they take two bytes and not the eight of `quorum::MemberSet`.
+/// A bit set of members. Each slot has seven, so it takes two bytes rather than the eight of
+/// `quorum::MemberSet`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Set(pub(crate) u16);
 
@@ -12,7 +13,7 @@ impl Set {
         Set(!u16::MAX.unbounded_shl(count as u32))
     }
 
-    /// The number is that of a member. Others wrap around.
+    /// The set of one member. An index of 16 or more wraps around.
     pub(crate) const fn one(member: u8) -> Set {
         Set(1u16.wrapping_shl(member as u32))
     }
@@ -41,7 +42,7 @@ impl Set {
         self.0 |= other.0;
     }
 
-    /// Takes the lowest member out.
+    /// Removes and returns the lowest member.
     pub(crate) fn pop(&mut self) -> Option<u8> {
         let members = core::num::NonZeroU16::new(self.0)?;
         self.0 &= members.get() - 1;

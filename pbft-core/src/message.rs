@@ -1,7 +1,7 @@
-//! What members and clients say to each other.
+//! The messages between members and clients.
 //!
-//! No message has more than one request and one certificate. A view change and a new view are several messages, and each of them can
-//! be checked alone.
+//! No message has more than one request and one certificate. A view change and a new view are split
+//! into several messages, each of which can be verified on its own.
 
 use crate::{
     Checkpoint, Digest, Evidence, Group, Prepared, Quorum, Request, Sequence, Signature, Statement,
@@ -13,14 +13,14 @@ use crate::{
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Message<'a> {
-    /// From a client, or passed on by a member.
+    /// A request from a client, or forwarded by a member.
     #[cfg_attr(feature = "serde", serde(borrow))]
     Request(Request<'a>),
     /// To a client: its latest request was executed.
     Reply {
         /// The number of that request.
         number: u64,
-        /// What the service answered.
+        /// The service's result.
         result: &'a [u8],
     },
     /// The primary proposes a request for a slot.
@@ -31,29 +31,30 @@ pub enum Message<'a> {
         sequence: Sequence,
         /// `None` is the null request.
         request: Option<Request<'a>>,
-        /// Under [`Statement::Prepare`]: the proposal is also the primary's vote.
+        /// The signature of [`Statement::Prepare`]: the proposal is also the primary's vote.
         signature: Signature,
-        /// For the same request, if the new view has a claim for this slot.
+        /// A certificate for the same request, if the new view has a claim for this slot.
         prepared: Option<Prepared<'a>>,
     },
-    /// A member has accepted a proposal. Other members may pass it on.
+    /// A member has accepted a proposal. Other members may relay this.
     Prepare {
         /// The view.
         view: View,
         /// The slot.
         sequence: Sequence,
-        /// Of the request.
+        /// The request's digest.
         digest: Digest,
-        /// Under [`Statement::Prepare`].
+        /// The vote for [`Statement::Prepare`].
         vote: Vote,
     },
-    /// The sender has stored a prepared certificate. Nobody shows this to others, so it has no signature.
+    /// The sender has stored a prepared certificate. A commit is never shown to third parties, so
+    /// it is not signed.
     Commit {
         /// The view.
         view: View,
         /// The slot.
         sequence: Sequence,
-        /// Of the request.
+        /// The request's digest.
         digest: Digest,
     },
     /// The sender has reached this state.
@@ -63,7 +64,7 @@ pub enum Message<'a> {
         Checkpoint,
         #[cfg_attr(feature = "serde", serde(borrow))] Quorum<'a>,
     ),
-    /// To the next primary.
+    /// A view change, sent to the next primary.
     #[cfg_attr(feature = "serde", serde(borrow))]
     ViewChange(ViewChange<'a>),
     /// To the next primary: the proof of one claim of a view change.
@@ -72,55 +73,57 @@ pub enum Message<'a> {
         sequence: Sequence,
         /// `None` is the null request.
         request: Option<Request<'a>>,
-        /// For that request.
+        /// The prepared certificate for that request.
         prepared: Prepared<'a>,
     },
-    /// From the primary: one of the view changes on which its view rests.
+    /// From the primary: one of the view changes that justify its view.
     #[cfg_attr(feature = "serde", serde(borrow))]
     NewView(ViewChange<'a>),
     /// What the sender has, so that the receiver can send what it lacks.
     Status(Status),
-    /// The sender knows that this request is committed. The word of f + 1 members is enough.
+    /// The sender knows that this request is committed. Matching reports from f + 1 members decide
+    /// the slot.
     Decided {
         /// The slot.
         sequence: Sequence,
         /// `None` is the null request.
         request: Option<Request<'a>>,
     },
-    /// Asks for a part of a snapshot.
+    /// Requests a snapshot chunk.
     Fetch {
         /// The checkpoint.
         sequence: Sequence,
-        /// Where the part begins.
+        /// The chunk's byte offset.
         offset: u64,
     },
-    /// A part of a snapshot: whole blocks of 128 bytes, or all that is left.
+    /// A snapshot chunk: whole blocks of 128 bytes, or the rest of the snapshot.
     Part {
         /// The checkpoint.
         sequence: Sequence,
-        /// Where the part begins.
+        /// The chunk's byte offset.
         offset: u64,
-        /// The part.
+        /// The chunk's contents.
         bytes: &'a [u8],
     },
-    /// A member has lied.
+    /// Proof that a member has equivocated.
     Evidence(Evidence),
 }
 
-/// How far a member is. Sets of slots have bit `sequence % W` for each, and speak of the member's view.
+/// A member's progress. The slot sets refer to its current view, with bit `sequence % W` for each
+/// slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Status {
     /// Its view.
     pub view: View,
-    /// Whether it has the new view of that view.
+    /// Whether it has the complete new-view message for that view.
     pub is_established: bool,
     /// Whether it wants a status in return.
     pub is_question: bool,
     /// Its stable checkpoint.
     pub stable: Sequence,
-    /// It knows the request of every slot up to this one.
+    /// All slots up to this one are decided at the sender.
     pub decided: Sequence,
     /// Slots in which it has voted.
     pub accepted: u64,
@@ -128,8 +131,8 @@ pub struct Status {
     pub prepared: u64,
     /// Slots for which it needs no more commits.
     pub committed: u64,
-    /// The Byzantine members against which it has evidence, a bit for each. The highest bit is no
-    /// member: see [`is_suspecting`](Status::is_suspecting).
+    /// The bit set of Byzantine members against which it has evidence. The highest bit is a flag
+    /// instead; see [`is_suspecting`](Status::is_suspecting).
     #[doc(alias = "byzantine")]
     pub liars: u16,
 }
@@ -146,7 +149,7 @@ impl Status {
 }
 
 impl<'a> Message<'a> {
-    /// The request or [batch](Request::is_batch) in it, unless there is none or it is null.
+    /// The message's request or [batch](Request::is_batch), unless it has none or the null request.
     #[must_use]
     pub const fn request(&self) -> Option<&Request<'a>> {
         match self {
@@ -168,7 +171,8 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Whether all signatures in a message of this member are right. It needs no secret, so an auditor can ask it too.
+    /// Verifies all signatures in a message from `sender`. This needs no secret key, so an auditor
+    /// can call it too.
     pub fn is_signed(&self, sender: u8, group: Group, verifier: &impl Verifier) -> bool {
         let digest = Request::digest(self.request(), verifier);
         let is_signed =
@@ -176,7 +180,7 @@ impl<'a> Message<'a> {
         self.request().is_none_or(is_signed) && self.has_votes(sender, &digest, group, verifier)
     }
 
-    /// The same for the signatures of members alone. The digest is that of the request.
+    /// Verifies only the members' signatures. `digest` is the request's.
     pub(crate) fn has_votes(
         &self,
         sender: u8,

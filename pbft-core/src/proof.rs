@@ -1,4 +1,4 @@
-//! What anybody with the public keys can check: votes, certificates, view changes, and evidence against a liar.
+//! Publicly verifiable data: votes, certificates, view changes and evidence of equivocation.
 
 use core::num::NonZeroU8;
 
@@ -7,10 +7,10 @@ use crate::keys::domain;
 use crate::members::Set;
 use crate::{Digest, Group, Sequence, Signature, Statement, Verifier, View};
 
-/// A vote as it is sent and kept: the signer, then the signature.
+/// An encoded vote: the signer, then the signature.
 pub(crate) type RawVote = [u8; 65];
 
-/// The signature of a member under a [`Statement`].
+/// A member's signature of a [`Statement`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -53,7 +53,7 @@ pub struct Quorum<'a> {
 }
 
 impl<'a> Quorum<'a> {
-    /// From votes as [`Vote::to_bytes`] gives them; `None` if there are none.
+    /// Wraps votes encoded by [`Vote::to_bytes`]. Returns `None` if there are none.
     #[must_use]
     pub fn new(votes: &'a [[u8; 65]]) -> Option<Self> {
         let (last, others) = votes.split_last()?;
@@ -93,7 +93,7 @@ impl<'a> Quorum<'a> {
 pub struct Prepared<'a> {
     /// The view.
     pub view: View,
-    /// Signatures under [`Statement::Prepare`].
+    /// The signatures of [`Statement::Prepare`].
     #[cfg_attr(feature = "serde", serde(borrow))]
     pub quorum: Quorum<'a>,
 }
@@ -110,7 +110,7 @@ impl<'a> Prepared<'a> {
     }
 }
 
-/// Names the state after a sequence number: that of the service, and the sessions of the clients.
+/// Identifies the state after a sequence number, including the client sessions.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -139,12 +139,12 @@ impl Checkpoint {
     }
 }
 
-/// A member has left all views before this one, and says what it has prepared in them.
+/// A view-change message: a member has left all earlier views, and lists what it prepared in them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct ViewChange<'a> {
-    /// The view that it wants.
+    /// The view that it is entering.
     pub view: View,
     /// Its stable checkpoint.
     pub stable: Sequence,
@@ -193,12 +193,12 @@ pub struct Evidence {
     pub view: View,
     /// The slot.
     pub sequence: Sequence,
-    /// Both digests, each with the signature under its [`Statement::Prepare`].
+    /// Both digests, each with the signature of its [`Statement::Prepare`].
     pub votes: [(Digest, Signature); 2],
 }
 
 impl Evidence {
-    /// Inlined, this makes the compiler link `memmove`, which has 1.5 KB on a Cortex-M.
+    /// Inlining this would make the compiler link `memmove`, which takes 1.5 KB on a Cortex-M.
     #[inline(never)]
     pub(crate) const fn new(
         (view, sequence): (View, Sequence),
@@ -215,7 +215,7 @@ impl Evidence {
         }
     }
 
-    /// Whether it proves the lie.
+    /// Whether the evidence is valid: the digests differ, and the member signed both.
     pub fn is_proof(&self, group: Group, verifier: &impl Verifier) -> bool {
         let is_signed = |(digest, signature): &(Digest, Signature)| {
             Statement::Prepare(self.view, self.sequence, *digest)
@@ -250,8 +250,7 @@ impl Evidence {
 /// Up to 2F votes for one statement. The vote that completes the quorum goes straight into a [`Certificate`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Tally<const F: usize> {
-    /// One more than the number of votes. It is never zero, so an optional certificate needs no
-    /// room for its tag.
+    /// The number of votes plus one. Being non-zero gives `Option<Certificate>` a niche.
     next: NonZeroU8,
     votes: [[RawVote; 2]; F],
 }
@@ -277,7 +276,8 @@ impl<const F: usize> Tally<F> {
         signers
     }
 
-    /// Counts a vote, once for each signer, and says whether it makes a quorum. That vote is not kept here.
+    /// Counts a vote, once per signer, and returns whether it completes a quorum. That last vote is
+    /// not stored here.
     pub(crate) fn add(&mut self, vote: &Vote, group: Group) -> bool {
         if self.find(vote.signer).is_some() {
             return false;
@@ -289,7 +289,7 @@ impl<const F: usize> Tally<F> {
         is_last
     }
 
-    /// The certificate, with the vote that has made the quorum.
+    /// Builds the certificate, given the vote that completed the quorum.
     pub(crate) const fn complete(&self, last: &Vote) -> Certificate<F> {
         Certificate {
             others: *self,
@@ -315,7 +315,7 @@ impl<const F: usize> Tally<F> {
     }
 }
 
-/// A [`Quorum`] that is kept.
+/// An owned [`Quorum`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Certificate<const F: usize> {
     others: Tally<F>,

@@ -1,10 +1,11 @@
-//! One member of a group: it orders requests with the others, and says what to execute, to store and to send.
+//! The PBFT replica. It orders requests with the other members, and tells its driver what to
+//! execute, store and send.
 //!
-//! This file has the state. Beneath `replica/` there is a file for each concern: [`admit`] (what is
-//! worth checking), [`queue`] (waiting requests), [`order`] (the three phases), [`timer`] and
-//! [`view`] (the view change), [`checkpoint`], [`transfer`] and [`pause`] (state transfer),
-//! [`repair`] (of lost frames), [`evidence`], [`durable`] and [`record`] (what is stored), and
-//! [`poll`] (what is sent).
+//! This file has the state, and each submodule one concern: [`admit`] (filtering and verification),
+//! [`queue`] (pending requests), [`order`] (the three phases), [`timer`] and [`view`] (view
+//! changes), [`checkpoint`], [`transfer`] and [`pause`] (state transfer), [`repair`]
+//! (retransmission), [`evidence`], [`durable`] and [`record`] (persistence), and [`poll`]
+//! (sending).
 
 mod admit;
 mod checkpoint;
@@ -56,13 +57,13 @@ use crate::{
 /// `F` is 1 to 4. `W` is even, from 2 to 64; there is a checkpoint after every `W / 2` slots. All members need the same `W`, `C` and
 /// `B`. The replica owns its [`Keys`], which may be a reference.
 ///
-/// | kind | calls |
+/// | purpose | methods |
 /// |---|---|
-/// | begin | [`found`](Replica::found), [`Recovery`] |
-/// | something happened | [`handle_frame`](Replica::handle_frame), [`handle_timeout`](Replica::handle_timeout), [`handle_persisted`](Replica::handle_persisted) |
-/// | the replica wants | [`poll_persist`](Replica::poll_persist), [`poll_committed`](Replica::poll_committed), [`poll_transmit`](Replica::poll_transmit), [`poll_timeout`](Replica::poll_timeout) |
-/// | the application wants | [`suspect`](Replica::suspect), [`set_batching`](Replica::set_batching) |
-/// | what is wrong | [`is_suspecting`](Replica::is_suspecting), [`lag`](Replica::lag), [`diverged`](Replica::diverged) |
+/// | construction | [`found`](Replica::found), [`Recovery`] |
+/// | inputs | [`handle_frame`](Replica::handle_frame), [`handle_timeout`](Replica::handle_timeout), [`handle_persisted`](Replica::handle_persisted) |
+/// | outputs | [`poll_persist`](Replica::poll_persist), [`poll_committed`](Replica::poll_committed), [`poll_transmit`](Replica::poll_transmit), [`poll_timeout`](Replica::poll_timeout) |
+/// | operations | [`suspect`](Replica::suspect), [`set_batching`](Replica::set_batching) |
+/// | diagnostics | [`is_suspecting`](Replica::is_suspecting), [`lag`](Replica::lag), [`diverged`](Replica::diverged) |
 ///
 /// After each call, poll until nothing is left. The `Node` of `pbft-driver` is such a loop.
 ///
@@ -79,9 +80,10 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     time: Latest,
 
     view: View,
-    /// False from the moment a view is entered until its new view is complete.
+    /// False from entering a view until its new-view message is complete.
     is_established: bool,
-    /// View changes for this view. Those in `basis` count; once the view is established they are its new view.
+    /// The view changes for this view, of which those in `basis` are valid. Once the view is
+    /// established, they form its new-view message.
     changes: Table<Change<W>, F>,
     basis: Set,
     /// The latest view that each member is known to have entered.
@@ -97,11 +99,11 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     executed: Sequence,
     /// How many requests of the slot after `executed` have been handed out.
     executed_in_batch: u16,
-    /// What the members in `reporters` say was decided in the slot after `decided`.
+    /// The digests that the members in `reporters` report for the slot after `decided`.
     reports: Table<Digest, F>,
     reporters: Set,
 
-    /// Its snapshot is stored.
+    /// The stable checkpoint, whose snapshot is stored.
     stable: Proven<F>,
     /// A later checkpoint, whose snapshot is still to be saved or fetched.
     proven: Option<Proven<F>>,
@@ -109,11 +111,12 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     transfer: Transfer,
     pause: Pause,
 
-    /// When the others are next asked for what is missing.
+    /// The next retransmit tick, at which peers are asked for missing messages.
     tick: Option<Instant>,
-    /// Members whose latest status was the same as the own one.
+    /// The members whose latest status matched this replica's.
     level: Set,
-    /// Members that sent something too early. They are asked again when this replica has moved on.
+    /// The members whose messages came too early. They are asked to resend once this replica has
+    /// advanced.
     deferred: Set,
     evidence: [Option<Evidence>; F],
     owed: Owed<F>,
@@ -134,7 +137,7 @@ impl<K: fmt::Debug, const F: usize, const W: usize, const C: usize, const B: usi
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
-    /// The longest frame, but for parts of a snapshot, which the driver may make longer.
+    /// The maximum frame size, except for snapshot chunks, which the driver may make longer.
     pub const FRAME_BYTES: usize = {
         let pre_prepare = ENVELOPE_BYTES + 12 + 1 + REQUEST_BYTES + B + 64 + 5 + Self::QUORUM_BYTES;
         let view_change = ENVELOPE_BYTES + Self::CHANGE_BYTES;
@@ -146,7 +149,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     };
 
-    /// The longest record.
+    /// The maximum record size.
     pub const RECORD_BYTES: usize = {
         let head = 1 + 14 + 6 + 5 + 1 + 48 + Self::QUORUM_BYTES + 1;
         let slot = 8 + 2 + 1 + REQUEST_BYTES + B + 5 + Self::QUORUM_BYTES;
@@ -158,7 +161,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// Bootstraps a member that has never run. The seed must differ at each start.
     ///
-    /// A member that has lost its disk may contradict what it said before. It counts as one of the f liars.
+    /// A member that has lost its disk may contradict its earlier votes, so it counts as one of the
+    /// f faulty members.
     ///
     /// # Errors
     ///
@@ -214,7 +218,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         })
     }
 
-    /// Writes all of the state once, and asks the others how far they are.
+    /// Schedules a full record, and asks the others for their status.
     fn begin(&mut self, now: Instant) {
         self.time = Latest::new(now);
         self.storage.mark_all();
@@ -222,7 +226,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.mark_moved();
     }
 
-    /// Its settings.
+    /// The replica's configuration.
     pub const fn config(&self) -> &Config {
         &self.config
     }
@@ -233,27 +237,27 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.batching = batching;
     }
 
-    /// Its keys.
+    /// The replica's keys.
     pub const fn keys(&self) -> &K {
         &self.keys
     }
 
-    /// The view that it is in, or is changing to.
+    /// The current view, or the one that the replica is changing to.
     pub const fn view(&self) -> View {
         self.view
     }
 
-    /// Whether it takes part in its view, and does not wait for the new view.
+    /// Whether the view change to the current view has completed.
     pub const fn is_established(&self) -> bool {
         self.is_established
     }
 
-    /// Whether it orders requests now.
+    /// Whether this replica is the primary of an established view.
     pub fn is_primary(&self) -> bool {
         self.is_established && self.primary() == self.config.me
     }
 
-    /// The last slot that was executed, or that a loaded snapshot stands for.
+    /// The last slot that was executed, or that a loaded snapshot covers.
     pub const fn executed(&self) -> Sequence {
         self.executed
     }
@@ -285,7 +289,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         1 << (sequence % W as u64)
     }
 
-    /// The sequence number that a place of the ring has now.
+    /// The sequence number that an index of the ring currently holds.
     fn sequence_at(&self, place: u32) -> Sequence {
         let (first, width) = (self.low() + 1, W as u64);
         first + (u64::from(place) + width - first % width) % width

@@ -1,7 +1,7 @@
-//! What a client wants, with its signature.
+//! Signed client requests.
 //!
-//! A request is signed and not only tagged. Otherwise a client could make one that the primary accepts and the backups refuse, and
-//! so cause one view change after the other, `[Clement09]`.
+//! A request is signed rather than only MACed. Otherwise a client could craft one that the primary
+//! accepts and the backups reject, and so cause repeated view changes, `[Clement09]`.
 //!
 //! A batch has the form of a request whose command is a list of signed requests. So frames, records
 //! and certificates carry it like any other, and their sizes do not depend on batching.
@@ -10,7 +10,7 @@ use crate::bytes::{Reader, Writer, copy};
 use crate::keys::domain;
 use crate::{Digest, Group, Keys, Party, Signature, Statement, Verifier};
 
-/// The client of a batch. Real clients are below 32,768.
+/// The client id that marks a batch. Real clients are below 32,768.
 const BATCH: u16 = u16::MAX;
 
 /// A command of a client. Where a request is optional, `None` is the null request, which fills a gap and does nothing.
@@ -22,9 +22,9 @@ pub struct Request<'a> {
     pub client: u16,
     /// Larger than that of every earlier request of this client, and not 0.
     pub number: u64,
-    /// What the service is to do.
+    /// The command for the service.
     pub command: &'a [u8],
-    /// Of the client.
+    /// The client's signature.
     pub signature: Signature,
 }
 
@@ -48,7 +48,7 @@ impl<'a> Request<'a> {
         request
     }
 
-    /// What members vote on. It covers all but the signature.
+    /// The digest that members vote on. It covers everything but the signature.
     pub fn digest(request: Option<&Self>, verifier: &impl Verifier) -> Digest {
         request.map_or(Digest::NULL, |it| {
             let (client, number) = (it.client.to_le_bytes(), it.number.to_le_bytes());
@@ -56,8 +56,9 @@ impl<'a> Request<'a> {
         })
     }
 
-    /// Whether this stands for several [`requests`](Request::requests) in one slot. Only messages
-    /// between members hold batches; [`Committed`](crate::Committed) gives their requests singly.
+    /// Whether this is a batch of several [`requests`](Request::requests) in one slot. Only
+    /// messages between members hold batches; [`Committed`](crate::Committed) delivers their
+    /// requests one by one.
     #[must_use]
     pub const fn is_batch(&self) -> bool {
         self.client == BATCH
@@ -70,7 +71,7 @@ impl<'a> Request<'a> {
         core::iter::from_fn(move || single.take().or_else(|| Request::read(&mut rest)))
     }
 
-    /// A batch of `count` requests that were written one behind the other.
+    /// A batch of `count` concatenated requests.
     pub(crate) const fn batch(count: u64, requests: &'a [u8]) -> Self {
         Request {
             client: BATCH,
@@ -117,7 +118,8 @@ impl<'a> Request<'a> {
     }
 }
 
-/// A request of at most `B` bytes that is kept, or the null request. The number is kept as bytes, which need no padding.
+/// An owned request of at most `B` bytes, or the null request. The number is stored as bytes to
+/// avoid padding.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Held<const B: usize> {
     client: u16,

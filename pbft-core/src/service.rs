@@ -1,24 +1,27 @@
-//! The state that members replicate: a service that users write, and the sessions of its clients.
+//! The replicated state: the user's service and the client sessions.
 //!
-//! The sessions are part of every snapshot and of its digest. Otherwise a member that has fetched a snapshot would execute an old
-//! request again, and a liar could hand out false sessions with a true state.
+//! The sessions are part of every snapshot and of its digest. Otherwise a member that has fetched a
+//! snapshot would execute an old request again, and a Byzantine member could serve forged sessions
+//! with a correct state.
 
 use crate::bytes::copy;
 use crate::keys::domain;
 use crate::{Checkpoint, Digest, Request, Sequence, Verifier};
 
-/// A snapshot is hashed in blocks of this length, so a part can be checked without the parts before it in memory.
+/// The block size of the snapshot's hash chain, which lets chunks be hashed without keeping earlier
+/// ones in memory.
 pub(crate) const BLOCK_BYTES: usize = 128;
 
 /// The replicated state machine. A result must follow from the state and the command alone: no
 /// clock, no randomness, no iteration order of a `HashMap`.
 #[doc(alias = "StateMachine")]
 pub trait Service: Default {
-    /// Executes a command, writes its result to the front of `result`, and says its length. Clients may lie, so the command can be
-    /// any bytes.
+    /// Executes a command, writes its result to the front of `result`, and returns its length.
+    /// Clients may be Byzantine, so the command can be any bytes.
     fn execute(&mut self, client: u16, command: &[u8], result: &mut [u8]) -> usize;
 
-    /// Gives all of the state to `out`, in pieces of any length. Equal states must give equal bytes.
+    /// Writes the whole state to `out`, in chunks of any length. Equal states must produce equal
+    /// bytes.
     fn save(&self, out: &mut impl FnMut(&[u8]));
 
     /// Reads what [`save`](Service::save) wrote. `read` fills a buffer with the next bytes, or gives `None` at the end.
@@ -63,7 +66,8 @@ impl<S: Default, const C: usize, const B: usize> Default for Replicated<S, C, B>
 }
 
 impl<S: Service, const C: usize, const B: usize> Replicated<S, C, B> {
-    /// Executes a committed request, unless its client has had this number or a later one. Says whether it did.
+    /// Executes a committed request, unless its client's session already has this number or a later
+    /// one. Returns whether it did.
     pub fn execute(&mut self, request: &Request<'_>) -> bool {
         let Request {
             client,
@@ -95,7 +99,7 @@ impl<S: Service, const C: usize, const B: usize> Replicated<S, C, B> {
         (session.number > 0).then(|| (session.number, session.result()))
     }
 
-    /// Gives the snapshot to `out`: the sessions, then the service.
+    /// Writes the snapshot to `out`: the sessions, then the service.
     pub fn save(&self, out: &mut impl FnMut(&[u8])) {
         for session in &self.sessions {
             out(&session.number.to_le_bytes());
@@ -118,7 +122,8 @@ impl<S: Service, const C: usize, const B: usize> Replicated<S, C, B> {
         Some(Replicated { sessions, service })
     }
 
-    /// The name of this state, if it is the one after `sequence`. The work is that of hashing the snapshot.
+    /// The checkpoint of this state, taken as the one after `sequence`. This hashes the whole
+    /// snapshot.
     pub fn checkpoint(&self, sequence: Sequence, verifier: &impl Verifier) -> Checkpoint {
         let (mut block, mut filled) = ([0; BLOCK_BYTES], 0);
         let (mut digest, mut size) = (Digest::NULL, 0u64);
@@ -143,7 +148,7 @@ impl<S: Service, const C: usize, const B: usize> Replicated<S, C, B> {
     }
 }
 
-/// The digest of a snapshot after these further bytes. All bytes before them were whole blocks.
+/// Extends a snapshot's hash chain by `bytes`. All earlier input must have been whole blocks.
 pub(crate) fn chain(before: Digest, bytes: &[u8], verifier: &impl Verifier) -> Digest {
     let link = |digest: Digest, block| verifier.digest(&[domain::STATE, &digest.0, block]);
     bytes.chunks(BLOCK_BYTES).fold(before, link)

@@ -1,6 +1,7 @@
 //! Frames: the sender, the receiver, a message, and a tag over all three. Each frame has exactly one encoding.
 //!
-//! The tag proves the sender, so the transport need not. `docs/WIRE.md` of the repository lists the fields.
+//! The tag authenticates the sender, so the transport need not. `docs/WIRE.md` of the repository
+//! lists the fields.
 
 mod write;
 
@@ -20,10 +21,10 @@ pub(crate) const ENVELOPE_BYTES: usize = 2 + 2 + 1 + 16;
 const SLOT_BYTES: usize = 4 + 8 + 32;
 /// A request without its command.
 pub(crate) const REQUEST_BYTES: usize = 2 + 8 + 2 + 64;
-/// A frame with a part, without the part.
+/// The size of a snapshot chunk's frame, excluding its contents.
 pub(crate) const PART_BYTES: usize = ENVELOPE_BYTES + 8 + 8 + 2;
 
-/// A frame that was read. Nothing in it has been checked yet.
+/// A decoded frame that has not been verified yet.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Frame<'a> {
@@ -39,7 +40,7 @@ impl<'a> Frame<'a> {
     ///
     /// # Errors
     ///
-    /// [`Refusal::Malformed`] if these bytes are anything else.
+    /// [`Refusal::Malformed`] if the bytes are not exactly one frame.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Refusal> {
         let mut frame = Frame::blank();
         frame.read(bytes).ok_or(Refusal::Malformed)?;
@@ -60,7 +61,8 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// Reads in place. A frame has room for the longest message, and moving it would cost more than reading a vote.
+    /// Decodes in place. A `Frame` is as large as the longest message, so moving it would cost more
+    /// than decoding a vote.
     #[inline]
     pub(crate) fn read(&mut self, bytes: &'a [u8]) -> Option<()> {
         (self.tagged, self.tag) = bytes.split_last_chunk()?;
@@ -83,19 +85,19 @@ impl<'a> Frame<'a> {
         out.seal(&group, keys, to)
     }
 
-    /// The sender that it names.
+    /// The claimed sender.
     #[must_use]
     pub const fn sender(&self) -> Party {
         self.from
     }
 
-    /// The receiver that it names.
+    /// The intended receiver.
     #[must_use]
     pub const fn receiver(&self) -> Party {
         self.to
     }
 
-    /// What it says.
+    /// The message.
     #[must_use]
     pub const fn message(&self) -> &Message<'a> {
         &self.message
@@ -115,7 +117,7 @@ impl<'a> Frame<'a> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Refusal {
-    /// The bytes are no frame of this protocol.
+    /// The bytes are not a frame of this protocol.
     Malformed,
     /// The sender is a non-member, or the frame is for another receiver. Check the addresses.
     #[doc(alias = "non-member")]
@@ -125,7 +127,7 @@ pub enum Refusal {
     Capacity,
     /// The tag is wrong: the frame was changed, or is forged, or the two parties have different keys or groups.
     WrongTag,
-    /// The tag is right and a signature is wrong: this sender lies, or a public key is wrong.
+    /// The tag is valid but a signature is not: this sender is Byzantine, or a public key is wrong.
     WrongSignature(Party),
 }
 
@@ -145,7 +147,7 @@ impl fmt::Display for Refusal {
 
 impl core::error::Error for Refusal {}
 
-/// The byte that says what a message is.
+/// The message type byte.
 pub(crate) mod kind {
     pub(crate) const REQUEST: u8 = 1;
     pub(crate) const REPLY: u8 = 2;
@@ -173,7 +175,7 @@ fn read_party(bytes: [u8; 2]) -> Option<Party> {
     }
 }
 
-/// Most frames are votes, so they have a short way.
+/// Most frames are votes, so they have a fast path.
 #[inline]
 fn read_message<'a>(kind: u8, mut from: Reader<'a>, into: &mut Message<'a>) -> Option<()> {
     if kind != kind::PREPARE && kind != kind::COMMIT {

@@ -1,7 +1,8 @@
-//! Decides whether a frame is worth checking, and checks it.
+//! Decides whether a frame is worth verifying, and verifies it.
 //!
-//! A signature can take a microcontroller a tenth of a second, so the replica first asks whether the frame could change anything.
-//! Frames for later views and slots are not kept: their sender is asked again later. So no flood can take any memory.
+//! Verifying a signature can take a microcontroller a tenth of a second, so the replica first
+//! checks whether the frame could change anything. Frames for later views and slots are not
+//! buffered; their sender is asked to resend them later. A flood therefore takes no memory.
 
 use super::Replica;
 use super::slot::{Slot, Stance};
@@ -15,15 +16,16 @@ use crate::{
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Admit {
-    /// It would change nothing: it is old, known, against the rules, or not needed any more.
+    /// The frame would change nothing: it is stale, a duplicate, invalid or no longer needed.
     Drop,
-    /// It comes too early. [`Replica::handle_frame`] checks only its tag, and asks the sender again later.
+    /// The frame is early. [`Replica::handle_frame`] checks only its tag, and asks the sender to
+    /// resend it later.
     Defer,
-    /// It is worth the price of its signatures.
+    /// The frame is useful, so its signatures are worth verifying.
     Verify,
 }
 
-/// A frame whose tag and signatures are right. Only [`Replica::verify`] makes one.
+/// A frame whose tag and signatures are valid. Only [`Replica::verify`] creates one.
 ///
 /// ```compile_fail,E0451
 /// fn forge<'a>(frame: &'a pbft_core::Frame<'a>) -> pbft_core::Verified<'a> {
@@ -34,7 +36,7 @@ pub enum Admit {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Verified<'a> {
     pub(super) frame: &'a Frame<'a>,
-    /// Of the request in it.
+    /// The digest of the frame's request.
     pub(super) digest: Digest,
 }
 
@@ -51,7 +53,7 @@ impl Admit {
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
-    /// Whether a frame is worth checking. It uses no cryptography, and changes nothing.
+    /// Decides whether a frame is worth verifying. It uses no cryptography, and changes nothing.
     ///
     /// # Errors
     ///
@@ -80,7 +82,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Ok(Verified { frame, digest })
     }
 
-    /// The digest is that of the request in the frame.
+    /// `digest` is that of the frame's request.
     pub(super) fn check_signatures(
         &self,
         frame: &Frame<'_>,
@@ -240,7 +242,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             };
         }
         let lacks_votes = match slot.stance {
-            // The own vote will be the last one.
+            // Leave room for this replica's vote, which completes the quorum.
             Stance::Open => !slot.prepares.is_full(self.config.group),
             Stance::Voted => slot.prepared_view() != Some(self.view),
             Stance::Overruled => false,
@@ -258,7 +260,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Admit::only_if(!slot.commits.contains(from))
     }
 
-    /// Before the proposal has come, a vote for a second digest may be the honest one.
+    /// Until the pre-prepare arrives, a vote for a second digest may be the honest one.
     fn admit_other_digest(slot: &Slot<F, B>) -> Admit {
         match slot.stance {
             Stance::Open => Admit::Defer,

@@ -1,12 +1,14 @@
-//! Execution and checkpoints: a quorum vouches for a state, and then the window moves, `[Castro99 §4.3]`.
+//! Execution and checkpoints. Once a quorum has signed a state, the window advances,
+//! `[Castro99 §4.3]`.
 //!
 //! # Deviations
 //!
-//! The window moves only when the snapshot of its checkpoint is stored. So a member that has dropped slots always has the state that
-//! stands for them, also after all members have lost power.
+//! The window advances only when the checkpoint's snapshot is stored. A member that has discarded
+//! slots therefore always has the state that replaces them, even after all members lose power.
 //!
-//! Execution waits at a checkpoint until it is stable, while the ordering goes on. So a member needs one copy of the state in memory
-//! and two snapshots on disk. The price is one more message delay and one save for the request after each checkpoint.
+//! Execution waits at a checkpoint until it is stable, while ordering continues. A member thus
+//! needs only one copy of the state in memory, and two snapshots on disk. The first request after
+//! each checkpoint pays for that with one extra message delay and one save.
 
 use super::poll::Tell;
 use super::slot::Slot;
@@ -19,19 +21,21 @@ use crate::{
     Checkpoint, Digest, Instant, Keys, Replicated, Request, Sequence, Service, Statement, Vote,
 };
 
-/// What is to be done with the state.
+/// The next action on the replicated state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Committed<'a> {
-    /// Give the request to [`Replicated::execute`], and send the frame of [`Replica::reply`]. `None` is the null request.
-    /// After a restart, the slots after the stable checkpoint come again. The requests of a
-    /// [batch](crate::Batching) come one by one, with the same sequence number.
+    /// Pass the request to [`Replicated::execute`], and send the frame from [`Replica::reply`].
+    ///
+    /// `None` is the null request. After a restart, the slots after the stable checkpoint are
+    /// delivered again. The requests of a [batch](crate::Batching) are delivered one by one, with
+    /// the same sequence number.
     Execute(
         Sequence,
         #[cfg_attr(feature = "serde", serde(borrow))] Option<Request<'a>>,
     ),
-    /// Call [`Replica::checkpoint`]. This comes again until that is done.
+    /// Call [`Replica::checkpoint`]. This is returned again until then.
     Checkpoint,
     /// Store the snapshot of the state, keep the stable one too, and call [`Replica::handle_saved`].
     Save(Checkpoint),
@@ -45,7 +49,7 @@ pub(super) struct Proven<const F: usize> {
 }
 
 impl<const F: usize> Proven<F> {
-    /// Stands for the first state, which all members have without a snapshot or a certificate.
+    /// The initial state, which all members have without a snapshot or a certificate.
     pub(super) const FIRST: Self = Proven {
         checkpoint: Checkpoint {
             sequence: 0,
@@ -55,7 +59,7 @@ impl<const F: usize> Proven<F> {
         certificate: Certificate::BLANK,
     };
 
-    /// Itself, unless it is the first state.
+    /// Returns `self` unless it is the initial state.
     pub(super) fn later(&self) -> Option<&Self> {
         (self.checkpoint.sequence > 0).then_some(self)
     }
@@ -64,11 +68,11 @@ impl<const F: usize> Proven<F> {
 /// The votes for the next checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Ballot<const F: usize> {
-    /// The own one, or until then the first that anybody named.
+    /// This replica's checkpoint or, until it has one, the first that a peer voted for.
     checkpoint: Option<Checkpoint>,
     pub(super) is_own: bool,
     votes: Tally<F>,
-    /// Members that have voted for another checkpoint than the own one.
+    /// The members that voted for a checkpoint other than this replica's.
     dissenters: Set,
 }
 
@@ -94,7 +98,7 @@ fn nth<const B: usize>(held: &Held<B>, index: usize) -> Option<Request<'_>> {
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
-    /// The next thing to do with the state, in order.
+    /// Returns the next action on the replicated state, in order.
     pub fn poll_committed(&mut self) -> Option<Committed<'_>> {
         if self.transfer.is_writing || self.lacks_state() {
             return None;
@@ -105,7 +109,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if !self.ballot.is_own {
             return Some(Committed::Checkpoint);
         }
-        // The disk may drop the snapshot before the stable one only when a record names the stable one.
+        // The disk may drop the previous snapshot only once a durable record refers to the stable
+        // one.
         let checkpoint = self
             .proven_own()
             .filter(|_| self.storage.is_head_durable())?;
@@ -134,7 +139,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.arm_tick();
     }
 
-    /// The snapshot of [`Committed::Save`] is durable. At any other time it does nothing.
+    /// Reports that the snapshot of [`Committed::Save`] is durable. At any other time it does
+    /// nothing.
     pub fn handle_saved(&mut self, now: Instant) {
         if self.transfer.is_writing && self.proven_own().is_some() {
             self.advance(now);
@@ -175,13 +181,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.low() + W as u64 / 2
     }
 
-    /// The proven checkpoint, if it is the state that this member has.
+    /// The certified checkpoint, if it matches this member's state.
     pub(super) fn proven_own(&self) -> Option<Checkpoint> {
         let checkpoint = self.proven.as_ref()?.checkpoint;
         self.ballot.is_own(&checkpoint).then_some(checkpoint)
     }
 
-    /// The latest own vote. It may have completed a certificate before it was sent.
+    /// This member's latest checkpoint vote, which may have completed a certificate before being
+    /// sent.
     pub(super) fn own_checkpoint(&self) -> Option<(&Checkpoint, &RawVote)> {
         let me = self.config.me;
         let counted = self
@@ -226,7 +233,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// The snapshot of the proven checkpoint is stored, and is the state: the window moves.
+    /// Advances the window, once the certified checkpoint is both stored and the current state.
     #[inline(never)]
     pub(super) fn become_stable(&mut self) {
         let Some(proven) = self.proven.take() else {

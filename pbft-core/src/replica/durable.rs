@@ -1,8 +1,9 @@
-//! What a member has promised is stored before it is said.
+//! Persistence: a vote is stored before it is sent.
 //!
-//! A member that forgets a vote may vote again for something else, and is then a liar. So votes, certificates and view changes can
-//! be made only from a [`Durable`], and only this module makes one. One write is under way at a time; all that changes meanwhile goes
-//! into the next.
+//! A member that forgets a vote may vote again for something else, which is equivocation. Votes,
+//! certificates and view changes can therefore be encoded only from a [`Durable`], which only this
+//! module can create. One write is in flight at a time, and changes made meanwhile go into the
+//! next.
 
 use super::Replica;
 use super::slot::{Slot, Stance};
@@ -10,7 +11,8 @@ use super::view::Change;
 use crate::bytes::Writer;
 use crate::{Checkpoint, Digest, Instant, Keys, Sequence, View};
 
-/// What the disk lacks. The head is the view, its new view and the stable checkpoint.
+/// Tracks the state that is not yet durable. The *head* is the view, its new-view message and the
+/// stable checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Storage {
     /// Slots that have changed since the last write began, and those in that write.
@@ -19,11 +21,11 @@ pub(super) struct Storage {
     /// The same for the head.
     has_head_changed: bool,
     is_writing_head: bool,
-    /// Of the write that is under way, or of the next one.
+    /// The ticket of the write in flight, or of the next one.
     ticket: Ticket,
 }
 
-/// Names a write. A ticket of an earlier write, or of another start, changes nothing.
+/// Identifies a write. A ticket from an earlier write, or from another start, is ignored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "the replica says nothing more until it gets the ticket back"]
@@ -32,13 +34,14 @@ pub struct Ticket {
     number: u64,
 }
 
-/// A record that has to be stored, as a whole or not at all. It is offered again until [`into_ticket`](Write::into_ticket) takes it.
+/// A record that must be stored atomically. It is offered again until
+/// [`into_ticket`](Write::into_ticket) takes it.
 #[derive(Debug)]
 pub struct Write<'a, K, const F: usize, const W: usize, const C: usize, const B: usize>(
     &'a mut Replica<K, F, W, C, B>,
 );
 
-/// Something that a crash cannot undo.
+/// A reference to state that is known to be on disk.
 pub(super) struct Durable<'a, T>(&'a T);
 
 impl Storage {
@@ -59,7 +62,7 @@ impl Storage {
         self.changed |= slots;
     }
 
-    /// The head has changed. The next record has everything, so the journal stays short.
+    /// Marks the head as changed. The next record is a full one, which keeps the journal short.
     pub(super) const fn mark_all(&mut self) {
         (self.changed, self.has_head_changed) = (u64::MAX, true);
     }
@@ -72,7 +75,7 @@ impl Storage {
         !(self.changed | self.writing)
     }
 
-    /// Ends the write of this ticket, and gives its slots.
+    /// Ends the write with this ticket, and returns its slots.
     fn end(&mut self, ticket: Ticket) -> Option<u64> {
         (ticket == self.ticket && self.writing != 0).then(|| {
             self.ticket.number = self.ticket.number.wrapping_add(1);
@@ -99,7 +102,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.0.stable()
     }
 
-    /// Writes the record; `None` if it does not fit. [`Replica::RECORD_BYTES`] are always enough.
+    /// Encodes the record, or returns `None` if it does not fit. [`Replica::RECORD_BYTES`] is
+    /// always enough.
     pub fn encode<'b>(&self, buffer: &'b mut [u8]) -> Option<&'b [u8]> {
         let mut out = Writer::new(buffer);
         out.flag(self.is_anew())?;
@@ -110,7 +114,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Some(out.finish())
     }
 
-    /// The record is on its way to the disk.
+    /// Marks the write as started, and returns the ticket with which to report its outcome.
     pub fn into_ticket(self) -> Ticket {
         let storage = &mut self.0.storage;
         storage.writing = core::mem::take(&mut storage.changed);
@@ -122,18 +126,18 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
-    /// What has to be stored; `None` if there is nothing, or while a write is under way.
+    /// The next record to store, or `None` if nothing has changed or a write is in flight.
     pub fn poll_persist(&mut self) -> Option<Write<'_, K, F, W, C, B>> {
         (self.storage.changed != 0 && self.storage.writing == 0).then_some(Write(self))
     }
 
-    /// The write of this ticket is durable.
+    /// Reports that the write with this ticket is durable.
     pub fn handle_persisted(&mut self, now: Instant, ticket: Ticket) {
         let Some(written) = self.storage.end(ticket) else {
             return;
         };
         self.advance(now);
-        // The own commit counts only now, as that of any other member would.
+        // This replica's own commit counts only once it is durable, like any other member's.
         let mut slots = written & u64::MAX >> (64 - W);
         while slots != 0 {
             let sequence = self.sequence_at(slots.trailing_zeros());
@@ -147,7 +151,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// The write of this ticket has failed, or found no room. The next record has everything.
+    /// Reports that the write with this ticket failed or found no room. The next record is a full
+    /// one.
     pub fn handle_persist_failed(&mut self, ticket: Ticket) {
         if self.storage.end(ticket).is_some() {
             self.storage.mark_all();
@@ -167,7 +172,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 }
 
-/// Each function gives `None` if the slot has nothing of the kind to say.
+/// Each method returns `None` if the slot has no such message to send.
 impl<const F: usize, const B: usize> Durable<'_, Slot<F, B>> {
     /// The digest that this member has voted for.
     fn voted(&self) -> Option<&Digest> {
@@ -196,7 +201,7 @@ impl<const F: usize, const B: usize> Durable<'_, Slot<F, B>> {
         out.commit(slot, self.prepared(slot.0)?)
     }
 
-    /// With the certificate, if the new view has a claim for the slot.
+    /// Includes the certificate if the new view has a claim for the slot.
     #[inline(never)]
     pub(super) fn write_pre_prepare(
         &self,

@@ -1,7 +1,8 @@
-//! Evidence against liars: two signed prepares for one slot and view.
+//! Evidence of equivocation: two conflicting signed prepares for one slot and view.
 //!
-//! A replica keeps one piece against each of at most F members, and passes it on. It leaves the view of a primary that is proven to
-//! lie, and skips that member's later views. Evidence is not stored: after a restart the others send it again.
+//! A replica keeps one proof against each of at most F members, and forwards it. It leaves the view
+//! of a primary that has equivocated, and skips that member's later views. Evidence is not
+//! persisted: after a restart the others send it again.
 
 use super::Replica;
 use super::slot::Slot;
@@ -11,7 +12,8 @@ use crate::{Digest, Evidence, Keys, Sequence, Vote};
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
-    /// What it has against liars. [`Evidence::is_proof`] convinces anybody who has the public keys.
+    /// The evidence collected against Byzantine members. Any party with the public keys can verify
+    /// it with [`Evidence::is_proof`].
     pub fn evidence(&self) -> impl Iterator<Item = &Evidence> {
         self.evidence.iter().flatten()
     }
@@ -31,7 +33,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.can_convict(member) && slot.vote(member, self.view).is_some()
     }
 
-    /// Convicts the signer if it has voted for another digest before, and says whether it had.
+    /// Records evidence if the signer has voted for another digest before, and returns whether it
+    /// had.
     pub(super) fn maybe_expose(
         &mut self,
         sequence: Sequence,
@@ -69,7 +72,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// Owes these members the evidence against all liars that they do not know.
+    /// Schedules for `to` the evidence against all members that are not in `known`.
     pub(super) fn mark_evidence(&mut self, known: Set, to: Set) {
         for (evidence, owed) in self.evidence.iter().zip(&mut self.owed.evidence) {
             if evidence.as_ref().is_some_and(|it| !known.contains(it.liar)) {

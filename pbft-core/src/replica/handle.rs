@@ -1,4 +1,4 @@
-//! Frames and time come in.
+//! The inputs: frames and timeouts.
 
 use clocks::Reading;
 
@@ -13,23 +13,26 @@ use crate::{Checkpoint, Digest, Frame, Instant, Keys, Message, Party, Refusal, R
 pub enum Errand<'a> {
     /// A client has missed its reply: send the frame of [`Replica::reply`].
     Reply(u16),
-    /// A member wants a part of the stable snapshot: read [`Replica::part_len`] bytes, and send the frame of [`Replica::part`].
+    /// A member requests a chunk of the stable snapshot: read [`Replica::part_len`] bytes, and send
+    /// the frame from [`Replica::part`].
     Serve {
         /// The member.
         to: u8,
         /// The snapshot.
         checkpoint: Checkpoint,
-        /// Where the part begins.
+        /// The chunk's byte offset.
         offset: u64,
     },
-    /// A part of a snapshot has come. Store it, and call [`Replica::handle_stored`]. After the last part, load the snapshot and call
-    /// [`Replica::handle_loaded`] instead. A part at offset 0 begins a snapshot anew.
+    /// A snapshot chunk has arrived. Store it, and call [`Replica::handle_stored`].
+    ///
+    /// After the last chunk, load the snapshot and call [`Replica::handle_loaded`] instead. A chunk
+    /// at offset 0 starts a new snapshot.
     Store {
         /// The snapshot.
         checkpoint: Checkpoint,
-        /// Where the part begins.
+        /// The chunk's byte offset.
         offset: u64,
-        /// The part.
+        /// The chunk's contents.
         bytes: &'a [u8],
     },
 }
@@ -37,11 +40,12 @@ pub enum Errand<'a> {
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
-    /// A frame has arrived: reads it, [admits](Replica::admit) it, [verifies](Replica::verify) it and handles it.
+    /// Decodes, [admits](Replica::admit), [verifies](Replica::verify) and handles an incoming
+    /// frame.
     ///
     /// # Errors
     ///
-    /// See [`Refusal`]. Nothing has changed. A frame that is late or doubled is no error.
+    /// See [`Refusal`]. Nothing has changed. Late and duplicated frames are not errors.
     pub fn handle_frame<'a>(
         &mut self,
         now: Instant,
@@ -65,7 +69,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Ok(None)
     }
 
-    /// Handles a frame that this replica has [verified](Replica::verify), if it is still worth it.
+    /// Handles a frame that this replica has [verified](Replica::verify), if it is still relevant.
     pub fn handle_verified<'a>(
         &mut self,
         now: Instant,
@@ -80,8 +84,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         None
     }
 
-    /// Time has passed. A call before [`poll_timeout`](Replica::poll_timeout) does nothing, except
-    /// that it can correct an earlier clock reading far in the future, see [`clocks::Latest`].
+    /// Runs the timers. A call before [`poll_timeout`](Replica::poll_timeout) does nothing, except
+    /// that it can correct an earlier clock reading far in the future; see [`clocks::Latest`].
     pub fn handle_timeout(&mut self, now: Instant) {
         let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= now);
         if now >= self.now() && !is_due(self.poll_timeout()) {

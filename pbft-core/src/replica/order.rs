@@ -1,8 +1,9 @@
 //! The normal case: pre-prepare, prepare, commit, `[Castro99 §4.2]`.
 //!
-//! The primary proposes a request for a slot. Each member votes for at most one request in a slot and view, so at most one gets a
-//! quorum of prepares. A member that has stored such a certificate sends a commit. A quorum of commits decides the slot: every later
-//! view will hear of the certificate. Nothing is executed before that.
+//! The primary proposes a request for a slot. Each member votes for at most one request per slot
+//! and view, so at most one gets a quorum of prepares. A member that has stored such a certificate
+//! sends a commit. A quorum of commits decides the slot, because every later view will then learn
+//! of the certificate. Nothing is executed before that.
 //!
 //! # Deviations
 //!
@@ -33,7 +34,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// The primary gives the free slots to the requests that have waited longest.
+    /// Assigns the free slots to the oldest pending requests, if this replica is the primary.
     pub(super) fn maybe_propose(&mut self) {
         if !self.is_primary() || self.pause.deadline(&self.config).is_some() {
             return;
@@ -51,7 +52,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// Takes the oldest requests while they fit one slot. `None` if the oldest one goes alone.
+    /// Takes as many of the oldest requests as fit in one slot. Returns `None` unless at least two
+    /// fit.
     #[inline(never)]
     fn take_batch(&mut self) -> Option<Held<B>> {
         if self.batching != Batching::Propose {
@@ -100,7 +102,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// Votes for a request. The vote leaves when the slot is durable.
+    /// Votes for a request. The vote is sent once the slot is durable.
     fn accept(
         &mut self,
         sequence: Sequence,
@@ -128,7 +130,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.maybe_decide(sequence);
     }
 
-    /// Signs the own prepare for the request that the slot holds, and counts it.
+    /// Signs and counts this replica's prepare for the slot's request.
     pub(super) fn vote(&mut self, sequence: Sequence, digest: &Digest) {
         let vote = self.sign(&Statement::Prepare(self.view, sequence, *digest));
         if let Some(slot) = self.slot_mut(sequence) {

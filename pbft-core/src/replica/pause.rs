@@ -10,7 +10,7 @@
 use crate::members::Set;
 use crate::{Config, Duration, Instant};
 
-/// The time between two pauses, as a multiple of the first one.
+/// The time between two pauses, as a multiple of the earlier pause's length.
 const REST_FACTOR: u64 = 9;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -47,7 +47,7 @@ impl Pause {
         self.awaited.insert(member);
     }
 
-    /// Stops waiting for these members, and says whether that has ended a pause.
+    /// Stops waiting for these members, and returns whether that ended a pause.
     pub(super) fn release(&mut self, members: Set, config: &Config, now: Instant) -> bool {
         let was_paused = !self.awaited.is_empty();
         self.awaited = self.awaited.without(members);

@@ -1,6 +1,7 @@
-//! Frames go out. None is queued: the replica notes to whom something is owed, and makes the message when it is asked.
+//! Outgoing frames. The replica queues no messages: it records their pending recipients, and builds
+//! each message when polled.
 //!
-//! So memory does not depend on what others send, and a message that has become pointless is never made.
+//! Memory use is therefore independent of what others send, and an obsolete message is never built.
 
 use super::Replica;
 use super::slot::Say;
@@ -9,7 +10,7 @@ use crate::members::{Set, Table};
 use crate::wire::kind;
 use crate::{Keys, Party, Replicated, Sequence, Service, Status};
 
-/// What can be owed beside slots, fetches, new views, evidence and requests.
+/// The message types other than slot messages, fetches, new views, evidence and requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Tell {
     Question,
@@ -29,17 +30,17 @@ impl Tell {
     ];
 }
 
-/// To whom something is owed. The flags let an idle replica answer with a few comparisons.
+/// The pending recipients of each message. The flags make polling an idle replica cheap.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Owed<const F: usize> {
     tell: [Set; 5],
-    /// For each member of the basis: to whom its view change is owed.
+    /// For each member of the basis, the pending recipients of its view change.
     new_view: Table<Set, F>,
     pub(super) evidence: [Set; F],
-    /// Whether any of the above may be owed.
+    /// Whether any of the above may be pending.
     pub(super) has_news: bool,
     pub(super) has_requests: bool,
-    /// Slots of which something may be owed.
+    /// The slots that may have a pending message.
     slots: u64,
 }
 
@@ -60,7 +61,7 @@ impl<const F: usize> Owed<F> {
         }
     }
 
-    /// Forgets what was owed for a view change.
+    /// Drops the pending view-change and new-view messages.
     pub(super) fn clear_view(&mut self) {
         self.new_view = Table::new(Set::EMPTY);
         if let Some(owed) = self.tell.get_mut(Tell::ViewChange as usize) {
@@ -69,7 +70,7 @@ impl<const F: usize> Owed<F> {
     }
 }
 
-/// Which message is next.
+/// The next message to send.
 #[derive(Clone, Copy)]
 enum Next {
     Tell(Tell),
@@ -83,7 +84,8 @@ enum Next {
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
-    /// The next frame and its receiver. A frame that does not fit is lost; [`FRAME_BYTES`](Self::FRAME_BYTES) are always enough.
+    /// The next frame and its recipient. A frame that does not fit is dropped;
+    /// [`FRAME_BYTES`](Self::FRAME_BYTES) is always enough.
     pub fn poll_transmit<'b>(&mut self, buffer: &'b mut [u8]) -> Option<(Party, &'b [u8])> {
         loop {
             let (to, next) = self
@@ -199,7 +201,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         next.map(|(to, client)| (to, Next::Request(client)))
     }
 
-    /// `None` if the message has become pointless.
+    /// Returns `None` if the message is obsolete.
     fn write(&self, next: Next, out: &mut Writer<'_>) -> Option<()> {
         match next {
             Next::Slot(sequence, say) => self.write_slot(sequence, say, out),

@@ -22,14 +22,14 @@ struct Entry<const B: usize> {
     done: u64,
     /// The latest request. It waits if its number is above `done`.
     request: Held<B>,
-    /// The count of arrivals when the request came, and when the client was last served.
+    /// The arrival counter when the request arrived, and when the client was last served.
     arrived: u32,
     served: u32,
     /// How many retransmit intervals have ended since the request came.
     ticks: u8,
     /// Whether it has a slot in this view.
     is_ordered: bool,
-    /// Members that it is to be forwarded to.
+    /// The members that the request must still be forwarded to.
     forward_to: Set,
 }
 
@@ -90,7 +90,7 @@ impl<const C: usize, const B: usize> Queue<C, B> {
         self.entries.get(client)?.request.get()
     }
 
-    /// Queues a request if it is new, and says whether it was.
+    /// Queues a request if it is new, and returns whether it was.
     pub(super) fn push(&mut self, request: &Request<'_>, is_primary: bool) -> bool {
         let is_new = self.is_new(request);
         if is_new && let Some(entry) = self.entries.get_mut(usize::from(request.client)) {
@@ -131,8 +131,8 @@ impl<const C: usize, const B: usize> Queue<C, B> {
         self.entries.iter_mut().for_each(|it| it.is_ordered = false);
     }
 
-    /// Notes that a request is executed, and says whether that is progress: it is the head of the
-    /// queue, or the first request of its client to overtake the head.
+    /// Records that a request was executed, and returns whether that counts as progress: it was the
+    /// head of the queue, or its client's first request to overtake the head.
     pub(super) fn complete(&mut self, request: &Request<'_>) -> bool {
         let arrivals = self.arrivals;
         let age = |count: u32| arrivals.wrapping_sub(count);

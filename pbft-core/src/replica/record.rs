@@ -1,7 +1,8 @@
-//! The records of the journal, and the restart from them.
+//! The journal's record format, and recovery from it.
 //!
-//! A record has the slots that have changed. If the view or the stable checkpoint has changed, it has a head and all slots, and
-//! stands for all records before it. The own disk is trusted, behind the driver's checksum, so signatures are not checked again.
+//! A record holds the slots that changed. If the view or the stable checkpoint changed, it is a
+//! full record, with a head and all slots, and supersedes all earlier ones. The local disk is
+//! trusted, given the driver's checksum, so signatures are not verified again.
 
 use core::fmt;
 
@@ -18,16 +19,17 @@ use crate::{
     ViewChange,
 };
 
-/// A replica that is being read back: give it all records, load the snapshot that it names, and finish.
+/// Restores a replica from storage: read all records, load the snapshot that they refer to, and
+/// finish.
 #[derive(Clone, Debug)]
 pub struct Recovery<K, const F: usize, const W: usize, const C: usize, const B: usize> {
     replica: Replica<K, F, W, C, B>,
     has_head: bool,
-    /// The first record that was refused spoils the whole.
+    /// The first error, which fails the whole recovery.
     error: Option<RestoreError>,
 }
 
-/// Why a replica cannot go on from what is stored.
+/// Why a replica cannot be restored from storage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -55,7 +57,8 @@ impl core::error::Error for RestoreError {}
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Recovery<K, F, W, C, B>
 {
-    /// Begins. The seed must differ at each start. Without any record the result is that of [`Replica::found`].
+    /// Starts a recovery. The seed must differ at each start. Without any record, the result is the
+    /// same as from [`Replica::found`].
     ///
     /// # Errors
     ///
@@ -68,7 +71,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         })
     }
 
-    /// Takes the next record, the oldest first. [`finish`](Recovery::finish) reports what was wrong with it.
+    /// Reads the next record, oldest first. [`finish`](Recovery::finish) reports any error.
     ///
     /// Records have no checksum. The caller must add one, and must not start from a damaged record.
     pub fn read(&mut self, record: &[u8]) {
@@ -82,7 +85,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.replica.stable().filter(|_| self.error.is_none())
     }
 
-    /// The replica, which goes on from this state.
+    /// Returns the restored replica, given the state loaded from its snapshot.
     ///
     /// # Errors
     ///
@@ -153,7 +156,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
-    /// The group, the member and the capacities.
+    /// The journal's identity: the group, the member and the capacities.
     fn owner(&self) -> [u8; 20] {
         let mut bytes = [0; 20];
         let mut out = Writer::new(&mut bytes);
@@ -248,7 +251,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Some(())
     }
 
-    /// Makes again what was not stored: digests, the own signatures, and the queue.
+    /// Rebuilds what is not stored: digests, this replica's signatures, and the queue.
     fn resume<S: Service>(&mut self, now: Instant, state: &Replicated<S, C, B>) {
         self.begin(now);
         self.take_sessions(state);

@@ -1,7 +1,9 @@
-//! Makes up for lost frames: members tell each other what they have, and send what the other lacks, `[Castro02]`.
+//! Retransmission: members exchange their status, and send each other what is missing,
+//! `[Castro02]`.
 //!
-//! No message is kept for this; each is made from the state again. A member asks all others while it has unfinished work, and
-//! otherwise those that were not level with it. So an idle group falls silent, also if one member has left the view alone.
+//! No messages are retained for this; each is rebuilt from the state. A member queries all others
+//! while it has unfinished work, and otherwise only those whose status differed from its own. An
+//! idle group therefore falls silent, even if one member has left the view alone.
 
 use super::Replica;
 use super::poll::Tell;
@@ -9,7 +11,8 @@ use super::slot::{Say, Stance};
 use crate::members::Set;
 use crate::{Digest, Keys, Request, Sequence, Status};
 
-/// Whether two members have nothing to tell each other. One of them may wait for a later view.
+/// Whether two members have nothing to send each other. One of them may be waiting for a later
+/// view.
 fn is_level(one: &Status, other: &Status) -> bool {
     let later = if one.view > other.view { one } else { other };
     let views_agree = match one.view == other.view {
@@ -30,7 +33,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// The own status has changed, so nobody is known to be level.
+    /// This replica's status has changed, so no peer is known to match it.
     pub(super) fn mark_moved(&mut self) {
         self.level = Set::EMPTY;
         self.arm_tick();
@@ -40,7 +43,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.owed.mark(Tell::Question, to);
     }
 
-    /// What came too early may fit now.
+    /// Prompts the senders of early messages to resend them.
     pub(super) fn mark_deferred(&mut self) {
         self.owed
             .mark(Tell::Status, core::mem::take(&mut self.deferred));
@@ -153,14 +156,14 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// The primary proposes again if it has paused for no other members than these.
+    /// Resumes proposing if the primary was paused only for these members.
     pub(super) fn stop_waiting_for(&mut self, members: Set) {
         if self.pause.release(members, &self.config, self.now()) {
             self.maybe_propose();
         }
     }
 
-    /// Owes a member of the same view the votes that it lacks.
+    /// Schedules the votes that a member in the same view lacks.
     fn mark_votes(&mut self, status: &Status, to: Set) {
         let theirs = status.stable + 1..status.stable + 1 + W as u64;
         for sequence in self.window().filter(|it| theirs.contains(it)) {
@@ -181,7 +184,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// This is how a member follows that has missed a proposal or has left the view: f + 1 members include an honest one.
+    /// Lets a member that missed a proposal, or left the view, catch up. Any f + 1 matching reports
+    /// include an honest one.
     #[cold]
     pub(super) fn on_decided(
         &mut self,

@@ -1,4 +1,5 @@
-//! What a replica knows of one sequence number: one request, the best certificate for it, and the votes of the current view.
+//! The state of one sequence number: a request, its latest certificate, and the votes of the
+//! current view.
 //!
 //! # Deviations
 //!
@@ -12,24 +13,24 @@ use crate::proof::{Certificate, RawVote, Tally};
 use crate::request::Held;
 use crate::{Digest, Prepared, Request, View};
 
-/// What this member has said about the slot in the current view.
+/// How this member has voted on the slot in the current view.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) enum Stance {
-    /// Nothing.
+    /// It has not voted.
     Open,
     /// It has voted for the request that the slot holds.
     Voted,
-    /// It has voted, and then learned that another request was decided. It says no more.
+    /// It has voted, and then learned that another request was decided. It sends no further votes.
     Overruled,
 }
 
-/// What can be owed about a slot.
+/// The message types that concern a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Say {
     PrePrepare,
     Prepare,
     Commit,
-    /// The primary's vote, which exposes a primary that has told the receiver something else.
+    /// The primary's vote, relayed to expose a primary that sent the receiver a different proposal.
     Relay,
     Certificate,
     Decided,
@@ -49,15 +50,16 @@ impl Say {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Slot<const F: usize, const B: usize> {
     pub(super) request: Held<B>,
-    /// For `request`, from the latest view that is known to have one.
+    /// The certificate for `request` from the latest view that is known to have one.
     pub(super) prepared: Option<(View, Certificate<F>)>,
     pub(super) is_decided: bool,
     pub(super) stance: Stance,
-    /// What the votes below are for. Until this member votes, it is the first digest that anybody named.
+    /// The digest that the votes below are for. Until this member votes, it is the first one
+    /// received.
     pub(super) digest: Option<Digest>,
     pub(super) prepares: Tally<F>,
     pub(super) commits: Set,
-    /// To whom each [`Say`] is owed.
+    /// The pending recipients of each [`Say`].
     pub(super) owed: [Set; 6],
 }
 
@@ -73,7 +75,7 @@ impl<const F: usize, const B: usize> Slot<F, B> {
         owed: [Set::EMPTY; 6],
     };
 
-    /// Takes a request. The certificate goes if it is for another one.
+    /// Stores a request, and drops the certificate if that is for another one.
     pub(super) fn hold(&mut self, request: Option<&Request<'_>>) {
         if !self.request.is(request) {
             (self.request, self.prepared) = (Held::new(request), None);

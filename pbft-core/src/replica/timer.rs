@@ -1,19 +1,19 @@
 //! The view timer: when a member suspects the primary, and when it leaves the view.
 //!
-//! The timer runs while requests wait, and restarts on [progress](super::queue). In a view change
-//! it runs from the moment that a quorum has entered the view. The timeout doubles with each view
-//! change.
+//! The timer runs while requests are pending, and restarts on [progress](super::queue). During a
+//! view change it runs from the moment that a quorum has entered the view. The timeout doubles with
+//! each view change.
 //!
 //! # Deviations
 //!
 //! In the paper a member leaves as soon as its timer expires, and cannot come back. Here it first
-//! says so in its status and goes on voting. It leaves when f others suspect the primary or have
-//! left, which is just when a view change can begin. So a member that is cut off or lags keeps its
-//! vote. Safety does not depend on when a member leaves. Liveness holds because a request that at
-//! most f honest members have executed expires the timers of f + 1 others.
+//! announces the expiry in its status and keeps voting. It leaves once f others suspect the primary
+//! or have left, which is exactly when a view change can begin. A member that is cut off or lags
+//! therefore keeps its vote. Safety does not depend on when a member leaves. Liveness holds because
+//! a request that at most f honest members have executed expires the timers of f + 1 others.
 //!
-//! The timeout halves with each slow step of progress. Otherwise a primary could inherit a long
-//! timeout and delay every request by almost that much, as in the attack of the Prime paper.
+//! Even slow progress halves the timeout. Otherwise a primary could inherit a long timeout and
+//! delay every request by almost that much, as in the attack of the Prime paper.
 
 use crate::members::Set;
 use crate::{Config, Duration, Instant};
@@ -30,7 +30,7 @@ pub(super) struct ViewTimer {
     phase: Phase,
     /// When it was last started.
     since: Instant,
-    /// How often the configured timeout is doubled.
+    /// How many times the configured timeout has been doubled.
     doublings: u8,
     /// Members whose latest status says that their timer has expired in this view.
     pub(super) expired_peers: Set,
@@ -81,13 +81,14 @@ impl ViewTimer {
         self.phase = Phase::Expired;
     }
 
-    /// Stops it for a new view, with twice the timeout.
+    /// Stops the timer for a view change, and doubles the timeout.
     pub(super) fn back_off(&mut self, config: &Config) {
         self.doublings += u8::from(self.timeout(config) < config.view_timeout_max);
         (self.phase, self.expired_peers) = (Phase::Stopped, Set::EMPTY);
     }
 
-    /// After progress: returns to the configured timeout if that was enough, and otherwise halves.
+    /// After progress, resets the timeout to the configured one if that would have been enough, and
+    /// otherwise halves it.
     pub(super) fn decay(&mut self, config: &Config, now: Instant) {
         self.doublings = match self.has_run(config.view_timeout, now) {
             true => self.doublings.saturating_sub(1),

@@ -1,11 +1,11 @@
-//! State transfer: a member that has missed slots fetches the snapshot of a proven checkpoint.
+//! State transfer: a member that has missed slots fetches the snapshot of a certified checkpoint.
 //!
-//! It asks one member at a time, for several parts at once. The certificate gives the length and
-//! the digest, so a Byzantine source can waste one attempt but cannot plant a state. The next
-//! member is asked if a source is silent for a view timeout, sends wrong bytes, or takes too long.
-//! The first source has one view timeout for the whole snapshot, and each source that is too slow
-//! doubles the time of the next. So f slow sources cost at most 2^(f + 1) times the longer of the
-//! view timeout and an honest transfer.
+//! It fetches from one source at a time, with several chunks in flight. The certificate gives the
+//! length and the digest, so a Byzantine source can waste one attempt but cannot plant a state. The
+//! member switches source if the current one is silent for a view timeout, sends wrong bytes, or
+//! takes too long. The first source gets one view timeout for the whole snapshot, and each slow
+//! source doubles the time for the next. So f slow sources cost at most 2^(f + 1) times the longer
+//! of the view timeout and an honest transfer.
 //!
 //! Members keep only their stable snapshot, and a transfer restarts when its source moves on. The
 //! primary of a busy group therefore [pauses](super::pause) for it.
@@ -20,7 +20,7 @@ use crate::service::{BLOCK_BYTES, chain};
 use crate::wire::PART_BYTES;
 use crate::{Checkpoint, Digest, Instant, Keys, Party, Quorum, Replicated, Sequence, Service};
 
-/// The most parts that are asked for at once.
+/// The maximum number of chunks in flight.
 const PARTS_IN_FLIGHT_MAX: u8 = 16;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -30,18 +30,19 @@ pub(super) struct Transfer {
     pub(super) since: Instant,
     /// How many sources were too slow.
     slow_sources: u8,
-    /// How many retransmit intervals have ended since the latest part.
+    /// The retransmit intervals since the latest chunk.
     silent_ticks: u32,
-    /// How many parts from `offset` on may be asked for, and how many are. The limit grows with
-    /// each part that is stored, and returns to one when a part is missed.
+    /// The limit on chunks in flight from `offset` on, and their current number. The limit grows
+    /// with each stored chunk, and returns to one when a chunk is missed.
     in_flight_max: u8,
     in_flight: u8,
-    /// The length of the latest part. The next ones are expected to be as long.
+    /// The length of the latest chunk, which is assumed for the next ones.
     part_len: u16,
-    /// How many bytes have come, and their digest.
+    /// The number of bytes received, and their digest.
     offset: u64,
     digest: Digest,
-    /// The driver is storing a part or saving the state. The proven checkpoint stays as it is meanwhile.
+    /// Whether the driver is storing a chunk or saving the state. The certified checkpoint must not
+    /// change meanwhile.
     pub(super) is_writing: bool,
 }
 
@@ -63,7 +64,8 @@ impl Transfer {
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
-    /// The part of [`Errand::Store`] is stored, and it was not the last one. At any other time it does nothing.
+    /// Reports that a chunk from [`Errand::Store`], other than the last, is stored. At any other
+    /// time it does nothing.
     pub fn handle_stored(&mut self, now: Instant) {
         if self.transfer.is_writing
             && self
@@ -77,7 +79,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// The last part of [`Errand::Store`] is durable, and the state was loaded from that snapshot.
+    /// Reports that the last chunk from [`Errand::Store`] is durable, and that `state` was loaded
+    /// from that snapshot.
     ///
     /// # Errors
     ///
@@ -99,8 +102,9 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Ok(())
     }
 
-    /// The checkpoint that this member has to fetch before it can execute again; `None` if it has
-    /// no such need. A member that lags far gives no votes, so the group tolerates one fault less.
+    /// The checkpoint that this member must fetch before it can execute again, if any.
+    ///
+    /// A member that lags far behind does not vote, so the group tolerates one fault fewer.
     pub fn lag(&self) -> Option<Checkpoint> {
         // A certificate for the next checkpoint often comes just before the member gets there.
         let is_fetching = self.transfer.in_flight_max > 0;
@@ -140,7 +144,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.executed < self.low()
     }
 
-    /// Gives up the own snapshot, and fetches it from the others.
+    /// Discards the local snapshot, and fetches it from the others.
     pub(super) fn fetch_stable(&mut self) {
         (self.executed, self.proven) = (0, Some(self.stable));
         self.next_source();
@@ -154,7 +158,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         (!self.ballot.is_own(&checkpoint)).then_some(checkpoint)
     }
 
-    /// Only the source may change the target. Otherwise a liar could keep naming a checkpoint whose snapshot nobody has.
+    /// Only the source may change the target. Otherwise a Byzantine member could keep announcing a
+    /// checkpoint whose snapshot no member has.
     pub(super) fn admit_stable(&self, from: u8, checkpoint: &Checkpoint) -> Admit {
         let is_settled = self.transfer.is_writing || self.proven_own().is_some();
         let is_wanted = self.target().is_none_or(|target| {
@@ -179,7 +184,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 ..Transfer::NONE
             };
         } else if self.transfer.offset > 0 {
-            // The source keeps its turn and its time. Otherwise only a slow one would have long turns.
+            // Keep the source and its start time. Otherwise only slow sources would get long turns.
             self.transfer = Transfer {
                 source: self.transfer.source,
                 since: self.transfer.since,
@@ -233,7 +238,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         let checkpoint = self.target()?;
         let has_room = !self.transfer.is_writing && self.storage.is_head_durable();
         if offset != self.transfer.offset || !has_room {
-            // An earlier part is lost or the disk is busy. This part is asked for again.
+            // An earlier chunk was lost, or the disk is busy. Request this chunk again.
             if self.transfer.in_flight_max > 1 {
                 self.mark_fetch();
             }
@@ -262,7 +267,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         })
     }
 
-    /// Asks again if no part has come, and asks another member if the source is silent or slow.
+    /// Retries if no chunk has arrived, and switches source if it is silent or slow.
     pub(super) fn tend_transfer(&mut self) {
         if self.target().is_none() || self.transfer.is_writing {
             return;
@@ -284,7 +289,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// The source, and the offset of the next part to ask it for.
+    /// The source, and the offset of the next chunk to request.
     pub(super) fn next_fetch(&mut self) -> Option<(u8, u64)> {
         let (size, transfer) = (self.target()?.size, &mut self.transfer);
         let ahead = u64::from(transfer.in_flight) * u64::from(transfer.part_len);
@@ -307,7 +312,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         };
     }
 
-    /// Forgets what was asked for, and asks for the next part alone.
+    /// Forgets the chunks in flight, and requests only the next one.
     fn mark_fetch(&mut self) {
         (self.transfer.in_flight, self.transfer.in_flight_max) = (0, 1);
         self.owed.has_news = true;

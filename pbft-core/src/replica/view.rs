@@ -1,19 +1,23 @@
 //! The view change: the members replace a primary, and keep every request that may have been committed, `[Castro99 §4.4]`.
 //!
-//! A member that leaves a view signs a claim for each slot: the view of its certificate. The next primary collects a quorum of such
-//! view changes, and sends them to all as its new view. A backup then accepts a proposal for a slot only with a certificate that is at
-//! least as late as every claim for that slot. Without a claim the primary is free; it fills gaps with null requests.
+//! A member that leaves a view signs a *claim* for each slot: the view of its prepared certificate.
+//! The next primary collects a quorum of these view changes, the *basis*, and broadcasts them as
+//! its new-view message. A backup then accepts a proposal for a slot only with a certificate at
+//! least as recent as every claim for that slot. If there is no claim, the primary may propose
+//! anything, and fills gaps with null requests.
 //!
-//! Why that is safe: a request that was committed in view v has certificates at a quorum. Every later new view has an honest member
-//! of that quorum. That member claims v or later, or has a checkpoint beyond the slot, which closes the slot. By induction over the
-//! views, every certificate from v on is for the same request.
+//! This is safe because a request committed in view v has certificates at a quorum. Every later
+//! basis includes an honest member of that quorum. That member claims v or later, or has a
+//! checkpoint beyond the slot, which closes the slot. By induction over the views, every
+//! certificate from v on is for the same request.
 //!
 //! # Deviations
 //!
-//! In the paper a view change contains its certificates, and a new view contains a quorum of view changes: kilobytes. Here they
-//! travel one by one, as the timeout certificates of `[Gelashvili22]` do. The primary counts a view change only when it has a
-//! certificate for each claim, so a false claim costs the liar its own vote and hides no other. A certificate comes with its request,
-//! so the primary never has to propose a request that nobody has any more.
+//! In the paper a view change contains its certificates, and a new view contains a quorum of view
+//! changes, which takes kilobytes. Here they are sent one by one, like the timeout certificates of
+//! `[Gelashvili22]`. The primary counts a view change only once it has a certificate for each
+//! claim, so a false claim invalidates only its sender's view change. A certificate comes with its
+//! request, so the primary never has to propose a request that no member still has.
 
 use super::Replica;
 use super::slot::{Say, Stance};
@@ -23,7 +27,7 @@ use crate::proof::Certificate;
 use crate::request::Held;
 use crate::{Instant, Keys, Prepared, Request, Sequence, Signature, View, ViewChange, Vote};
 
-/// A [`ViewChange`] for the current view that is kept.
+/// A stored [`ViewChange`] for the current view.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Change<const W: usize> {
     stable: Sequence,
@@ -94,7 +98,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         !self.is_established && self.primary() == self.config.me
     }
 
-    /// Gives the primary of an established view a full timeout, if any request waits.
+    /// Restarts the view timer. In an established view it runs only if a request is pending.
     pub(super) fn restart_timer(&mut self) {
         if self.timer.is_expired() {
             self.mark_moved();
@@ -123,19 +127,20 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// The latest view in which a member of the new view has prepared a slot.
+    /// The latest view in which a member of the basis prepared this slot.
     pub(super) fn claim(&self, sequence: Sequence) -> Option<View> {
         let claim = |member| self.changes.get(member)?.claim(sequence);
         self.basis.iter().filter_map(claim).max()
     }
 
-    /// Whether the new view allows a proposal that has a certificate of this view, or none.
+    /// Whether the new view allows a proposal whose certificate, if any, is from view `prepared`.
     pub(super) fn is_justified(&self, sequence: Sequence, prepared: Option<View>) -> bool {
         let is_closed = self.changes.count(self.basis, |it| sequence <= it.stable) > 0;
         !is_closed && self.claim(sequence) <= prepared && prepared <= Some(self.view)
     }
 
-    /// A member is in this view. One of any f + 1 members is honest, so the replica follows that many, `[Castro99 §4.5.2]`.
+    /// Records a peer's view. Any f + 1 members include an honest one, so the replica joins a view
+    /// that they have reached, `[Castro99 §4.5.2]`.
     pub(super) fn on_view_seen(&mut self, from: u8, view: View) {
         if self.views.get(from).is_none_or(|known| *known >= view) {
             return;
@@ -157,7 +162,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.views.count(self.peers, |known| *known >= view)
     }
 
-    /// The clock of a view change starts only when a quorum is there, so a member that is alone does not run away.
+    /// The view-change timer starts only once a quorum has entered the view, so that an isolated
+    /// member does not race ahead.
     fn maybe_start_clock(&mut self) {
         if !self.is_established && self.reached(self.view) + 1 >= self.config.group.quorum() {
             self.timer.start(self.now());
@@ -189,7 +195,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.begin_change();
     }
 
-    /// Does the own part of a view change, also after a restart.
+    /// Performs this replica's part of a view change, including after a restart.
     pub(super) fn begin_change(&mut self) {
         self.maybe_start_clock();
         if self.is_collecting() {
@@ -214,7 +220,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.changes.set(self.config.me, change);
     }
 
-    /// The primary is owed the view change and its certificates.
+    /// Schedules the view change and its certificates for the primary.
     pub(super) fn mark_change(&mut self) {
         let primary = Set::one(self.primary());
         self.owed.mark(super::poll::Tell::ViewChange, primary);
@@ -223,7 +229,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// A view change has come to the primary, or from it as a piece of the new view.
+    /// Handles a view change, received either by the primary or from it as part of the new view.
     #[cold]
     pub(super) fn on_change(&mut self, change: &ViewChange<'_>) {
         self.changes.set(change.vote.signer, Change::new(change));
@@ -250,7 +256,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// Whether the primary could prove all that a view change says.
+    /// Whether the primary has a checkpoint or certificate for everything that a view change
+    /// claims.
     fn is_backed(&self, change: &Change<W>) -> bool {
         let prepared = |sequence| self.slot(sequence)?.prepared_view();
         change.stable <= self.low() && self.window().all(|it| change.claim(it) <= prepared(it))
@@ -275,7 +282,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if basis.len() < quorum {
             return;
         }
-        // The own view change is made last, so it claims every certificate that was collected.
+        // The primary signs its own view change last, so that it claims every collected
+        // certificate.
         self.sign_change();
         self.basis = basis;
         self.become_established();

@@ -133,7 +133,7 @@ impl<'a> Writer<'a> {
         quorum.write(self)
     }
 
-    /// A view change, or a piece of a new view.
+    /// A view change, sent alone or as part of a new view.
     pub(crate) fn change(&mut self, kind: u8, change: &ViewChange<'_>) -> Option<()> {
         self.u8(kind)?;
         change.write(self)
@@ -197,7 +197,7 @@ impl<'a> Writer<'a> {
         self.u64(number)
     }
 
-    /// Most frames are votes, so their room is checked once.
+    /// Most frames are votes, so this checks for room only once.
     #[inline]
     fn vote(
         &mut self,
