@@ -1,4 +1,4 @@
-//! A group over UDP. In some terminals:
+//! A SWIM group over UDP. Run these in separate terminals:
 //!
 //! ```text
 //! cargo run -p membership-core --example udp -- 127.0.0.1:7001
@@ -6,7 +6,8 @@
 //! cargo run -p membership-core --example udp -- 127.0.0.1:7003 127.0.0.1:7001
 //! ```
 //!
-//! Stop one with Ctrl-C, or suspend it with Ctrl-Z and wake it with `fg`: it blames nobody for its pause.
+//! Stop one with Ctrl-C, or suspend it with Ctrl-Z and resume it with `fg`. It suspects no peer
+//! because of its own pause.
 
 use std::error::Error;
 use std::net::{SocketAddrV4, UdpSocket};
@@ -25,7 +26,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let socket = UdpSocket::bind(me)?;
     let start = time::Instant::now();
     let now = || Instant::ZERO.saturating_add(start.elapsed().into());
-    // Another one at each start.
+    // The seed must differ at each start.
     let seed = SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)?
         .as_micros() as u64;
@@ -38,7 +39,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     loop {
         swim.handle_timeout(now());
         while let Some((to, frame)) = swim.poll_transmit(&mut packet) {
-            // What cannot be sent is lost, as it might be on the way.
+            // A failed send is treated like network loss.
             let _ = socket.send_to(frame, to);
         }
         while let Some(event) = swim.poll_event() {

@@ -35,12 +35,12 @@ pub(crate) type Node = pbft_driver::Node<Log, medium::Medium, Toy, Vec<u8>, 4, W
 pub(crate) type State = pbft_core::Replicated<Log, 3, B>;
 pub(crate) type Client = pbft_core::Client<Toy, 16>;
 
-/// So many milliseconds after the beginning.
+/// The instant `millis` milliseconds after zero.
 pub(crate) const fn at(millis: u64) -> Instant {
     Instant::from_micros(millis * 1_000)
 }
 
-/// So many milliseconds.
+/// A duration in milliseconds.
 pub(crate) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }

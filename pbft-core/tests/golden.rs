@@ -1,4 +1,4 @@
-//! The vectors that boards check too.
+//! The test vectors that also run on embedded targets.
 
 use golden::pbft::check;
 

@@ -1,4 +1,5 @@
-//! What must hold among the honest, whatever the liars do. The judge executes the agreed order once more, naively.
+//! The invariants among honest members, whatever the Byzantine ones do. The checker re-executes the
+//! agreed order with a naive model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use crate::liar::LYING_CLIENT;
 use crate::member::{Executed, Fact, HONEST_CLIENTS, Member, Role, TOO_MANY, Wish, command};
 use crate::{Log, W};
 
-/// The honest members that have said something of a slot in a view.
+/// The honest members that have voted, by slot, view and digest.
 type Voters = BTreeMap<(Sequence, View, Digest), BTreeSet<usize>>;
 
 #[derive(Clone, Default)]
@@ -25,7 +26,7 @@ pub(crate) struct Laws {
     order: Vec<(Vec<Executed>, Log, [u64; 3])>,
     results: BTreeMap<(u16, u64), Log>,
     requested: [u64; HONEST_CLIENTS],
-    /// Requests that each client has made after the storm.
+    /// The number of requests that each client has made in the recovery phase.
     requested_in_calm: [u64; HONEST_CLIENTS],
     answered: [u64; HONEST_CLIENTS],
     executed: BTreeMap<usize, Sequence>,
@@ -92,7 +93,7 @@ impl Laws {
         });
         let is_split = of_slot(&self.prepares, sequence).any(|it| it.0 == view && it.1 != digest);
         court.meet("honest members told different things", u64::from(is_split));
-        // The liars can add their commits at any time, so they count as given.
+        // Byzantine members can add their commits at any time, so those count as sent.
         let faulty = self.liars.len() + usize::from(self.forgetful.is_some());
         let is_committed = |it: &(View, Digest, &BTreeSet<usize>)| {
             it.2.iter().filter(|me| !self.is_faulty(**me)).count() + faulty >= quorum

@@ -1,4 +1,5 @@
-//! What every machine of the family keeps, see ARCHITECTURE.md. `persist_before_promise` is among the storms.
+//! The invariants that all of the project's sans-IO machines keep; see ARCHITECTURE.md.
+//! `persist_before_promise` is checked in the simulation.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,7 @@ use proof_kit::random::Stream;
 use crate::stage::*;
 use crate::{Client, Replica, W, at, ms};
 
-/// A history in which members send every kind of frame, with the group at each of its moments.
+/// Snapshots of the group at each step of a run that sends every kind of frame.
 fn history() -> Vec<Stage> {
     let (mut stage, mut moments) = (Stage::new(None), Vec::new());
     for number in 1..=5 {
@@ -42,7 +43,7 @@ fn replicas() -> Vec<Replica> {
         .collect()
 }
 
-/// Stores and sends all that there is, and says how many frames that were.
+/// Stores and sends everything that is pending, and returns the number of frames.
 fn drain(replica: &mut Replica, now: Instant) -> usize {
     while let Some(write) = replica.poll_persist() {
         assert!(write.encode(&mut [0; Replica::RECORD_BYTES]).is_some());
@@ -57,7 +58,7 @@ fn drain(replica: &mut Replica, now: Instant) -> usize {
     .count()
 }
 
-/// A frame with one byte changed. The sender gives it a right tag, if it can still be read.
+/// A frame with one byte changed. If it still decodes, it gets a valid tag.
 fn bend(frame: &[u8], chance: &mut Random) -> Vec<u8> {
     let mut bytes = frame.to_vec();
     let place = chance.index(bytes.len().min(40));
@@ -179,7 +180,7 @@ fn bounded_work() {
             _ = replica.handle_frame(at(0), frame);
             assert!(CHECKED.get() - checked <= 2 * f as u64 + 3);
         }
-        // Whatever has piled up, each thing is owed to each member once.
+        // However much has piled up, each message is pending for each member only once.
         replica.handle_timeout(at(100_000));
         assert!(drain(&mut replica, at(100_000)) <= (n - 1) * (6 + n + f + 6 * W + clients));
     }
@@ -190,7 +191,7 @@ fn no_panic_from_input() {
     let (moments, mut chance) = (history(), Random::new(2, Stream::Network));
     let frames = &moments.last().unwrap().sent;
     for mut stage in moments.iter().cloned() {
-        // Any member may be the sender here, so nothing is promised but that all nodes go on.
+        // Any member may be the sender here, so the only guarantee is that all nodes keep running.
         for round in 0..3_000 {
             let bytes = bend(&frames[chance.index(frames.len())], &mut chance);
             stage.drive(bytes[2] % 4, Some(&bytes));

@@ -1,5 +1,6 @@
-//! A member that lies. It runs two copies of the honest code with one key, each for a part of the group, `[Bano21]`; it bends what
-//! they send and signs that again, `[Winter23]`; and it makes things up. It also owns a client, and it forgets everything in a crash.
+//! A Byzantine member. It runs two copies of the honest code with one key, each talking to part of
+//! the group, `[Bano21]`. It mutates and re-signs their messages, `[Winter23]`, and forges others.
+//! It also controls a client, and loses all state in a crash.
 
 use harness::pbft_keys::{Toy, digest, hash};
 use pbft_core::*;
@@ -12,13 +13,14 @@ use crate::medium::Medium;
 use crate::member::{Plan, start};
 use crate::{Node, W};
 
-/// The client whose key all liars have.
+/// The client whose key all Byzantine members have.
 pub(crate) const LYING_CLIENT: u16 = 2;
-/// Requests that a liar makes in one life, and frames that it remembers.
+/// The limits on a Byzantine member's requests per incarnation, and on the frames that it
+/// remembers.
 const REQUESTS_MAX: u64 = 12;
 const HEARD_MAX: usize = 200;
 
-/// How often it does what, in thousandths. Half of them are zero in each storm.
+/// The probability of each attack, in thousandths. Half of them are zero in each run.
 #[derive(Clone, Debug)]
 struct Character {
     is_twins: bool,
@@ -28,7 +30,7 @@ struct Character {
     omits: u64,
     replays: u64,
     requests: u64,
-    /// Does not hear client 0.
+    /// Ignores client 0.
     censors: bool,
     /// Kinds of frames that it never sends to the members on one side.
     withheld: u64,
@@ -39,7 +41,8 @@ pub(crate) struct Liar {
     group: Group,
     keys: Toy,
     character: Character,
-    /// With the view, it says which member talks to which twin. All liars of a storm agree on it.
+    /// Determines, with the view, which member talks to which twin. All Byzantine members of a run
+    /// share it.
     sides: u64,
     twins: Vec<Node>,
     chance: Random,
@@ -93,7 +96,8 @@ impl Liar {
         self.twins.iter().filter_map(Node::poll_timeout).min()
     }
 
-    /// A frame arrives. It answers only honest senders with lies, or two liars would talk for ever.
+    /// Handles a frame. It sends forged responses only to honest senders, or two Byzantine members
+    /// would answer each other forever.
     pub(crate) fn hear(&mut self, now: Instant, bytes: &[u8], liars: &[u8]) {
         let Ok(frame) = Frame::decode(bytes) else {
             return;
@@ -165,7 +169,7 @@ impl Liar {
                 frames.push((to, frame.to_vec()));
             }
         };
-        // A copy that other liars have ruined falls silent.
+        // A twin whose state other Byzantine members have corrupted falls silent.
         _ = match frame {
             Some(frame) => self.twins[twin].handle_frame(now, frame, &mut take),
             None => self.twins[twin].serve(now, &mut take),
@@ -187,7 +191,8 @@ impl Liar {
             .push((to, self.keys.frame(self.group, to, &message)));
     }
 
-    /// Tells the sender what it wants to hear. As a primary it takes any view changes for a new view, and proposes what it likes.
+    /// Agrees with whatever the sender says. As primary, it builds a new view from any view
+    /// changes, and proposes arbitrary requests.
     fn flatter(&mut self, to: Party, message: &Message<'_>) {
         let (group, keys) = (self.group, self.keys);
         let (view, sequence, digest) = match *message {
@@ -244,7 +249,8 @@ impl Liar {
         );
     }
 
-    /// The lying client tells one member one thing, and perhaps another member something else with the same number.
+    /// The Byzantine client sends a request to one member, and perhaps a different one with the
+    /// same number to another.
     fn request(&mut self) {
         self.requests += 1;
         let keys = Toy::client(LYING_CLIENT);
@@ -305,7 +311,7 @@ impl Liar {
         );
     }
 
-    /// A quorum of its own signature: under its own name, or under those of others.
+    /// A forged quorum of its own signature, under its own name or those of others.
     fn forge(&mut self, statement: Statement) -> Vec<[u8; 65]> {
         let own = self.keys.vote(self.group, statement);
         let (count, has_names) = (

@@ -1,4 +1,5 @@
-//! A disk with no more than `raft_driver::Disk` promises: a journal, and room for two snapshots.
+//! A disk that guarantees no more than `raft_driver::Disk` requires: a journal, and room for two
+//! snapshots.
 
 use std::cell::Cell;
 
@@ -16,14 +17,14 @@ thread_local! {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Medium {
-    /// Writes go to the kit and end later; otherwise they end at once.
+    /// Whether writes go through `proof-kit` and complete later, rather than at once.
     is_slow: bool,
-    /// Each with the snapshot that it names, if it begins anew.
+    /// The records. Each full record comes with the snapshot that it refers to.
     pub(crate) journal: Vec<(Option<u64>, Vec<u8>)>,
-    /// The journal takes only so many records after one that begins anew.
+    /// The limit on the number of records after a full one.
     pub(crate) records_max: Option<usize>,
     snapshots: [(u64, Vec<u8>); 2],
-    /// The snapshot that must stay, and the one that the record on its way names.
+    /// The snapshot that must be kept, and the one that the record in flight refers to.
     named: u64,
     naming: Option<u64>,
     begun: Vec<(u8, bool, Vec<u8>)>,
@@ -32,7 +33,7 @@ pub(crate) struct Medium {
 }
 
 impl Medium {
-    /// What has survived on a disk of the kit.
+    /// Recovers the contents from a `proof-kit` disk.
     pub(crate) fn of(disk: &proof_kit::Disk) -> Medium {
         let journal: Option<Vec<(Option<u64>, Vec<u8>)>> =
             disk.records(JOURNAL).map(read).collect();
@@ -49,7 +50,7 @@ impl Medium {
         }
     }
 
-    /// Gives the kit the writes that have begun.
+    /// Passes the started writes to `proof-kit`.
     pub(crate) fn hand_over<F>(&mut self, out: &mut Out<F>) {
         for (file, is_anew, record) in self.begun.drain(..) {
             match is_anew {
@@ -177,7 +178,8 @@ impl<S: State> Disk<S> for Medium {
     }
 }
 
-/// What a journal says, read by the table of `docs/WIRE.md` and not by the code that wrote it.
+/// A journal's contents, decoded from the table in `docs/WIRE.md`, independently of the production
+/// code.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     pub(crate) view: u64,
@@ -202,7 +204,7 @@ impl Fields<'_> {
         self.0 = &self.0[len as usize..];
     }
 
-    /// A count, so many items, and some more bytes.
+    /// Skips a count, that many items, and `more` bytes.
     fn skip_list(&mut self, count_len: usize, each: u64, more: u64) {
         let count = self.number(count_len);
         self.skip(count * each + more);

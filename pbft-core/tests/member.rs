@@ -1,4 +1,5 @@
-//! Members, liars and clients as processes of the kit. The two honest clients come after the members.
+//! Honest members, Byzantine members and clients as `proof-kit` processes. The two honest clients
+//! come after the members.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use crate::medium::{HAS_CHECKSUMS, JOURNAL, Journal, Medium};
 use crate::search::Script;
 use crate::{Client, Log, Node, Replica, ms};
 
-/// Seeded fault: one more member lies than the group tolerates.
+/// Injected fault: one more Byzantine member than the group tolerates.
 pub(crate) const TOO_MANY: &str = "too-many-liars";
 pub(crate) const HONEST_CLIENTS: usize = 2;
 
@@ -21,13 +22,13 @@ pub(crate) const HONEST_CLIENTS: usize = 2;
 pub(crate) struct Plan {
     /// The settings of member 0.
     pub(crate) config: Config,
-    /// The members in the order in which they become liars, and how many do.
+    /// The members in the order in which they become Byzantine, and how many do.
     pub(crate) order: Vec<u8>,
     pub(crate) liars: usize,
-    /// Chooses how they lie.
+    /// Selects their attacks.
     pub(crate) character: u64,
     pub(crate) records_max: Option<usize>,
-    /// In a search the liar follows this.
+    /// The script that the Byzantine member follows in model checking.
     pub(crate) script: Option<Script>,
 }
 
@@ -37,7 +38,7 @@ impl Plan {
         [Batching::Off, Batching::Propose][(character % 2) as usize]
     }
 
-    /// The process of a party; the lying client has none.
+    /// The process index of a party. The Byzantine client has none.
     pub(crate) fn place(&self, party: Party) -> Option<usize> {
         match party {
             Party::Member(member) => Some(usize::from(member)),
@@ -51,9 +52,9 @@ impl Plan {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Wish {
-    /// Of a client: the next request, unless one is open.
+    /// For a client: submit the next request, unless one is pending.
     Request,
-    /// Of a member.
+    /// For a member: suspect the primary.
     Suspect,
 }
 
@@ -65,7 +66,7 @@ pub(crate) enum Fact {
     /// The service and the numbers of the sessions after a slot.
     Has(Sequence, Log, [u64; 3]),
     Accuses(u8),
-    /// A promise has left, and the disk has it or not.
+    /// A vote was sent. The flag says whether it was on disk.
     Promised(bool),
     Requested(u16, u64),
     Answered(u16, u64, Vec<u8>),
@@ -85,7 +86,7 @@ pub(crate) enum Role {
     Scripted,
     /// The node has refused to start from its journal.
     Refused,
-    /// With the number of its latest request.
+    /// A client, with the number of its latest request.
     Client(Box<Client>, u64),
 }
 
@@ -97,7 +98,8 @@ pub(crate) struct Member {
     is_new: bool,
     has_work: bool,
     has_stopped: bool,
-    /// What the judge has been told: how far it has executed, and how many liars it knows.
+    /// What was last reported to the checker: the executed slot, and the number of members known to
+    /// be Byzantine.
     told: (Sequence, usize),
 }
 
@@ -113,7 +115,7 @@ impl Member {
         }
     }
 
-    /// A frame arrives at an honest member, or it is served.
+    /// Runs an honest member's event loop, with an incoming frame if there is one.
     fn drive(&mut self, now: Instant, frame: Option<&[u8]>, out: &mut Out<Fact>) {
         let (Role::Honest(node), plan) = (&mut self.role, &self.plan) else {
             return;
@@ -190,7 +192,7 @@ impl Process for Member {
     type Wish = Wish;
     type Fact = Fact;
 
-    /// Four members, one of them a liar; with `PBFT_MEMBERS` any number.
+    /// Four members, one of them Byzantine. `PBFT_MEMBERS` selects another size.
     fn plan(chance: &mut Random) -> (usize, Plan) {
         let members = match chance.below(40) {
             0 => 13,
@@ -203,7 +205,7 @@ impl Process for Member {
             .map(|it| it.parse().unwrap());
         let group = Group::new(7, chosen.unwrap_or(members)).unwrap();
         let mut order: Vec<u8> = (0..group.members()).collect();
-        // The first primaries are liars more often than others.
+        // The first primaries are Byzantine more often than the others.
         order.rotate_left(chance.pick(&[0, 0, 1, 1, 2, 3]) % usize::from(group.members()));
         let interval = chance.pick(&[50, 100, 200]);
         let config = Config {

@@ -82,7 +82,7 @@ fn serve_clients(
 
 impl Process for Crowd {
     type Plan = ();
-    /// The client that wants to make a request, and the one that has got an answer.
+    /// The id of the client that makes a request, or that has received an answer.
     type Wish = u16;
     type Fact = u16;
 
@@ -132,7 +132,7 @@ impl Process for Crowd {
     }
 }
 
-/// The answers of each client. The kit checks that they are even.
+/// The number of answers per client. `proof-kit` checks them for fairness.
 #[derive(Clone)]
 pub(crate) struct Answers(Vec<u64>);
 

@@ -1,4 +1,4 @@
-//! Rules that only a liar puts to the test. Each test fails when its rule is taken out.
+//! Rules that only a Byzantine member exercises. Each test fails when its rule is removed.
 
 use harness::pbft_keys::{Toy, digest};
 use pbft_core::*;

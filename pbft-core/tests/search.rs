@@ -1,7 +1,9 @@
-//! Every state of small worlds: four members, one slot, and a liar that says everything that could help it, to everybody.
+//! Bounded model checking with four members and one slot. One member is Byzantine, and broadcasts
+//! every message that could help it.
 //!
-//! Each frame that was ever sent may arrive at any time, so the frames that only repair losses are left out. Worlds with a view
-//! change also leave out votes that come before their proposal, and the last votes: the judge counts those when they are sent.
+//! Any frame that was ever sent may arrive at any time, so retransmissions are omitted.
+//! Configurations with a view change also omit votes that arrive before their proposal, and the
+//! final votes, which the checker counts when they are sent.
 
 use harness::pbft_keys::{Toy, digest};
 use pbft_core::*;
@@ -52,7 +54,7 @@ impl Script {
             .collect()
     }
 
-    /// What the liar can say without having heard anything.
+    /// What the Byzantine member can send before it has received anything.
     pub(crate) fn opening(self) -> Lies {
         let (group, keys, mut lies) = (self.group, Toy::member(self.liar), Lies::new());
         for view in 0..=self.view {
@@ -111,7 +113,7 @@ impl Script {
         }
     }
 
-    /// Whether a frame of an honest member enters the world.
+    /// Whether an honest member's frame is part of the explored state.
     pub(crate) fn keeps(self, to: Party, frame: &[u8]) -> bool {
         let is_repair = matches!(
             Frame::decode(frame).unwrap().message(),
@@ -120,14 +122,14 @@ impl Script {
         matches!(to, Party::Member(_)) && !is_repair
     }
 
-    /// Whether a frame reaches an honest member now. What is early can come again later.
+    /// Whether a frame reaches an honest member now. An early one can be delivered later.
     pub(crate) fn delivers(self, replica: &Replica, frame: &[u8]) -> bool {
         let frame = Frame::decode(frame).unwrap();
         let drops = |message| {
             let probe = Toy::member(self.liar).frame(self.group, frame.receiver(), &message);
             replica.admit(&Frame::decode(&probe).unwrap()) == Ok(Admit::Drop)
         };
-        // A member that has voted drops a commit for a digest that nobody has named.
+        // A member that has voted drops a commit for an unknown digest.
         let has_voted = |view| {
             drops(Message::Commit {
                 view,
@@ -142,7 +144,8 @@ impl Script {
                 self.has_early_votes || has_voted(view)
             }
             Message::PrePrepare { view, .. } => self.has_early_votes || !has_voted(view),
-            // The order of the pieces makes no difference, so the liar's own comes first, and the others by their signers.
+            // The order of a new view's parts does not matter, so deliver the Byzantine member's
+            // first, and the others by signer.
             Message::NewView(change)
                 if self.leads(change.view) && change.vote.signer != self.liar =>
             {

@@ -1,4 +1,4 @@
-//! A group for stories that are written by hand: disks take no time, and the test decides which frames arrive.
+//! A group for hand-written scenarios. Disks are instant, and the test decides which frames arrive.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -16,7 +16,7 @@ pub(crate) type Filter<'a> = &'a dyn Fn(u8, u8, &Message<'_>) -> bool;
 
 pub(crate) const ALL: Filter<'static> = &|_, _, _| true;
 
-/// More outputs, writes and saves than any story needs while no time passes.
+/// More outputs, writes and saves than any scenario needs while no time passes.
 const STEPS_MAX: u32 = 20_000;
 
 thread_local! {
@@ -34,7 +34,7 @@ pub(crate) fn count_step() {
 pub(crate) struct Stage {
     pub(crate) group: Group,
     pub(crate) nodes: Vec<Node>,
-    /// The test speaks for this member, if anybody does.
+    /// The Byzantine member, if any, whose messages the test writes.
     pub(crate) liar: Option<u8>,
     pub(crate) now: Instant,
     flight: VecDeque<Vec<u8>>,
@@ -156,7 +156,7 @@ impl Stage {
         }
     }
 
-    /// The liar says something to these members. Gives what they refuse.
+    /// Sends a message from the Byzantine member to these members, and returns their rejections.
     pub(crate) fn lie(&mut self, message: Message<'_>, members: &[u8]) -> Vec<Refusal> {
         let liar = self.liar.unwrap();
         members
@@ -193,7 +193,7 @@ impl Stage {
         );
     }
 
-    /// Carries frames until none is left. No time passes.
+    /// Delivers frames until none is left. No time passes.
     pub(crate) fn run(&mut self, filter: Filter<'_>) {
         STEPS.set(Some(0));
         self.honest()
@@ -211,7 +211,7 @@ impl Stage {
         STEPS.set(None);
     }
 
-    /// So many milliseconds pass, in steps of 50.
+    /// Advances time by `millis` milliseconds, in steps of 50.
     pub(crate) fn wait(&mut self, millis: u64, filter: Filter<'_>) {
         self.run(filter);
         for _ in 0..millis / 50 {
@@ -220,7 +220,7 @@ impl Stage {
         }
     }
 
-    /// Gives a member a frame, if there is one, and serves it.
+    /// Runs a member's event loop, with an incoming frame if there is one.
     pub(crate) fn drive(&mut self, me: u8, frame: Option<&[u8]>) -> Option<Refusal> {
         let (node, mut refusal) = (&mut self.nodes[usize::from(me)], None);
         let mut take = |output: Output<'_>| match output {

@@ -1,4 +1,4 @@
-//! What users see: costs, limits, errors, and histories that storms meet too seldom.
+//! Costs, limits and errors that users see, and scenarios that random simulation rarely reaches.
 
 use harness::pbft_keys::{CHECKED, Toy, digest};
 use pbft_core::*;
@@ -154,7 +154,8 @@ fn a_checkpoint_whose_snapshot_nobody_has_blocks_nobody() {
         stage.ask(request(0, number, "a"), &[0]);
         stage.run(&|_, _, it| !matches!(it, Message::Checkpoint(..)));
     }
-    // All have signed the checkpoint, and all lose power before one has saved it. Only the liar has the certificate.
+    // All have signed the checkpoint, and all lose power before any has saved it. Only the
+    // Byzantine member has the certificate.
     let checkpoint = stage.nodes[1].state().checkpoint(2, &Toy::member(1));
     let signed = votes(&[0, 1, 2], Statement::Checkpoint(checkpoint));
     stage.liar = Some(0);

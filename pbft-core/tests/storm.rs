@@ -1,4 +1,5 @@
-//! Storms in which up to f members lie. `PBFT_STORMS` asks for more of them, and `PBFT_MEMBERS` for one size of group.
+//! Random simulation with up to f Byzantine members. `PBFT_STORMS` sets the number of runs, and
+//! `PBFT_MEMBERS` the group size.
 
 use proof_kit::{Fault, Judge, Seeds, Word, laws, noticed, run};
 

@@ -10,7 +10,8 @@ fn claims(first: View) -> [[u8; 4]; W] {
     [first, 0, 0, 0].map(View::to_le_bytes)
 }
 
-/// Members 2 and 3 have prepared a request of the lying primary, and member 1 has heard nothing.
+/// Members 2 and 3 have prepared a request of the Byzantine primary, and member 1 has received
+/// nothing.
 fn prepared_by_two(request: Request<'_>) -> Stage {
     let mut stage = Stage::new(Some(0));
     stage.lie(pre_prepare(0, 1, request), &[2, 3]);
@@ -199,7 +200,7 @@ fn b4_a_certificate_needs_a_quorum_of_different_members() {
 #[test]
 fn b5_a_client_cannot_make_a_request_that_only_some_members_accept() {
     let mut stage = Stage::new(None);
-    // Its tags are right, and its signature is not.
+    // Its tags are valid, but its signature is not.
     stage.ask(
         Request {
             command: b"other",
@@ -335,7 +336,7 @@ fn b10_the_checkpoint_covers_the_sessions_and_a_fetched_one_remembers_them() {
     }
     stage.wait(300, ALL);
     assert_eq!((stage.counts(), stage.executed[3].len()), (vec![2; 4], 0));
-    // A lying primary orders an old request again.
+    // A Byzantine primary orders an old request again.
     stage.liar = Some(0);
     stage.lie(pre_prepare(0, 3, request(0, 1, "a")), &[1, 2, 3]);
     stage.run(ALL);

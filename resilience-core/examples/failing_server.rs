@@ -1,8 +1,9 @@
 //! A client of a server that fails: `cargo run -p resilience-core --example failing_server`.
 //!
-//! The server is a thread of this program. It answers two requests, then accepts connections and says nothing for a second, then works
-//! again. Each line says what became of a call, and how long that took: the first ones after the failure wait and try again, the next
-//! ones fail at once, and a probe finds out that all is well.
+//! The server is a thread of this program. It answers two requests, hangs for a second while still
+//! accepting connections, and then recovers. Each output line shows a call's outcome and duration.
+//! The first calls after the failure time out and retry, the next ones fail fast, and a probe then
+//! detects the recovery.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -26,7 +27,7 @@ const RULES: Rules = Rules {
     ..Rules::DEFAULT
 };
 
-/// Everything that a caller needs: where to, and what time it is.
+/// A client with the server's address and a clock.
 struct Caller {
     client: Client<4>,
     server: SocketAddr,
@@ -75,10 +76,10 @@ impl Caller {
     }
 }
 
-/// Answers, but for one second.
+/// Answers requests, except during a one-second hang.
 fn serve(listener: &TcpListener) -> io::Result<()> {
     let (mut answers, mut fails_since) = (0, None);
-    // What it does not answer stays open, as it does where a server hangs.
+    // Unanswered connections stay open, as with a hung server.
     let mut hanging = Vec::new();
     loop {
         let (mut client, _) = listener.accept()?;
@@ -99,11 +100,11 @@ fn serve(listener: &TcpListener) -> io::Result<()> {
     }
 }
 
-/// What became of each call, until the server has answered five.
+/// The outcome of each call, until the server has answered five.
 ///
 /// # Errors
 ///
-/// There is no port for the server.
+/// The server cannot bind a port.
 pub(crate) fn run() -> io::Result<Vec<Result<u8, NoAnswer>>> {
     let listener = TcpListener::bind(("127.0.0.1", 0))?;
     let server = listener.local_addr()?;

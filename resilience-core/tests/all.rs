@@ -1,4 +1,4 @@
-//! All tests of this crate that need no private parts, in one program.
+//! All integration tests of this crate, in one program.
 #![cfg(not(loom))]
 
 mod breaker;
@@ -21,12 +21,12 @@ mod storm;
 
 use resilience_core::{Duration, Instant};
 
-/// So many milliseconds after the beginning.
+/// The instant `millis` milliseconds after zero.
 pub(crate) const fn at(millis: u64) -> Instant {
     Instant::from_micros(millis * 1_000)
 }
 
-/// So many milliseconds.
+/// A duration in milliseconds.
 pub(crate) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }

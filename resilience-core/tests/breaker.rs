@@ -1,4 +1,4 @@
-//! Each trap of circuit breakers, by its name.
+//! One test for each known pitfall of circuit breakers.
 
 use resilience_core::breaker::{Breaker, Open, Rules};
 use resilience_core::{Duration, Instant};
@@ -14,7 +14,7 @@ const RULES: Rules = Rules {
     probes: 1,
 };
 
-/// Calls, and fails.
+/// Makes a call that fails.
 fn fail(breaker: &mut Breaker, now: Instant) {
     let permit = breaker.admit(now, &RULES).expect("it is not open");
     breaker.handle_failure(now, permit, &RULES);
@@ -25,7 +25,7 @@ fn succeed(breaker: &mut Breaker, now: Instant) {
     breaker.handle_success(now, permit, &RULES);
 }
 
-/// Opened at the beginning.
+/// A breaker that opened at time zero.
 fn open() -> Breaker {
     let mut breaker = Breaker::new();
     (0..3).for_each(|_| fail(&mut breaker, at(0)));
@@ -39,7 +39,7 @@ fn until(breaker: &mut Breaker, now: Instant) -> Instant {
     until
 }
 
-/// That it ends a little late is in its documentation.
+/// Allows for the documented rounding up of waits.
 fn assert_about(found: Instant, wanted: Instant) {
     let late = found.saturating_since(wanted);
     assert!(found >= wanted && late <= ms(4), "{found:?} {wanted:?}");
@@ -81,7 +81,7 @@ fn a_share_of_failures_that_successes_pay_for_never_opens_it() {
     assert!(!breaker.is_open(at(0), &RULES));
 }
 
-/// The first complaint about most breakers: a cancelled probe, and nobody calls for days.
+/// A common bug in breakers: after a cancelled probe, no call is admitted for days.
 #[test]
 fn a_probe_that_never_reports_does_not_keep_it_half_open() {
     let mut breaker = open();
@@ -154,7 +154,7 @@ fn a_clock_that_runs_back_only_refuses() {
     let now = until(&mut breaker, at(0));
     let probe = breaker.admit(now, &RULES).expect("it is time");
     assert!(breaker.is_open(at(0), &RULES));
-    // It fails before it began, says a thread that has read the clock long ago.
+    // A thread with a stale clock reading reports a failure from before the probe began.
     breaker.handle_failure(at(0), probe, &RULES);
     assert_about(until(&mut breaker, now), now.saturating_add(ms(2_000)));
 }
@@ -212,7 +212,8 @@ fn it_takes_eight_bytes_and_says_what_it_is() {
     assert!(format!("{:?}", open()).starts_with("Open { until: "));
 }
 
-/// The mean number of calls until it opens, if a share of them fails: one equation for each debt.
+/// The mean number of calls until the breaker opens at a given failure rate, from one linear
+/// equation per debt.
 fn calls_until_open(failures: usize, successes: usize, share: f64) -> f64 {
     let debts = failures * successes;
     let mut rows = vec![vec![0.0; debts + 1]; debts];
@@ -224,7 +225,7 @@ fn calls_until_open(failures: usize, successes: usize, share: f64) -> f64 {
         }
         row[debts] = 1.0;
     }
-    // The highest debt first, so that the answer for none is left.
+    // Eliminate the highest debt first, which leaves the solution for zero debt.
     for pivot in (0..debts).rev() {
         let (above, below) = rows.split_at_mut(pivot);
         for row in above {
@@ -236,7 +237,7 @@ fn calls_until_open(failures: usize, successes: usize, share: f64) -> f64 {
     rows[0][debts] / rows[0][0]
 }
 
-/// Two digits that count, in groups of three.
+/// Rounds to two significant digits, with thousands separators.
 fn rounded(number: f64) -> String {
     let unit = 10_f64.powf((number.log10().floor() - 1.0).max(0.0));
     let digits = format!("{}", (number / unit).round() * unit);
@@ -256,7 +257,7 @@ fn it_opens_after_as_many_calls_as_its_page_says() {
     }
 }
 
-/// The equations are about this breaker.
+/// The equations describe the real breaker.
 #[test]
 fn it_opens_when_the_equations_say() {
     let rules = Rules {

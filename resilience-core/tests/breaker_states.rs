@@ -1,7 +1,7 @@
-//! Every state that a small breaker can get into, beside a model that has a field for everything.
+//! Compares every reachable state of a small breaker with an unpacked reference model.
 //!
-//! Time goes on in ticks of 1,024 microseconds, and each waiting time is two of them longer than the rules say, which is what the
-//! breaker may add.
+//! Time advances in ticks of 1,024 microseconds. Each wait is two ticks longer than the rules say,
+//! which is the rounding that the breaker may add.
 
 use std::collections::HashSet;
 
@@ -29,15 +29,15 @@ const RULES: Rules = Rules {
     probes: 2,
 };
 
-/// The breaker, in so many words.
+/// The reference model of the breaker.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 struct Model {
-    /// Changes of what follows from here on: the name of a period.
+    /// Identifies the current period.
     period: u32,
     is_closed: bool,
     /// Counted in successes.
     debt: u32,
-    /// No probe before.
+    /// The earliest tick for the next probe.
     closed_until: u64,
     probe_until: Option<u64>,
     /// Probes since it opened.
@@ -100,13 +100,13 @@ impl Model {
     }
 }
 
-/// What is wrong with the breaker on purpose.
+/// The bugs that can be injected.
 #[derive(Clone, Copy, PartialEq)]
 enum Flaw {
     None,
     /// The lease of a probe never ends.
     ProbesLastForEver,
-    /// What is reported of an earlier period counts for this one.
+    /// A report from an earlier period counts for the current one.
     CreditsLateResults,
     /// It opens one failure late.
     OneFailureMore,
@@ -119,11 +119,11 @@ struct State {
     now: u64,
     breaker: Breaker,
     model: Model,
-    /// Calls under way, as both know them.
+    /// The calls in flight, as the breaker and the model identify them.
     permits: Vec<(Permit, u32)>,
 }
 
-/// Visits every state; says how many there are, or what is wrong.
+/// Visits every state. Returns their number, or the violation.
 fn explore(flaw: Flaw) -> Result<usize, &'static str> {
     let mut rules = RULES;
     match flaw {

@@ -1,4 +1,4 @@
-//! Places that are given back, and those that are not.
+//! Slots that are released, and slots that are leaked.
 
 use proptest::prelude::*;
 use resilience_core::bulkhead::Full;
@@ -46,7 +46,8 @@ fn a_place_without_a_deadline_is_kept() {
 }
 
 proptest! {
-    /// Against a list of those who are inside. Times are so far apart that rounding does not matter.
+    /// Compares with a list of active leases. Times are far enough apart that rounding does not
+    /// matter.
     #[test]
     fn it_is_a_list_of_leases(steps in prop::collection::vec((0..4u8, 0..9u64), 0..60)) {
         let mut bulkhead = Bulkhead::<3>::new();

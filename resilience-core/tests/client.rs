@@ -1,4 +1,4 @@
-//! What the patterns do together.
+//! The interaction of the patterns in a `Client`.
 
 use resilience_core::breaker::Open;
 use resilience_core::client::{Attempt, Call, Client, NoAnswer, Rules};
@@ -59,7 +59,7 @@ fn an_attempt_that_takes_too_long_has_failed_and_is_repeated() {
     let again = call.poll_timeout().unwrap();
     assert!(again > at(50) && again <= at(60));
     let second = attempt(&mut client, again, &mut call);
-    // What is told of the first one now is no news.
+    // A late report for the first attempt changes nothing.
     let before = (client.clone(), call.clone());
     client.handle_failure(again, &mut call, first, Duration::ZERO);
     assert_eq!((client.clone(), call.clone()), before);
@@ -76,13 +76,13 @@ fn nothing_is_sent_after_the_deadline() {
     );
     let mut call = begin(&mut client, at(0), 70);
     let first = attempt(&mut client, at(30), &mut call);
-    // It gets what is left, and not the time of an attempt.
+    // The attempt gets the remaining time rather than the full attempt timeout.
     assert_eq!(first.until, Deadline::new(at(70)));
     assert_eq!(client.poll_attempt(at(70), &mut call), Err(NoAnswer::Late));
     assert_eq!(client.poll_attempt(at(0), &mut call), Err(NoAnswer::Late));
     assert_eq!(call.poll_timeout(), None);
 
-    // A service that says when to come again, which is too late.
+    // The service asks for a retry after the deadline.
     let mut call = begin(&mut client, at(100), 200);
     let first = attempt(&mut client, at(100), &mut call);
     client.handle_failure(at(101), &mut call, first, ms(99));
@@ -110,7 +110,7 @@ fn an_open_breaker_fails_calls_at_once() {
     let Err(NoAnswer::Open(Open { until })) = client.poll_attempt(now, &mut call) else {
         panic!("it is open")
     };
-    // Its place is free again.
+    // Its slot is free again.
     assert_eq!(
         [(); 2].map(|()| client.call(now, Deadline::new(at(1))).is_ok()),
         [true; 2]
@@ -157,7 +157,7 @@ fn a_call_waits_for_its_turn_unless_that_comes_too_late() {
     assert_eq!(client.poll_attempt(at(100), &mut call), Err(NoAnswer::Late));
 }
 
-/// The probe would never report, and the breaker take it for a failure.
+/// Otherwise the probe would never report, and the breaker would count it as failed.
 #[test]
 fn a_probe_that_has_to_wait_for_its_turn_is_not_under_way() {
     let rate = Rate::every(ms(1_000), 3);

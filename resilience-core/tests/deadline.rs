@@ -1,4 +1,4 @@
-//! What is left of a deadline, here and elsewhere.
+//! The remaining time of a deadline, locally and across hops.
 
 use resilience_core::{Deadline, Duration, Instant};
 

@@ -7,7 +7,7 @@ use crate::at;
 
 const RULES: Rules = Rules { rise: 2, fall: 3 };
 
-/// The results, one after the other: what does the check say after each?
+/// Feeds a sequence of results to a check, and returns its state after each.
 fn answers(results: &str) -> String {
     let mut check = Check::new();
     let answer = |result| {
@@ -71,7 +71,7 @@ fn a_task_that_hangs_is_named() {
     assert_eq!(liveness.missing(at(40)), Some(Task(0)));
 }
 
-/// To start the program again helps no database.
+/// Restarting the program does not fix its database.
 #[test]
 fn what_others_do_wrong_kills_nobody() {
     let mut database = Check::new();

@@ -1,6 +1,7 @@
-//! The laws that every machine of the family keeps, for a client with all patterns.
+//! The invariants that all of the project's sans-IO machines keep, for a `Client`.
 //!
-//! It stores and promises nothing, and agrees with nobody, so it has all but `persist_before_promise`; `progress` is judged in storms.
+//! `persist_before_promise` does not apply, because a client stores and promises nothing.
+//! `progress` is checked in the simulation.
 
 use clocks::Jitter;
 use proptest::prelude::*;
@@ -15,7 +16,7 @@ const LIMITED: Rules = Rules {
     ..RULES
 };
 
-/// A client with what is under way.
+/// A client with its calls in flight.
 #[derive(Clone, PartialEq, Debug)]
 struct Driver {
     client: Client<3>,
@@ -41,7 +42,7 @@ impl Driver {
     fn poll(&mut self, now: Instant) {
         let (client, sent, ends) = (&mut self.client, &mut self.sent, &mut self.ends);
         self.calls.retain_mut(|(call, latest)| {
-            // A retry without a pause may follow at once, no more often than the rules say.
+            // Retries without a delay may follow at once, up to the retry limit.
             for _ in 0..=LIMITED.retry.retries_max {
                 match client.poll_attempt(now, call) {
                     Ok(None) => break,
@@ -107,7 +108,7 @@ fn steps() -> impl Strategy<Value = Vec<(u8, u64)>> {
 proptest! {
     #[test]
     fn no_change_on_error(steps in steps()) {
-        // Each step looks.
+        // The checks run in each step.
         Driver::after(&steps, 1);
     }
 
@@ -137,7 +138,7 @@ proptest! {
     fn time_never_runs_back(steps in steps(), back in 0..100_000u64) {
         let mut driver = Driver::after(&steps, 1);
         let mut other = driver.clone();
-        // Otherwise nobody has told the client what time it is.
+        // Without a call, the client has never been given the time.
         prop_assume!(!driver.calls.is_empty());
         let early = driver.now.saturating_sub(Duration::from_micros(back));
         driver.poll(early);
@@ -153,7 +154,7 @@ proptest! {
         prop_assert_eq!(Driver::after(&steps, seed), Driver::after(&steps, seed));
     }
 
-    /// Never later than the deadline, never more at once than there are places, never faster than the rate.
+    /// The client never exceeds the deadline, the concurrency limit or the rate.
     #[test]
     fn bounded_work(steps in steps()) {
         let driver = Driver::after(&steps, 1);

@@ -10,7 +10,8 @@ const LIMITED: Rules = Rules {
     ..Rules::DEFAULT
 };
 
-/// A call with so many milliseconds whose attempt is answered after so many, or runs out of time.
+/// Makes a call with a deadline in milliseconds. Its attempt is answered after the given latency,
+/// or times out.
 fn ask<const CALLS: usize>(client: &mut Client<CALLS>, now: u64, time: u64, answer: Option<u64>) {
     let mut call = client
         .call_once(at(now), Deadline::new(at(now + time)))

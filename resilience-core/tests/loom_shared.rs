@@ -1,9 +1,11 @@
-//! The shared bucket and breaker in every interleaving, and in every order in which the memory model lets others see them.
+//! The atomic bucket and breaker under every interleaving and every ordering that the memory model
+//! allows.
 //!
 //! `RUSTFLAGS="--cfg loom" cargo test --release -p resilience-core --features atomic --test loom_shared`
 //!
-//! The clock is part of the model: a word that threads advance and read without any order, so that `now` is stale at times, and runs
-//! back. A limit that trusts such a clock grants far too much, and a model whose clock stands still never sees it.
+//! The clock is part of the model: a word that threads advance and read with relaxed ordering, so
+//! `now` is sometimes stale or goes back. A limiter that trusts such a clock grants far too much,
+//! which a model with a fixed clock would never show.
 #![cfg(loom)]
 
 use clocks::atomic::{Storage, Word64, Words32};
@@ -28,7 +30,7 @@ trait Shared: Storage + Send + Sync + 'static {}
 
 impl<S: Storage + Send + Sync + 'static> Shared for S {}
 
-/// A clock that goes on whenever somebody reads it.
+/// A clock that advances on every read.
 struct Clock(AtomicU64);
 
 impl Clock {
@@ -43,7 +45,8 @@ impl Clock {
     }
 }
 
-/// Two threads take what they can get. What `take` grants must fit into the time that can have passed.
+/// Two threads take all the tokens that they can. The total must be within the limit for the
+/// elapsed time.
 fn race<B: Send + Sync + 'static>(bucket: B, take: fn(&B, Instant) -> bool) {
     let world = Arc::new((bucket, Clock::new()));
     let there = thread::spawn({
@@ -77,7 +80,8 @@ fn nobody_gets_more_than_the_rate_allows() {
     explore(model::<Words32>);
 }
 
-/// The same rule, but the number is read and then written: the exploration must notice, or it proves nothing.
+/// The same algorithm with a separate load and store. Loom must find the race, or the other tests
+/// prove nothing.
 #[test]
 #[should_panic(expected = "more than the rate allows")]
 fn a_bucket_in_two_steps_is_refuted() {
@@ -120,7 +124,7 @@ fn one_probe_passes_whoever_asks() {
         });
         let here = ask(&breaker, &clock).is_ok();
         assert!(here != there.join().expect("asks"), "one probe");
-        // Nobody reports, so another one passes later.
+        // The probe never reports, so another is admitted later.
         assert!(breaker.is_open(ms(25), &RULES) && !breaker.is_open(ms(60), &RULES));
     }
     explore(model::<Word64>);

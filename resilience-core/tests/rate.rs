@@ -1,4 +1,5 @@
-//! The bucket against a level that is counted in fractions, and against the law of all rate limits.
+//! Compares the bucket with a conventional fractional one, and checks the bound that every rate
+//! limiter must keep.
 
 use proptest::prelude::*;
 use resilience_core::rate::{Bucket, Rate, Refused};
@@ -10,16 +11,16 @@ const INTERVAL: u64 = 100;
 const BURST: u64 = 5;
 const RATE: Rate = Rate::every(Duration::from_micros(INTERVAL), BURST as u32);
 
-/// What was granted: when, by the clock of whoever asked, and how many.
+/// The grants: the time by the caller's clock, and the number of tokens.
 type Grants = Vec<(u64, u64)>;
 
-/// In no stretch of time is there more than the burst and one in each interval.
+/// Whether every period has at most the burst plus one token per interval.
 fn is_lawful(grants: &Grants) -> bool {
     grants.iter().enumerate().all(|(first, (from, _))| {
         let mut sum = 0;
         grants[first..].iter().all(|(to, count)| {
             sum += count;
-            // Also where the clock has run back: then there is less.
+            // This also applies if the clock went back, which lowers the bound.
             sum * INTERVAL + from <= BURST * INTERVAL + to
         })
     })
@@ -43,7 +44,7 @@ proptest! {
     #[test]
     fn it_is_a_bucket_that_fills_with_time(asked in prop::collection::vec((0..400u64, 1..7u32), 0..60)) {
         let mut bucket = Bucket::new();
-        // In parts of a token, of which an interval brings one.
+        // The level is in fractions of a token, and one interval adds a whole token.
         let (mut level, mut now) = (BURST * INTERVAL, 0);
         for (pause, count) in asked {
             now += pause;
@@ -65,18 +66,18 @@ proptest! {
     }
 }
 
-/// Two limits that others have had.
+/// The bound detects two bugs known from other limiters.
 #[test]
 fn the_law_notices_who_breaks_it() {
     let asked: Vec<_> = (0..8).map(|_| (1_000, 1)).chain([(0, 1); 9]).collect();
-    // One that allows a burst of one more.
+    // A limiter whose burst is one too large.
     let mut taken = 0;
     let generous = |_, _| {
         taken += 1;
         taken <= BURST + 1
     };
     assert!(!is_lawful(&granted(&asked, generous)));
-    // One that takes a clock which runs back for a long time that has passed.
+    // A limiter that mistakes a backward clock step for a long elapsed time.
     let (mut level, mut last) = (BURST, 0_u64);
     let wrapped = |now: u64, _| {
         level = (level + now.wrapping_sub(last) / INTERVAL).min(BURST);
@@ -86,7 +87,7 @@ fn the_law_notices_who_breaks_it() {
         is_left
     };
     assert!(!is_lawful(&granted(&asked, wrapped)));
-    // And ours, asked the same.
+    // This crate's bucket, with the same requests.
     let mut bucket = Bucket::new();
     let take = |now, count| bucket.take(Instant::from_micros(now), count, &RATE).is_ok();
     let grants = granted(&asked, take);

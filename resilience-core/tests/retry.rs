@@ -29,7 +29,8 @@ fn pauses_cover_all_from_nothing_to_a_limit_that_doubles() {
     }
 }
 
-/// A library draws from a constant seed where there is no system to ask: every device comes back at the same moment.
+/// With a constant seed, as some libraries use without an OS, every device would retry at the same
+/// moment.
 #[test]
 fn devices_with_seeds_of_their_own_are_not_in_step() {
     let pause = |seed| Retries::new(seed).pause(9, Duration::ZERO, &Rules::DEFAULT);

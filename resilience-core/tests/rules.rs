@@ -1,4 +1,4 @@
-//! Rules can be stored.
+//! Rules survive serialisation.
 
 use resilience_core::client::Rules;
 use resilience_core::{Rate, health};
@@ -15,7 +15,7 @@ fn rules_come_back_as_they_were() {
     assert_eq!(postcard::from_bytes(&bytes), Ok(health::Rules::DEFAULT));
 }
 
-/// Whoever wrote them: their product would not fit.
+/// A deserialised rate is normalised even if its interval times its burst would overflow.
 #[test]
 fn a_rate_from_elsewhere_is_safe() {
     let bytes = postcard::to_stdvec(&(u64::MAX, u64::MAX)).unwrap();

@@ -1,4 +1,4 @@
-//! Clients of a server that gets sick, crashes and is cut off, in storms of the proof kit.
+//! Simulation of clients with `proof-kit`, against a server that fails, crashes and is cut off.
 
 mod invariants;
 
@@ -22,7 +22,7 @@ const RULES: Rules = Rules {
     rate: Rate::every(INTERVAL, BURST as u32),
     ..PATIENT
 };
-/// The lease of a probe never ends: the only flaw that no law names, but that all is well at last.
+/// Injected fault: a probe's lease never ends. Only the final recovery check detects it.
 const WEDGED: &str = "wedged";
 
 #[derive(Serialize, Deserialize, Debug)]
@@ -38,7 +38,7 @@ enum Want {
     /// A call of this caller.
     Call(usize),
     CallWithoutDeadline,
-    /// The user has left: nobody will report.
+    /// The call is dropped without a report.
     Drop,
     Cancel,
     GetSick,
@@ -196,7 +196,7 @@ impl<const STRICT: bool> Process for Peer<STRICT> {
         (2 + chance.index(3), INTERVAL)
     }
 
-    /// Under overload, calls wait for the rate until their deadlines are near.
+    /// Under overload, calls wait for the rate limit until their deadlines are near.
     fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Duration) {
         match hazard {
             Hazard::Overload => (2, ms(chance.between(40, 55))),
@@ -300,7 +300,7 @@ impl<const STRICT: bool> Process for Peer<STRICT> {
 
     fn print(&self, print: &mut Print<'_>) {
         print.value(&(self.is_sick, &self.client, &self.calls));
-        // All their times are absolute, so it matters what time it is.
+        // All their times are absolute, so the fingerprint includes the current time.
         print.time(Instant::MAX);
     }
 
@@ -319,7 +319,8 @@ fn laws_hold_in_storms() {
     }
 }
 
-/// A server that gets sick, and a client that wants three calls: every order of packets that arrive, come twice or get lost.
+/// Model-checks three calls to a failing server, under every order of delivered, duplicated and
+/// lost packets.
 fn search(moments: u8, fault: Fault) -> Result<String, String> {
     let bounds = search::small::Bounds {
         wishes: vec![vec![Want::GetSick], vec![Want::Call(0); 3]],
@@ -336,7 +337,7 @@ fn search(moments: u8, fault: Fault) -> Result<String, String> {
 fn laws_hold_in_every_state_of_a_small_world() {
     let report = search(4, Fault::None).unwrap();
     assert!(report.contains("all 173091 states"), "{report}");
-    // A small world has no overload.
+    // Model checking has no overload.
     let laws = <Laws as Judge<Peer>>::laws().into_iter();
     for law in laws.filter(|law| law.name != "blames") {
         let found = search(5, law.seeded).expect_err(law.name);

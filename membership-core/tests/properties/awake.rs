@@ -1,4 +1,4 @@
-//! Time without pauses.
+//! Tests of the pause-free clock.
 
 use membership_core::heartbeat::{self, Schedule};
 use membership_core::phi::{self, Phi};
@@ -22,7 +22,7 @@ proptest! {
     }
 }
 
-/// Otherwise a loop on a slow machine would never find out that anybody is gone.
+/// Otherwise a loop on a slow machine would never detect a failure.
 #[test]
 fn loop_that_is_always_late_gets_on() {
     let mut awake = Awake::new(at(0), Duration::from_millis(20));
@@ -37,7 +37,8 @@ fn loop_that_is_always_late_gets_on() {
     assert_eq!(awake.now(), at(1_000));
 }
 
-/// However short the time between them, as long as the loop was awake for longer than its tolerance.
+/// Pauses are excluded however close together they are, if the loop ran longer than its tolerance
+/// in between.
 #[test]
 fn each_pause_is_forgiven() {
     let mut awake = Awake::new(at(0), Duration::from_millis(20));
@@ -50,7 +51,8 @@ fn each_pause_is_forgiven() {
     }
 }
 
-/// Heartbeats lie in the queue of a process that was suspended for a minute; it looks at the clock before it reads them.
+/// A process that was suspended for a minute checks the clock before it reads its queued
+/// heartbeats.
 #[test]
 fn pause_here_is_no_silence_there() {
     let (interval, allowance) = (Duration::from_millis(100), Duration::from_millis(200));

@@ -21,9 +21,9 @@ struct Heartbeat {
 
 #[derive(Clone, PartialEq, Debug)]
 enum Fact {
-    /// The deadline lies so far after the latest heartbeat of the real sender.
+    /// The deadline is this long after the latest heartbeat of the real sender.
     Waits(Duration),
-    /// The sender is taken for dead after so many punctual heartbeats in a row.
+    /// The sender counts as failed despite this many punctual heartbeats in a row.
     Suspects(u32),
     Restarted,
 }

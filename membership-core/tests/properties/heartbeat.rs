@@ -1,4 +1,4 @@
-//! Whether the promised quality is kept, and the traps of simple timeouts.
+//! Tests of the quality of service, and of the pitfalls of simple timeouts.
 
 use clocks::Jitter;
 use membership_core::heartbeat::{Monitor, Network, Quality, Schedule};
@@ -11,7 +11,7 @@ const NETWORK: Network = Network {
     deviation: Duration::from_millis(10),
 };
 
-/// What the paper says, in floating point: the mean time between two mistakes is at least this.
+/// The paper's lower bound on the mean time between false positives, in floating point.
 fn recurrence(interval: f64, within: f64, network: Network) -> f64 {
     let lost = f64::from(network.lost_ppm) / 1e6;
     let variance = (network.deviation.as_micros() as f64).powi(2);
@@ -47,7 +47,7 @@ fn schedule_has_the_longest_interval_that_is_enough() {
             Some(schedule) => {
                 found += 1;
                 let parts = schedule.interval.as_micros() / (within as u64 / 64);
-                // The integers err by little, and on the safe side.
+                // The integer arithmetic has a small error, on the safe side.
                 assert!(
                     enough(parts) >= 0.98,
                     "{quality:?} {network:?} {schedule:?}"
@@ -66,7 +66,7 @@ fn schedule_has_the_longest_interval_that_is_enough() {
     assert!(found > 500, "{found}");
 }
 
-/// How much time lies between two mistakes on average, with delays that are mostly short and sometimes long.
+/// Measures the mean time between false positives, with mostly short and occasionally long delays.
 fn measure(sends: Duration, schedule: Schedule, network: Network) -> u64 {
     const BEATS: u32 = 400_000;
     let mut chance = Jitter::new(7);
@@ -77,7 +77,7 @@ fn measure(sends: Duration, schedule: Schedule, network: Network) -> u64 {
             continue;
         }
         let sent = at(0).saturating_add(sends.saturating_mul(number.into()));
-        // Geometric, which has as large a deviation as mean.
+        // A geometric distribution, whose standard deviation is about its mean.
         let unit = network.deviation.saturating_div(8);
         let units = (0..).take_while(|_| chance.below(9) > 0).count() as u64;
         let came = sent.saturating_add(unit.saturating_mul(units)).max(latest);
@@ -105,7 +105,7 @@ fn promised_quality_is_kept() {
             measured >= quality.between_mistakes.as_micros(),
             "{schedule:?}: {measured}"
         );
-        // The same judge sees that a third of the allowance is too little.
+        // The same measurement shows that a third of the allowance is too little.
         let hasty = Schedule {
             allowance: schedule.allowance.saturating_div(3),
             ..schedule
@@ -153,7 +153,7 @@ const SCHEDULE: Schedule = Schedule {
     allowance: Duration::from_millis(150),
 };
 
-/// One that expects heartbeat 11 at 1,100 ms.
+/// A monitor that expects heartbeat 11 at 1,100 ms.
 fn steady() -> Monitor {
     let mut monitor = Monitor::new(at(0), SCHEDULE);
     (0..=10).for_each(|number| monitor.handle_heartbeat(at(100 * u64::from(number)), number));
@@ -161,7 +161,8 @@ fn steady() -> Monitor {
     monitor
 }
 
-/// With a timer that starts anew, a heartbeat that is late gives a crash right after it more time.
+/// With a timer that restarts, a late heartbeat would delay the detection of a crash right after
+/// it.
 #[test]
 fn late_heartbeat_does_not_put_off_the_next_deadline() {
     let mut monitor = steady();

@@ -1,4 +1,5 @@
-//! The crate against the papers as they are written, the laws of the family, and the traps of others.
+//! Tests against the papers, the invariants of all sans-IO machines, and bugs known from other
+//! libraries.
 
 mod awake;
 mod detectors;

@@ -1,4 +1,4 @@
-//! Phi beside the normal distribution as books have it, and the traps of other detectors.
+//! Tests of phi against the exact normal distribution, and against bugs known from other detectors.
 
 use clocks::Jitter;
 use membership_core::phi::{Config, Monitor, Phi};
@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use crate::awake::at;
 
-/// The negative decimal logarithm of the chance that something normal is farther above the mean, by Simpson's rule.
+/// The exact -log10 of the normal distribution's tail beyond `deviations`, by Simpson's rule.
 fn exact(deviations: f64) -> f64 {
     const STEPS: usize = 4_000;
     let density = |y: f64| (-y * y / 2.0).exp() / (2.0 * std::f64::consts::PI).sqrt();
@@ -19,7 +19,7 @@ fn exact(deviations: f64) -> f64 {
     -((0..=STEPS).map(part).sum::<f64>() * step / 3.0).log10()
 }
 
-/// One that has heard so many heartbeats at this interval, and when the last one came.
+/// A monitor after `beats` heartbeats at this interval, and the time of the last one.
 fn regular(interval: Duration, beats: u32, config: Config) -> (Monitor, Instant) {
     let mut now = Instant::ZERO;
     let mut monitor = Monitor::new(now, config);
@@ -47,7 +47,7 @@ fn phi_is_the_logarithm_within_a_hundredth() {
     }
 }
 
-/// Some detectors leave out a logarithm of ten, and their 8 means once in 3,000.
+/// Some detectors omit a factor of ln 10, so that their 8 means once in 3,000.
 #[test]
 fn eight_is_once_in_a_hundred_million() {
     let second = Duration::from_secs(1);
@@ -71,7 +71,7 @@ fn eight_is_once_in_a_hundred_million() {
 }
 
 proptest! {
-    /// So a loop may sleep until then.
+    /// An event loop can therefore sleep until the deadline.
     #[test]
     fn deadline_is_the_first_moment_with_that_phi(
         intervals in prop::collection::vec(1..5_000_000_000u64, 0..30), floor in 0..200_000_000u64, wanted in 0..=50_435u16,
@@ -105,11 +105,11 @@ proptest! {
     }
 }
 
-/// With normal intervals it finds out their deviation.
+/// The monitor learns the deviation of normally distributed intervals.
 #[test]
 fn deviation_is_learned() {
     let mut chance = Jitter::new(1);
-    // The sum of twelve even numbers is nearly normal.
+    // The sum of twelve uniform numbers is nearly normal.
     let mut normal = |deviation: u64| (0..12).map(|_| chance.below(deviation)).sum::<u64>();
     let deviation_min = Duration::from_millis(1);
     let config = Config {
@@ -135,7 +135,8 @@ fn deviation_is_learned() {
     assert!((1_321_000..1_352_000).contains(&mean), "{mean}");
 }
 
-/// Squares of hours less the square of their mean are noise, and a sum that is added to and taken from drifts away.
+/// A variance from sums of squares would suffer cancellation at intervals of hours, and a running
+/// sum would drift.
 #[test]
 fn long_intervals_do_not_cancel_and_nothing_drifts() {
     let hour = Duration::from_secs(3_600);
@@ -179,7 +180,7 @@ fn time_that_runs_back_is_no_silence_and_no_news() {
     assert!(monitor.deadline(Phi::new(8)) > last.saturating_add(second));
 }
 
-/// The time before it is not one between two heartbeats.
+/// The time before the first heartbeat is not an interval.
 #[test]
 fn first_heartbeat_is_no_interval() {
     let second = Duration::from_secs(1);
@@ -206,7 +207,8 @@ fn outage_does_not_make_it_patient_and_a_new_pace_is_learned() {
     now = now.saturating_add(Duration::from_secs(600));
     monitor.handle_heartbeat(now);
     assert!(wait(&monitor, now) < 1_500, "{}", wait(&monitor, now));
-    // From now on they come every three seconds. Who drops what is unusual would call each of them an outage.
+    // The interval changes to three seconds. A detector that discards outliers would report each
+    // one as an outage.
     let false_alarms = (0..300).filter(|_| {
         now = now.saturating_add(Duration::from_secs(3));
         let was_doubted = monitor.phi(now) >= Phi::new(8);

@@ -1,4 +1,5 @@
-//! Groups in storms and in small worlds of the proof kit: members crash without a memory, frames are lost, doubled and late.
+//! Simulation and model checking of SWIM with `proof-kit`. Members crash and lose their state, and
+//! frames are lost, duplicated and delayed.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// Bytes in a packet. Some hold only one rumour, or none.
+/// The packet size in bytes. Some sizes fit only one gossip record, or none.
 type Packet = usize;
 const PACKETS: [Packet; 4] = [Machine::GOSSIP_FRAME_MIN, 40, 200, Machine::FRAME_MIN];
 type Machine = Swim<u8, 7, u8>;
@@ -32,7 +33,7 @@ pub(crate) enum Request {
     Update,
 }
 
-/// What an application hears.
+/// What the application observes.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) enum Fact {
     Joined(u8),
@@ -58,7 +59,7 @@ impl Member {
         let more = usize::from(self.fault == "talks-long") * 20;
         let mut buffer = vec![0; self.packet + more];
         while let Some((to, frame)) = self.swim.poll_transmit(&mut buffer) {
-            // Liars invent members.
+            // Forged frames can name members that do not exist.
             if usize::from(to) < self.members {
                 out.send(to.into(), frame);
             }
@@ -180,7 +181,7 @@ impl Process for Member {
 
 #[derive(Clone, Default)]
 pub(crate) struct Laws {
-    /// Whom the application of each member takes for present.
+    /// The members that each member's application considers live.
     present: BTreeSet<((usize, u64), u8)>,
     /// The notes that each has published.
     published: BTreeSet<(u8, u8)>,
@@ -195,7 +196,7 @@ impl Judge<Member> for Laws {
                 "own-words",
                 "a note is what its member has published",
                 Fault::Bends("bends-notes", |frame| {
-                    // The sender's note becomes one that nobody publishes.
+                    // Change the sender's note to one that no member publishes.
                     if let Some(note) = frame.get_mut(15) {
                         *note |= 128;
                     }
@@ -299,8 +300,8 @@ impl Judge<Member> for Laws {
         self.changes[..group.len()].to_vec()
     }
 
-    /// Everybody knows everybody who is up, and the latest note. So nobody who is connected is dead for good.
-    /// Each member also goes on probing.
+    /// Every member knows all running members and their latest notes, so no connected member stays
+    /// failed forever. Each member also keeps probing.
     fn is_well(&self, group: &Group<'_, Member>) -> bool {
         group.members().all(|(me, member, now)| {
             let soon = now.saturating_add(INTERVAL.saturating_mul(10));

@@ -1,4 +1,4 @@
-//! Groups of members.
+//! The harness for tests of SWIM groups.
 
 mod groups;
 mod laws;
@@ -10,11 +10,11 @@ use clocks::{Duration, Instant};
 use harness::network::{Node, Sent, Weather, World};
 use membership_core::swim::{Config, Event, Swim};
 
-/// What a packet holds here, as on most networks.
+/// The packet size, which is typical of most networks.
 pub(super) const PACKET: usize = 1_400;
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 
-/// A member with its driver, and what its application was told.
+/// A member with its driver, and the events that it has reported.
 pub(super) struct Member<const N: usize> {
     pub(super) swim: Swim<u16, N>,
     pub(super) events: Vec<(Instant, Event<u16>)>,
@@ -52,7 +52,7 @@ impl<const N: usize> Member<N> {
 
 impl<const N: usize> Node for Member<N> {
     fn hear(&mut self, now: Instant, _: usize, frame: &[u8], sent: &mut Sent) {
-        // Copies of large tables would take more time than all else.
+        // Copying large tables would dominate the run time.
         let before = (N <= 64).then(|| self.swim.clone());
         if self.swim.handle_frame(now, frame).is_err() {
             assert_eq!(
@@ -61,7 +61,7 @@ impl<const N: usize> Node for Member<N> {
                 "refused, and changed"
             );
         }
-        // As drivers do that read all that has come before they look at the clock.
+        // Like a driver that reads all pending frames before it checks the clock.
         if self.swim.poll_timeout().is_some_and(|at| at <= now) {
             self.swim.handle_timeout(now);
         }
@@ -85,7 +85,7 @@ pub(super) const fn weather(lost: u64) -> Weather {
     }
 }
 
-/// A group in which everybody has joined through the first member.
+/// A group whose members have all joined through the first one.
 pub(super) fn group<const N: usize>(len: u16, lost: u64, seed: u64) -> World<Member<N>> {
     let members = (0..len).map(|me| Member::new(Instant::ZERO, me, seed));
     let mut world = World::new(members.collect(), weather(lost), seed);
@@ -102,7 +102,7 @@ pub(super) fn join<const N: usize>(world: &mut World<Member<N>>, me: u16, contac
     });
 }
 
-/// Whether everybody who is up takes just those that are up for present.
+/// Whether every running member considers exactly the running members live.
 pub(super) fn is_agreed<const N: usize>(world: &World<Member<N>>) -> bool {
     let up = world.up();
     up.iter().all(|(me, member)| {
@@ -131,7 +131,7 @@ pub(super) fn settle<const N: usize>(world: &mut World<Member<N>>, seconds: u64)
     panic!("no agreement after {seconds} s: they know {tables:?}");
 }
 
-/// Who was taken for dead, by whom.
+/// The reported failures, with the members that reported them.
 pub(super) fn failures<const N: usize>(world: &World<Member<N>>) -> Vec<(usize, Event<u16>)> {
     let up = world.up();
     let events = up

@@ -1,4 +1,4 @@
-//! What the clients must keep to, and the requests that they get.
+//! The clients' invariants and workload.
 
 use super::*;
 
@@ -10,7 +10,7 @@ struct Record {
     /// Deadlines of calls that have not ended.
     open: Vec<Deadline>,
     tried: VecDeque<Instant>,
-    /// Attempts since the last answer, but for those that were cancelled.
+    /// The attempts since the last answer, excluding cancelled ones.
     unanswered: u64,
     /// When the latest of those began.
     unanswered_at: Option<Instant>,
@@ -157,7 +157,7 @@ impl<const STRICT: bool> Judge<Peer<STRICT>> for Laws {
         self.0.iter().skip(1).flat_map(|it| it.answered).collect()
     }
 
-    /// Whatever the storm has left behind, everybody is served again.
+    /// After the fault phase, every caller is served again.
     fn is_well(&self, _: &Group<'_, Peer<STRICT>>) -> bool {
         self.0.iter().skip(1).all(|record| record.is_served)
     }

@@ -1,4 +1,4 @@
-//! What a group does: it finds itself, notices who is gone, and accuses nobody else.
+//! A group converges, detects failed members, and reports no others as failed.
 
 use super::*;
 
@@ -24,7 +24,8 @@ fn crash_is_noticed_by_all_and_nobody_else_is_accused() {
     }
 }
 
-/// A thousand members: a crash is known to all long before two rounds have passed, and 10 % loss kills nobody.
+/// With a thousand members, all detect a crash well within two rounds, and 10 % loss causes no
+/// false positive.
 #[test]
 fn thousand_members_notice_a_crash() {
     let mut world = group::<1_000>(1_000, 100, 1);
@@ -56,7 +57,7 @@ fn who_leaves_has_left_and_not_failed() {
         .all(|it| it.events.iter().any(|it| it.1 == Event::Left(4)));
     assert!(told);
 
-    // It comes back without its memory, and nobody needs to have been told.
+    // It restarts without state, and rejoins without any member being told.
     world.start(4, Member::new(world.now, 4, 2));
     join(&mut world, 4, 0);
     assert!(settle(&mut world, 30) <= 12);
@@ -109,7 +110,7 @@ fn notes_reach_everybody_and_newcomers() {
     assert_eq!(members[2].member(1).unwrap().note(), &12);
 }
 
-/// Carries frames until there are none.
+/// Delivers frames until none is left.
 pub(super) fn carry<const N: usize>(members: &mut [Swim<u8, N, u32>], now: Instant) {
     let mut buffer = [0; 100];
     loop {

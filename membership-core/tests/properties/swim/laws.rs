@@ -1,4 +1,4 @@
-//! The laws that every machine of the family keeps.
+//! The invariants that all of the project's sans-IO machines keep.
 
 use proptest::prelude::*;
 
@@ -6,7 +6,7 @@ use super::*;
 
 type Small = Swim<u8, 6>;
 
-/// In the middle of its work: a group of five of which one has crashed.
+/// A group of five in the middle of detecting a crash.
 fn busy(seed: u64) -> World<super::Member<8>> {
     let mut world = group::<8>(5, 100, seed);
     world.run(Duration::from_secs(20));
@@ -26,7 +26,8 @@ fn call() -> impl Strategy<Value = (u8, u64, u8, Vec<u8>)> {
 }
 
 proptest! {
-    /// Any bytes and times, half of the frames with a true beginning. What is refused changes nothing, and nobody talks without end.
+    /// Arbitrary bytes and times, half of the frames with a valid prefix. A rejected frame changes
+    /// nothing, and output is finite.
     #[test]
     fn no_panic_from_input(calls in prop::collection::vec(call(), 0..80), seed: u64) {
         let mut swim = Small::new(Instant::ZERO, 1, [], Config::default(), seed);
@@ -57,7 +58,7 @@ proptest! {
     }
 }
 
-/// Also looked at after every step of every simulated group.
+/// This is also checked after every step of every simulated group.
 #[test]
 fn no_change_on_error() {
     let now = Instant::ZERO;
@@ -93,7 +94,7 @@ fn no_change_on_error() {
     assert_eq!(swim, before);
 }
 
-/// Also looked at after every step of every simulated group.
+/// This is also checked after every step of every simulated group.
 #[test]
 fn no_spin() {
     for interval in [0, 1, 1_000_000, u64::MAX].map(Duration::from_micros) {
@@ -125,13 +126,13 @@ fn early_timeout_is_a_no_op() {
     member.swim.handle_timeout(early);
     assert_eq!(member.swim.poll_timeout(), Some(due));
     assert!(member.swim.poll_transmit(&mut [0; 99]).is_none());
-    // A second time nothing at all changes.
+    // A second call changes nothing.
     let before = member.swim.clone();
     member.swim.handle_timeout(early);
     assert_eq!(member.swim, before);
 }
 
-/// After days without a call one member is asked, and nobody is accused.
+/// After days without a call, one member is probed and none is suspected.
 #[test]
 fn late_timeout_is_safe() {
     let mut world = busy(2);

@@ -1,4 +1,4 @@
-//! What is believed of others, beside the rules as the papers state them.
+//! Compares the merging of member statuses with the rules in the papers.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// What is said of a member; the number says how often it has objected.
+/// A gossiped status, with the member's incarnation.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Said {
     Alive(u32),
@@ -37,7 +37,7 @@ impl Said {
             (Suspected(i, _), Failed(j) | Left(j)) => i > j,
             (Left(i), Left(j)) => i > j,
             (Left(i), Alive(j) | Suspected(j, _) | Failed(j)) => i >= j,
-            // By hearsay it is suspected by many.
+            // A gossiped failure counts as a suspicion by many members.
             (Failed(i), _) => Suspected(i, 4).overrides(known),
         }
     }
@@ -59,7 +59,7 @@ proptest! {
         let mut swim = Swim::<u8, 16>::new(now, 1, [], Config::default(), 1);
         let mut model = BTreeMap::new();
         for (name, said) in rumours {
-            // A sign of life from member 2, with one rumour.
+            // An ack from member 2, with one gossip record.
             let head = [0x11, 0, 0, 0, 0, 2, 0, 0, 0, 8, 0, 0, 0, 8, 2];
             let frame = [&head[..], &[name], &said.bytes()].concat();
             swim.handle_frame(now, &frame).unwrap();

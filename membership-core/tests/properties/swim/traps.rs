@@ -1,8 +1,9 @@
-//! What has gone wrong in other libraries.
+//! Regression tests for bugs known from other libraries.
 
 use super::*;
 
-/// Members that start again all at once are unknown to themselves and dead to the others, who once dropped what they said.
+/// Members that all restart at once have forgotten their status, and the others consider them
+/// failed. Some libraries then ignored their frames.
 #[test]
 fn members_that_all_start_again_are_not_dead_for_good() {
     for seed in 0..5 {
@@ -21,7 +22,7 @@ fn members_that_all_start_again_are_not_dead_for_good() {
     }
 }
 
-/// Who was cut off takes all others for dead. It has nobody left to ask, and asks all the same.
+/// An isolated member considers all others failed, and must keep trying them.
 #[test]
 fn member_that_is_left_alone_comes_back() {
     let mut world = group::<8>(5, 0, 1);
@@ -33,7 +34,7 @@ fn member_that_is_left_alone_comes_back() {
     assert!(settle(&mut world, 20) <= 10);
 }
 
-/// Two that take each other for dead tell each other so, once.
+/// Two members that consider each other failed tell each other so only once.
 #[test]
 fn the_undead_do_not_flood_each_other() {
     let mut world = group::<4>(2, 0, 1);
@@ -52,7 +53,7 @@ fn names_that_come_and_go_do_not_fill_the_table() {
     let mut world = group::<6>(4, 0, 1);
     world.nodes.extend((4..40).map(|_| None));
     settle(&mut world, 20);
-    // A world that has room for them.
+    // A simulated network with room for all these names.
     let mut world = World::new(
         (0..40)
             .map(|me| Member::<6>::new(Instant::ZERO, me, 1))
@@ -77,13 +78,13 @@ fn names_that_come_and_go_do_not_fill_the_table() {
 fn table_that_is_larger_than_a_packet_is_told_in_parts() {
     let mut world = group::<40>(30, 0, 1);
     for member in world.nodes.iter_mut().flatten() {
-        // The beginning, and three others.
+        // The header and three records.
         member.packet = Swim::<u16, 40>::FRAME_MIN + 3 * 6;
     }
     assert!(settle(&mut world, 60) <= 30);
 }
 
-/// Its own queue is full of signs of life when it wakes up.
+/// Its queue is full of unread acks when it resumes.
 #[test]
 fn suspended_member_blames_nobody() {
     for seed in 0..20 {
@@ -100,7 +101,7 @@ fn suspended_member_blames_nobody() {
     }
 }
 
-/// After a failure is known to all, nobody speaks of it any more.
+/// Once all members know of a failure, it is no longer gossiped.
 #[test]
 fn the_dead_are_not_told_of_for_ever() {
     let mut world = group::<16>(9, 0, 1);
@@ -117,7 +118,7 @@ fn the_dead_are_not_told_of_for_ever() {
     );
 }
 
-/// Nobody noticed that it was gone, so nothing seems to have changed but its note.
+/// The restart went unnoticed, so only its note differs.
 #[test]
 fn note_of_a_member_that_started_again_is_believed() {
     let now = Instant::ZERO;
@@ -134,7 +135,7 @@ fn note_of_a_member_that_started_again_is_believed() {
     assert!(!members[0].member(2).unwrap().is_suspected());
 }
 
-/// One damaged frame says that a member has objected as often as can be counted.
+/// A corrupt frame gives a member the highest possible incarnation.
 #[test]
 fn last_number_is_no_dead_end() {
     for standing in [u32::MAX, u32::MAX - 1, 1 << 31, (1 << 31) + 14] {
