@@ -200,9 +200,9 @@ impl Monitor {
         let expected = self.expected.saturating_add(skipped);
         let late = now.saturating_since(expected);
         let early = expected.saturating_since(now);
-        let is_usual = is_newer && late.max(early) <= allowance;
+        let is_on_schedule = is_newer && late.max(early) <= allowance;
         let share = |off: Duration| Duration::from_micros(off.as_micros() >> SHARE);
-        let came = match is_usual {
+        let came = match is_on_schedule {
             true => expected
                 .saturating_add(share(late))
                 .saturating_sub(share(early)),

@@ -27,7 +27,7 @@ pub(crate) struct Laws {
     results: BTreeMap<(u16, u64), Log>,
     requested: [u64; HONEST_CLIENTS],
     /// The number of requests that each client has made in the recovery phase.
-    requested_in_calm: [u64; HONEST_CLIENTS],
+    requested_in_recovery: [u64; HONEST_CLIENTS],
     answered: [u64; HONEST_CLIENTS],
     executed: BTreeMap<usize, Sequence>,
 }
@@ -172,7 +172,7 @@ impl Laws {
             }),
             Fact::Requested(client, number) => {
                 self.requested[usize::from(*client)] = *number;
-                self.requested_in_calm[usize::from(*client)] += u64::from(group.is_calm());
+                self.requested_in_recovery[usize::from(*client)] += u64::from(group.is_calm());
             }
             Fact::Answered(client, number, result) => {
                 court.meet("requests answered", 1);
@@ -278,7 +278,7 @@ impl Judge<Member> for Laws {
             return Some((chance.index(members), Wish::Suspect));
         }
         let client = chance.index(HONEST_CLIENTS);
-        (self.requested_in_calm[client] < 2).then_some((members + client, Wish::Request))
+        (self.requested_in_recovery[client] < 2).then_some((members + client, Wish::Request))
     }
 
     fn answered(&self, _: &Group<'_, Member>) -> Vec<u64> {
@@ -290,11 +290,11 @@ impl Judge<Member> for Laws {
         let members = group.plan.order.len();
         let is_answered = |client: usize| {
             let is_idle = |it: &Member| matches!(&it.role, Role::Client(it, _) if it.poll_timeout().is_none());
-            self.requested_in_calm[client] >= 2
+            self.requested_in_recovery[client] >= 2
                 && group.member(members + client).is_some_and(is_idle)
         };
         let latest = self.order.last().map(|(_, log, _)| log);
-        let is_level = |me: usize| {
+        let is_caught_up = |me: usize| {
             group
                 .member(me)
                 .and_then(Member::node)
@@ -309,7 +309,7 @@ impl Judge<Member> for Laws {
                         .member(*me)
                         .is_some_and(|it| matches!(it.role, Role::Refused))
                 })
-                .all(is_level)
+                .all(is_caught_up)
     }
 
     fn print(&self, print: &mut Print<'_>) {

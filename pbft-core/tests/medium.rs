@@ -110,9 +110,9 @@ impl<S: State> Disk<S> for Medium {
         (!self.has_failed).then_some(()).ok_or(())
     }
 
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, ()> {
-        self.naming = anew.map(|name| name.last.index.value());
-        if anew.is_some() {
+    fn append(&mut self, record: &[&[u8]], base_snapshot: Option<&Snapshot>) -> Result<Stored, ()> {
+        self.naming = base_snapshot.map(|name| name.last.index.value());
+        if base_snapshot.is_some() {
             self.journal.clear();
         } else if self
             .records_max
@@ -123,7 +123,7 @@ impl<S: State> Disk<S> for Medium {
         let record = (self.naming, record.concat());
         let bytes = write(&record);
         self.journal.push(record);
-        self.begin(JOURNAL, anew.is_some(), bytes)
+        self.begin(JOURNAL, base_snapshot.is_some(), bytes)
     }
 
     fn save(&mut self, state: &S, last: EntryId) -> Result<Stored<Snapshot>, ()> {

@@ -19,7 +19,7 @@ fn prove(word: Word) -> String {
 }
 
 #[test]
-fn storms_with_liars_break_no_law_and_end_well() {
+fn byzantine_simulations_are_safe_and_recover() {
     let count = std::env::var("PBFT_STORMS").map_or(400, |it| it.parse().unwrap());
     let report = prove(Word::Storms(seeds(count)));
     for case in Laws::cases() {
@@ -29,7 +29,7 @@ fn storms_with_liars_break_no_law_and_end_well() {
 }
 
 #[test]
-fn each_law_notices_its_fault() {
+fn each_invariant_detects_its_fault() {
     for law in laws::<Member, Laws>()
         .iter()
         .filter(|law| law.seeded != Fault::None)
@@ -50,7 +50,7 @@ fn persist_before_promise() {
 }
 
 #[test]
-fn bent_and_late_frames_break_no_law() {
+fn mutated_and_late_frames_violate_no_invariant() {
     prove(Word::Hostile(seeds(20)));
 }
 

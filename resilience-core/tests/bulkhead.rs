@@ -7,7 +7,7 @@ use resilience_core::{Bulkhead, Deadline, Instant};
 use crate::{at, ms};
 
 #[test]
-fn a_caller_that_never_leaves_keeps_nobody_out_for_good() {
+fn leaked_slot_expires() {
     let mut bulkhead = Bulkhead::<2>::new();
     for deadline in [70, 50] {
         let lost = bulkhead.enter(at(0), Deadline::new(at(deadline)));
@@ -22,7 +22,7 @@ fn a_caller_that_never_leaves_keeps_nobody_out_for_good() {
 }
 
 #[test]
-fn to_leave_late_or_twice_takes_nobodys_place() {
+fn late_or_double_release_frees_no_other_slot() {
     let mut bulkhead = Bulkhead::<1>::new();
     let late = bulkhead.enter(at(0), Deadline::new(at(10))).unwrap();
     let place = bulkhead.enter(at(20), Deadline::new(at(30))).unwrap();

@@ -126,7 +126,7 @@ fn an_open_breaker_fails_calls_at_once() {
 }
 
 #[test]
-fn nobody_waits_for_a_retry_that_will_be_refused() {
+fn no_wait_for_a_retry_that_the_breaker_would_reject() {
     let mut client = client(RULES);
     let mut call = begin(&mut client, at(0), 10_000);
     for _ in 0..2 {
@@ -159,7 +159,7 @@ fn a_call_waits_for_its_turn_unless_that_comes_too_late() {
 
 /// Otherwise the probe would never report, and the breaker would count it as failed.
 #[test]
-fn a_probe_that_has_to_wait_for_its_turn_is_not_under_way() {
+fn rate_limited_probe_is_not_in_flight() {
     let rate = Rate::every(ms(1_000), 3);
     let mut client = client(Rules { rate, ..RULES });
     for _ in 0..3 {

@@ -14,7 +14,7 @@ fn it_never_gets_later_on_the_way() {
 }
 
 #[test]
-fn nobody_is_asked_who_has_no_time_to_answer() {
+fn no_budget_is_passed_on_without_time_to_answer() {
     let deadline = Deadline::new(at(100));
     assert_eq!(deadline.left_for(at(0), ms(10)), Some(ms(90)));
     for (now, way_back) in [(at(90), ms(10)), (at(100), ms(0)), (Instant::MAX, ms(0))] {

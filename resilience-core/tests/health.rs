@@ -73,7 +73,7 @@ fn a_task_that_hangs_is_named() {
 
 /// Restarting the program does not fix its database.
 #[test]
-fn what_others_do_wrong_kills_nobody() {
+fn failed_dependency_does_not_affect_liveness() {
     let mut database = Check::new();
     let liveness = Liveness::<Task, 3>::default();
     (0..100).for_each(|_| database.handle_failure(&RULES));

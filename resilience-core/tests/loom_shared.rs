@@ -70,7 +70,7 @@ fn race<B: Send + Sync + 'static>(bucket: B, take: fn(&B, Instant) -> bool) {
 }
 
 #[test]
-fn nobody_gets_more_than_the_rate_allows() {
+fn threads_never_exceed_the_rate() {
     fn model<S: Shared>() {
         race(AtomicBucket::<S>::new(), |bucket, now| {
             bucket.take(now, 1, &RATE).is_ok()
@@ -111,7 +111,7 @@ const fn ms(millis: u64) -> Instant {
 }
 
 #[test]
-fn one_probe_passes_whoever_asks() {
+fn only_one_thread_gets_the_probe() {
     fn model<S: Shared>() {
         let breaker = Arc::new(AtomicBreaker::<S>::new());
         breaker.trip(ms(0), &RULES);

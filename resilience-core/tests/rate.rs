@@ -15,7 +15,7 @@ const RATE: Rate = Rate::every(Duration::from_micros(INTERVAL), BURST as u32);
 type Grants = Vec<(u64, u64)>;
 
 /// Whether every period has at most the burst plus one token per interval.
-fn is_lawful(grants: &Grants) -> bool {
+fn is_within_bound(grants: &Grants) -> bool {
     grants.iter().enumerate().all(|(first, (from, _))| {
         let mut sum = 0;
         grants[first..].iter().all(|(to, count)| {
@@ -38,7 +38,7 @@ proptest! {
     fn no_clock_makes_it_grant_more(asked in prop::collection::vec((0..3_000u64, 1..7u32), 0..60)) {
         let mut bucket = Bucket::new();
         let take = |now, count| bucket.take(Instant::from_micros(now), count, &RATE).is_ok();
-        prop_assert!(is_lawful(&granted(&asked, take)));
+        prop_assert!(is_within_bound(&granted(&asked, take)));
     }
 
     #[test]
@@ -68,7 +68,7 @@ proptest! {
 
 /// The bound detects two bugs known from other limiters.
 #[test]
-fn the_law_notices_who_breaks_it() {
+fn rate_bound_detects_faulty_limiters() {
     let asked: Vec<_> = (0..8).map(|_| (1_000, 1)).chain([(0, 1); 9]).collect();
     // A limiter whose burst is one too large.
     let mut taken = 0;
@@ -76,7 +76,7 @@ fn the_law_notices_who_breaks_it() {
         taken += 1;
         taken <= BURST + 1
     };
-    assert!(!is_lawful(&granted(&asked, generous)));
+    assert!(!is_within_bound(&granted(&asked, generous)));
     // A limiter that mistakes a backward clock step for a long elapsed time.
     let (mut level, mut last) = (BURST, 0_u64);
     let wrapped = |now: u64, _| {
@@ -86,12 +86,12 @@ fn the_law_notices_who_breaks_it() {
         level -= u64::from(is_left);
         is_left
     };
-    assert!(!is_lawful(&granted(&asked, wrapped)));
+    assert!(!is_within_bound(&granted(&asked, wrapped)));
     // This crate's bucket, with the same requests.
     let mut bucket = Bucket::new();
     let take = |now, count| bucket.take(Instant::from_micros(now), count, &RATE).is_ok();
     let grants = granted(&asked, take);
-    assert!(is_lawful(&grants) && grants.len() as u64 == BURST);
+    assert!(is_within_bound(&grants) && grants.len() as u64 == BURST);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn the_burst_is_not_one_too_many() {
 }
 
 #[test]
-fn whoever_reserves_gets_a_turn_of_its_own() {
+fn each_reservation_gets_its_own_time() {
     let rate = Rate::every(ms(10), 1);
     let mut bucket = Bucket::new();
     let turns = [(); 3].map(|()| bucket.reserve(at(0), at(20), 1, &rate));

@@ -41,7 +41,7 @@ fn devices_with_seeds_of_their_own_are_not_in_step() {
 }
 
 #[test]
-fn nobody_comes_earlier_than_the_service_says() {
+fn retry_respects_the_minimum_delay() {
     let mut retries = Retries::new(1);
     let pauses: Vec<_> = (0..100).map(|_| retries.pause(0, ms(50), &RULES)).collect();
     assert!(pauses.iter().all(|pause| (ms(50)..=ms(51)).contains(pause)));

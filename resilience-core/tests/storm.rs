@@ -310,7 +310,7 @@ impl<const STRICT: bool> Process for Peer<STRICT> {
 }
 
 #[test]
-fn laws_hold_in_storms() {
+fn invariants_hold_in_simulation() {
     let seeds = harness::fault_table::seeds(900);
     let report = run::<Peer, Laws>(&Word::Storms(seeds), &[]).unwrap();
     for case in <Laws as Judge<Peer>>::cases() {
@@ -334,7 +334,7 @@ fn search(moments: u8, fault: Fault) -> Result<String, String> {
 }
 
 #[test]
-fn laws_hold_in_every_state_of_a_small_world() {
+fn invariants_hold_in_model_checking() {
     let report = search(4, Fault::None).unwrap();
     assert!(report.contains("all 173091 states"), "{report}");
     // Model checking has no overload.
@@ -346,7 +346,7 @@ fn laws_hold_in_every_state_of_a_small_world() {
 }
 
 #[test]
-fn each_law_notices_its_fault_alone() {
+fn each_invariant_detects_its_fault_alone() {
     for law in laws::<Peer, Laws>() {
         let is_seeded = law.seeded != Fault::None && law.name != "blames";
         assert!(

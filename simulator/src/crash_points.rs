@@ -138,7 +138,7 @@ pub struct Room {
 }
 
 /// Hundredths of an election timeout in which a group must come together.
-const PATIENCE: u64 = 6_000;
+const RECOVERY_BOUND: u64 = 6_000;
 
 impl Room {
     /// An empty one.
@@ -202,7 +202,7 @@ impl Room {
 
     /// Lets time pass until the founders are all in.
     fn come_together(&mut self, is_crashed: bool) -> Result<(), Box<Finding>> {
-        let end = self.world.now.plus(self.world.swarm.part(PATIENCE));
+        let end = self.world.now.plus(self.world.swarm.part(RECOVERY_BOUND));
         while self.world.now < end && !self.is_together() {
             self.step(is_crashed)?;
         }

@@ -56,7 +56,7 @@ fn laws(names: &str) -> String {
 
 /// A marker in the page names the protocols whose invariants follow. `UPDATE=1` regenerates them.
 #[test]
-fn tables_of_laws_are_those_of_the_code() {
+fn invariant_tables_match_the_code() {
     let before = read("docs/oracles.md");
     let (mut page, mut rest, mut told) = (String::new(), before.as_str(), Vec::new());
     while let Some((head, tail)) = rest.split_once("<!-- laws of ") {
@@ -89,7 +89,7 @@ fn tables_of_laws_are_those_of_the_code() {
 
 /// Each crate has a test named after each invariant of ARCHITECTURE.md, except the last few.
 #[test]
-fn each_law_is_a_test_of_that_name() {
+fn each_invariant_has_a_test_of_that_name() {
     let laws = names(&read("ARCHITECTURE.md"), "no_change_on_error");
     assert!(laws.len() >= 10, "{laws:?}");
     for (paths, missing) in [

@@ -9,7 +9,7 @@ use simulator::drivers::{Asked, Driven, Laws};
 type Member = Driven<Applied>;
 
 #[test]
-fn drivers_keep_their_laws_in_storms() {
+fn drivers_keep_their_invariants_in_simulation() {
     for seed in 1..=50 {
         let history = run::<Member, Laws>(seed, Options::default());
         assert_eq!(history.breach, None, "seed {seed}");
@@ -17,7 +17,7 @@ fn drivers_keep_their_laws_in_storms() {
 }
 
 #[test]
-fn each_law_of_drivers_notices_its_fault() {
+fn each_driver_invariant_detects_its_fault() {
     for law in laws::<Member, Laws>() {
         let is_noticed = law.name == "no-panic" || noticed::<Member, Laws>(&law, 2_000).is_some();
         assert!(is_noticed, "{} does not notice {:?}", law.name, law.seeded);

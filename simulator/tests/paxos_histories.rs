@@ -52,7 +52,7 @@ fn a_seed_is_a_history() {
 }
 
 #[test]
-fn each_law_notices_its_fault_when_it_judges_alone() {
+fn each_invariant_detects_its_fault_alone() {
     for protocol in PROTOCOLS {
         let said = (protocol.work)(&Word::Faults);
         println!("{}: {said:?}", protocol.name);

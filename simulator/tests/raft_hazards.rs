@@ -31,7 +31,7 @@ struct Checker {
     requests: Vec<(usize, u32)>,
     answered: [u64; CLIENTS],
     /// The first request after the faults, and whether a write and a read have succeeded since.
-    calm_since: Option<u32>,
+    recovery_since: Option<u32>,
     has_written: bool,
     has_read: bool,
 }
@@ -79,7 +79,7 @@ impl Checker {
         });
         self.answered[client] += 1;
         self.seen = self.seen.max(count);
-        self.calm_since.is_some_and(|first| number >= first)
+        self.recovery_since.is_some_and(|first| number >= first)
     }
 }
 
@@ -120,7 +120,7 @@ impl Judge<Plain> for Checker {
                 self.requests
                     .resize(*number as usize + 1, (client, self.seen));
                 if group.is_calm() {
-                    self.calm_since.get_or_insert(*number);
+                    self.recovery_since.get_or_insert(*number);
                 }
             }
             Event::Told(me, Report::Applied(state)) => {

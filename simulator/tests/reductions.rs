@@ -29,7 +29,7 @@ fn reads_are_reduced_soundly() {
 }
 
 #[test]
-fn answers_to_earlier_lives_are_reduced_soundly() {
+fn responses_to_earlier_incarnations_are_reduced_soundly() {
     let bounds = [("frames", 1), ("proposals", 0), ("reads", 1)];
     let counts = audit(small("earlier-lives", &bounds));
     assert!(counts.0 > counts.1, "{counts:?}");

@@ -28,7 +28,7 @@ fn stories() -> Vec<(String, Scenario)> {
 }
 
 #[test]
-fn a_story_that_is_written_out_is_the_same_history() {
+fn an_expanded_scenario_is_the_same_run() {
     for (name, story) in stories() {
         let written = story.written_out();
         assert!(written.events() > story.events(), "{name}");
@@ -59,7 +59,7 @@ const LEFT: [Left; 3] = [
 ];
 
 #[test]
-fn every_host_restarts_at_every_point_of_every_story() {
+fn every_host_restarts_at_every_point_of_every_scenario() {
     let mut world = World::blank();
     let (mut plays, mut crashes) = (0, 0);
     for (name, story) in stories() {

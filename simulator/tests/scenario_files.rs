@@ -24,7 +24,7 @@ fn line_endings_and_a_byte_order_mark_change_nothing() {
 }
 
 #[test]
-fn usual_spellings_are_understood() {
+fn common_spellings_are_accepted() {
     for (text, plain) in [
         ("run 500 ms", "run 500ms"),
         ("run 0.5s", "run 500000us"),

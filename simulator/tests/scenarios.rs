@@ -60,7 +60,7 @@ fn the_decisions_of_a_failing_seed_fail_in_the_same_way() {
 }
 
 #[test]
-fn a_story_is_the_same_after_writing_and_reading() {
+fn a_scenario_round_trips_through_text() {
     for seed in 1..=20 {
         let scenario = record(seed, Options::default()).unwrap().scenario;
         let text = scenario.to_string();
@@ -107,7 +107,7 @@ fn assert_file(path: &Path, expected: &str) {
 }
 
 #[test]
-fn every_story_ends_as_it_says() {
+fn every_scenario_has_its_stated_outcome() {
     for path in stories() {
         let text = fs::read_to_string(&path).unwrap();
         let scenario = Scenario::parse(&text).unwrap();
@@ -124,7 +124,7 @@ fn every_story_ends_as_it_says() {
 }
 
 #[test]
-fn the_pictures_of_the_stories_are_up_to_date() {
+fn scenario_diagrams_are_up_to_date() {
     for path in stories() {
         let text = fs::read_to_string(&path).unwrap();
         let scenario = Scenario::parse(&text).unwrap();
@@ -179,7 +179,7 @@ fn the_clocks_of_a_log_grow_by_one_and_know_only_what_was() {
 }
 
 #[test]
-fn a_failing_seed_becomes_a_short_story_in_which_the_same_oracle_fires() {
+fn a_failing_seed_shrinks_to_a_short_scenario_with_the_same_oracle() {
     let mut lengths = Vec::new();
     for (name, sabotage) in Sabotage::ALL {
         let options = Options {
@@ -217,7 +217,7 @@ fn a_line_that_means_nothing_is_passed_over() {
 }
 
 #[test]
-fn what_is_no_story_is_refused_with_its_line() {
+fn an_invalid_scenario_is_rejected_with_its_line() {
     for (text, line) in [
         ("hosts 9\n", 1),
         ("hosts 3\nexplode n1\n", 2),

@@ -24,7 +24,7 @@ fn sound_worlds_are_not_accused_and_small_ones_close() {
 }
 
 #[test]
-fn each_law_notices_its_fault_judging_alone() {
+fn each_invariant_finds_its_fault_alone() {
     let limits = Limits {
         keeps_parents: true,
         ..Limits::default()
@@ -53,7 +53,7 @@ fn each_law_notices_its_fault_judging_alone() {
 }
 
 #[test]
-fn the_document_has_the_table_of_laws() {
+fn the_document_has_the_table_of_invariants() {
     let table = proof_kit::law::table(&laws());
     let page = include_str!("../../docs/search.md");
     assert!(page.contains(&table), "docs/search.md lacks\n{table}");

@@ -31,18 +31,18 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
         let now = self.awake.pass(now, self.due());
         match place {
-            Ok(place) => self.hear_from(now, place, &head),
-            Err(_) => self.meet(now, head.from, head.standing, head.note),
+            Ok(place) => self.merge_sender(now, place, &head),
+            Err(_) => self.add_if_live(now, head.from, head.standing, head.note),
         }
-        self.hear_of_me(head.yours);
-        let last = self.hear_of_others(now, records);
+        self.merge_own_status(head.yours);
+        let last = self.merge_gossip(now, records);
         self.answer(&head, last);
         Ok(())
     }
 
     /// Merges the status that the sender reports for itself.
     #[inline]
-    fn hear_from(&mut self, now: Instant, place: usize, head: &Head<I, T>) {
+    fn merge_sender(&mut self, now: Instant, place: usize, head: &Head<I, T>) {
         let Some(known) = self.table.members.get(place) else {
             return;
         };
@@ -58,11 +58,11 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// Handles another member's view of this one, and refutes it if it is newer than this member's
     /// own status.
     #[inline]
-    fn hear_of_me(&mut self, heard: Standing) {
+    fn merge_own_status(&mut self, heard: Standing) {
         if heard == self.standing || self.standing.beats(heard) {
             return;
         }
-        if heard.is_of_one_time(self.standing) {
+        if heard.is_same_incarnation(self.standing) {
             self.slow_down();
         }
         let has_left = self.standing.has_left();
@@ -75,7 +75,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
 
     /// Merges the gossiped records, and returns the name in the last one.
     #[inline]
-    fn hear_of_others(&mut self, now: Instant, mut records: &[u8]) -> Option<I> {
+    fn merge_gossip(&mut self, now: Instant, mut records: &[u8]) -> Option<I> {
         let mut last = None;
         while let Ok((record, rest)) = Record::<I, T>::take(records) {
             records = rest;
@@ -86,14 +86,14 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
                 note,
             } = record;
             if name == self.me {
-                self.hear_of_me(standing);
+                self.merge_own_status(standing);
                 continue;
             }
             let Ok(place) = self.table.find(name) else {
-                self.meet(now, name, standing, note);
+                self.add_if_live(now, name, standing, note);
                 continue;
             };
-            let heard = standing.by_hearsay();
+            let heard = standing.as_gossip();
             let known = self.table.members.get(place);
             if known.is_some_and(|known| heard.beats(known.standing)) {
                 self.learn(now, place, heard, note);
@@ -103,7 +103,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     }
 
     /// Adds an unknown member if it is alive and there is room.
-    fn meet(&mut self, now: Instant, name: I, standing: Standing, note: T) {
+    fn add_if_live(&mut self, now: Instant, name: I, standing: Standing, note: T) {
         if !standing.is_here() {
             return;
         }
@@ -121,14 +121,14 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         let Some(member) = self.table.members.get_mut(place) else {
             return;
         };
-        let has_objected = !standing.is_of_one_time(member.standing);
-        if has_objected {
+        let has_refuted = !standing.is_same_incarnation(member.standing);
+        if has_refuted {
             member.is_accused = false;
             member.has_news |= member.note != note;
             member.note = note;
         }
         let is_suspected = standing.suspects() > 0;
-        if has_objected || !is_suspected || member.standing.suspects() == 0 {
+        if has_refuted || !is_suspected || member.standing.suspects() == 0 {
             member.since = now;
         }
         if !member.standing.is_here() {
@@ -148,7 +148,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         if is_suspected {
             let wait = self.wait(standing.suspects(), self.table.present);
             let end = since.saturating_add(wait);
-            self.verdict = self.verdict.min(self.last_words(end));
+            self.verdict = self.verdict.min(self.final_pings_start(end));
         }
     }
 
@@ -165,29 +165,29 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         if kind == Kind::Table && number == NAMES_NEXT && last.is_none() {
             // The ping and its answer carry what the records would have said.
             if other != self.me && self.member(other).is_none() {
-                self.owe(Kind::Ping, other, 0, self.me);
+                self.queue_frame(Kind::Ping, other, 0, self.me);
             }
             last = Some(other);
         }
         // Relay only to members, whatever the sender asks for.
         let knows_other = || self.table.find(other).is_ok();
         match kind {
-            Kind::Ping => self.owe(Kind::Pong, from, number, other),
-            Kind::Pong if other == self.me => self.note_answer(from, number),
-            Kind::Pong if knows_other() => self.owe(Kind::Passed, other, number, from),
+            Kind::Ping => self.queue_frame(Kind::Pong, from, number, other),
+            Kind::Pong if other == self.me => self.on_ack(from, number),
+            Kind::Pong if knows_other() => self.queue_frame(Kind::Passed, other, number, from),
             Kind::Ask if knows_other() => {
-                self.owe(Kind::Ping, other, number, from);
-                self.owe(Kind::Passed, from, number, self.me);
+                self.queue_frame(Kind::Ping, other, number, from);
+                self.queue_frame(Kind::Passed, from, number, self.me);
             }
-            Kind::Passed if other == from => self.note_help(number),
-            Kind::Passed => self.note_answer(other, number),
-            Kind::Pull => self.owe(Kind::Table, from, number, other),
+            Kind::Passed if other == from => self.on_helper_confirmed(number),
+            Kind::Passed => self.on_ack(other, number),
+            Kind::Pull => self.queue_frame(Kind::Table, from, number, other),
             // A duplicate must not cause another pull, or the frames would multiply with each part.
             Kind::Table => match (self.looked, last) {
                 (Looked::Until(known) | Looked::Ended(known), Some(last)) if last <= known => {}
                 (_, Some(last)) => {
                     self.looked = Looked::Until(last);
-                    self.look_through(from);
+                    self.pull_table(from);
                 }
                 (Looked::Until(known) | Looked::Ended(known), None) => {
                     self.looked = Looked::Ended(known);

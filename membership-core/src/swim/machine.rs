@@ -10,7 +10,7 @@ use super::standing::Standing;
 use crate::{Awake, Duration, Instant};
 
 /// The maximum number of frames queued for the driver.
-const ERRANDS_MAX: usize = 8;
+const QUEUED_FRAMES_MAX: usize = 8;
 
 /// Settings that must be the same on all members of a group.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -117,7 +117,7 @@ pub struct Swim<I, const N: usize, T = [u8; 0]> {
     pub(super) standing: Standing,
     pub(super) note: T,
     pub(super) table: Table<I, N, T>,
-    pub(super) errands: Vec<Errand<I>, ERRANDS_MAX>,
+    pub(super) errands: Vec<Errand<I>, QUEUED_FRAMES_MAX>,
     pub(super) probe: Probe<I>,
     /// The deadlines, in pause-free time, of the next probe, the current probe's direct ack, and
     /// the next suspicion check.
@@ -211,7 +211,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
         self.begin(now);
         self.looked = Looked::Nothing;
-        self.look_through(contact);
+        self.pull_table(contact);
         Ok(())
     }
 
@@ -287,7 +287,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     /// Queues a frame. If the queue is full it is dropped, which the protocol treats like network
     /// loss.
     #[inline]
-    pub(super) fn owe(&mut self, kind: Kind, to: I, number: u16, other: I) {
+    pub(super) fn queue_frame(&mut self, kind: Kind, to: I, number: u16, other: I) {
         let errand = Errand {
             kind,
             to,

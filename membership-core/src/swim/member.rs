@@ -97,7 +97,7 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
 
     /// The member to evict: the one that has been gone longest, among those already reported as
     /// gone. Seed nodes go last, because they may be the only way back to the others.
-    fn dispensable(&self) -> Option<I> {
+    fn eviction_candidate(&self) -> Option<I> {
         let mut longest: Option<&Member<I, T>> = None;
         for member in &self.members {
             let is_gone = !member.standing.is_here() && !member.is_told;
@@ -111,13 +111,13 @@ impl<I: Copy + Ord, const N: usize, T> Table<I, N, T> {
     }
 
     pub(super) fn has_room(&self) -> bool {
-        !self.members.is_full() || self.dispensable().is_some()
+        !self.members.is_full() || self.eviction_candidate().is_some()
     }
 
     /// Inserts a member that has no update to gossip, if there is room. Returns its index.
     pub(super) fn insert(&mut self, newcomer: Member<I, T>) -> Option<usize> {
         if self.members.is_full() {
-            self.remove(self.dispensable()?);
+            self.remove(self.eviction_candidate()?);
         }
         let (Ok(place) | Err(place)) = self.find(newcomer.name);
         // `Vec::insert` could panic on a bad index.

@@ -55,7 +55,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         let left = if kind == Kind::Table {
             Self::put_table(part, to, rest)
         } else if self.table.to_tell > 0 {
-            self.put_news(to, rest)
+            self.put_gossip(to, rest)
         } else {
             rest.len()
         };
@@ -91,7 +91,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     }
 
     /// Writes as many updates as fit, round-robin, and returns the number of unused bytes.
-    fn put_news(&mut self, to: I, mut rest: &mut [u8]) -> usize {
+    fn put_gossip(&mut self, to: I, mut rest: &mut [u8]) -> usize {
         let mut left = rest.len();
         let mut to_tell = self.table.to_tell;
         for _ in 0..self.table.members.len() {

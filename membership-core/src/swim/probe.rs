@@ -12,13 +12,13 @@ use crate::{Duration, Instant};
 const HELPERS: usize = 3;
 const SLOWNESS_MAX: u8 = 8;
 /// In this many final intervals of a suspicion, every member pings the suspect directly.
-const LAST_WORDS: u64 = 3;
+const FINAL_PING_INTERVALS: u64 = 3;
 /// The intervals between table syncs. An eighth of the member count is added, which keeps the cost
 /// per member constant.
-const TABLE_TURNS: usize = 32;
+const SYNC_INTERVALS: usize = 32;
 /// The suspicion timeout as a multiple of its minimum, for one, two, three and more suspecting
 /// members.
-const PATIENCE: [u64; 4] = [6, 4, 2, 1];
+const SUSPICION_FACTORS: [u64; 4] = [6, 4, 2, 1];
 
 impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I, N, T> {
     /// Runs the timers. Call it when [`poll_timeout`](Self::poll_timeout) says; an earlier call
@@ -34,14 +34,14 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         }
         if now >= self.patience {
             self.patience = Instant::MAX;
-            self.ask_for_help();
+            self.send_ping_requests();
         }
         if now >= self.turn {
             self.end_probe(now);
             self.begin_probe(now);
         }
         if now >= self.verdict {
-            self.judge(now);
+            self.expire_suspects(now);
         }
     }
 
@@ -86,13 +86,13 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             self.probe.number = self.probe.number.wrapping_add(1);
             self.probe.is_heard = false;
             self.patience = now.saturating_add(interval.saturating_div(2));
-            self.owe(Kind::Ping, target, self.probe.number, self.me);
+            self.queue_frame(Kind::Ping, target, self.probe.number, self.me);
         }
         self.turns = self.turns.saturating_add(1);
-        let is_due = self.turns > TABLE_TURNS + self.table.members.len() / 8;
+        let is_due = self.turns > SYNC_INTERVALS + self.table.members.len() / 8;
         // If part of a table was lost, continue the sync with another member.
         if target.is_none() || is_due || !self.looked.is_done() {
-            self.look_for_others(target.is_none());
+            self.sync_table(target.is_none());
         }
     }
 
@@ -119,7 +119,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     }
 
     /// Syncs the table, alternately with a live member and with one that is gone.
-    fn look_for_others(&mut self, is_alone: bool) {
+    fn sync_table(&mut self, is_alone: bool) {
         if is_alone {
             // There is no member to suspect prematurely.
             self.slowness = 0;
@@ -139,7 +139,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         if let Some(member) = place.and_then(|place| self.table.members.get(place)) {
             let name = member.name;
             self.wants_gone = false;
-            self.look_through(name);
+            self.pull_table(name);
         } else if is_alone {
             // All have left.
             self.turn = Instant::MAX;
@@ -147,11 +147,11 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     }
 
     /// Requests the next part of a member's table.
-    pub(super) fn look_through(&mut self, name: I) {
+    pub(super) fn pull_table(&mut self, name: I) {
         match self.looked {
-            Looked::Until(last) => self.owe(Kind::Pull, name, 1, last),
+            Looked::Until(last) => self.queue_frame(Kind::Pull, name, 1, last),
             Looked::Nothing | Looked::Ended(_) | Looked::All => {
-                self.owe(Kind::Pull, name, 0, self.me)
+                self.queue_frame(Kind::Pull, name, 0, self.me)
             }
         }
     }
@@ -173,25 +173,25 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         some
     }
 
-    fn ask_for_help(&mut self) {
+    fn send_ping_requests(&mut self) {
         let Some(target) = self.probe.target else {
             return;
         };
         for helper in self.some(target).iter().skip(1) {
-            self.owe(Kind::Ask, *helper, self.probe.number, target);
+            self.queue_frame(Kind::Ask, *helper, self.probe.number, target);
         }
     }
 
     /// Sends this member's status, which every header carries, to a few others.
     pub(super) fn announce(&mut self) {
         for other in self.some(self.me).iter().skip(1) {
-            self.owe(Kind::Pong, *other, 0, *other);
+            self.queue_frame(Kind::Pong, *other, 0, *other);
         }
     }
 
     /// Handles a direct or relayed ack.
     #[inline]
-    pub(super) fn note_answer(&mut self, from: I, number: u16) {
+    pub(super) fn on_ack(&mut self, from: I, number: u16) {
         if self.probe.target == Some(from) && self.probe.number == number {
             self.probe.target = None;
             self.patience = Instant::MAX;
@@ -200,7 +200,7 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
     }
 
     /// Handles a helper's confirmation of a ping-req.
-    pub(super) fn note_help(&mut self, number: u16) {
+    pub(super) fn on_helper_confirmed(&mut self, number: u16) {
         self.probe.is_heard |= self.probe.number == number;
     }
 
@@ -219,17 +219,17 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         let sure = (suspects as usize)
             .saturating_sub(1)
             .saturating_add(missing);
-        shortest.saturating_mul(PATIENCE.get(sure).copied().unwrap_or(1))
+        shortest.saturating_mul(SUSPICION_FACTORS.get(sure).copied().unwrap_or(1))
     }
 
     /// When to start pinging a suspect whose timeout expires at `end`, in case its refutation was
     /// lost.
-    pub(super) fn last_words(&self, end: Instant) -> Instant {
-        end.saturating_sub(self.config.interval.saturating_mul(LAST_WORDS))
+    pub(super) fn final_pings_start(&self, end: Instant) -> Instant {
+        end.saturating_sub(self.config.interval.saturating_mul(FINAL_PING_INTERVALS))
     }
 
     /// Declares failed the suspects whose timeout has expired, and pings those close to it.
-    fn judge(&mut self, now: Instant) {
+    fn expire_suspects(&mut self, now: Instant) {
         let present = self.table.present;
         let mut next = Instant::MAX;
         for place in 0..self.table.members.len() {
@@ -242,13 +242,13 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
             }
             let wait = self.wait(standing.suspects(), present);
             let end = member.since.saturating_add(wait);
-            let last_words = self.last_words(end);
+            let final_pings_start = self.final_pings_start(end);
             if now >= end {
                 self.learn(now, place, standing.failed(), note);
-            } else if now < last_words {
-                next = next.min(last_words);
+            } else if now < final_pings_start {
+                next = next.min(final_pings_start);
             } else {
-                self.owe(Kind::Ping, name, 0, self.me);
+                self.queue_frame(Kind::Ping, name, 0, self.me);
                 next = next.min(end).min(now.saturating_add(self.config.interval));
             }
         }

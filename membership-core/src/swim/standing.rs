@@ -37,7 +37,7 @@ impl Standing {
     }
 
     /// Whether both have the same incarnation.
-    pub(super) const fn is_of_one_time(self, other: Self) -> bool {
+    pub(super) const fn is_same_incarnation(self, other: Self) -> bool {
         self.0 / STATES == other.0 / STATES
     }
 
@@ -77,7 +77,7 @@ impl Standing {
     }
 
     /// The status to adopt from gossip: a reported failure counts only as a suspicion.
-    pub(super) const fn by_hearsay(self) -> Self {
+    pub(super) const fn as_gossip(self) -> Self {
         match self.state() {
             FAILED => self.with(SUSPECTS_MAX),
             _ => self,

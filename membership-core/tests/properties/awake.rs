@@ -24,7 +24,7 @@ proptest! {
 
 /// Otherwise a loop on a slow machine would never detect a failure.
 #[test]
-fn loop_that_is_always_late_gets_on() {
+fn always_late_loop_makes_progress() {
     let mut awake = Awake::new(at(0), Duration::from_millis(20));
     let mut now = 0;
     for _ in 0..20 {
@@ -54,7 +54,7 @@ fn each_pause_is_forgiven() {
 /// A process that was suspended for a minute checks the clock before it reads its queued
 /// heartbeats.
 #[test]
-fn pause_here_is_no_silence_there() {
+fn local_pause_is_not_peer_silence() {
     let (interval, allowance) = (Duration::from_millis(100), Duration::from_millis(200));
     let mut awake = Awake::new(at(0), Duration::from_millis(20));
     let mut strict = heartbeat::Monitor::new(

@@ -194,7 +194,7 @@ fn first_heartbeat_is_no_interval() {
 }
 
 #[test]
-fn outage_does_not_make_it_patient_and_a_new_pace_is_learned() {
+fn outage_is_clamped_and_a_new_rate_is_learned() {
     let second = Duration::from_secs(1);
     let (mut monitor, mut now) = regular(second, 200, Config::new(second));
     let wait = |monitor: &Monitor, now| {

@@ -325,7 +325,7 @@ impl Judge<Member> for Laws {
 }
 
 #[test]
-fn after_each_storm_everybody_knows_everybody() {
+fn membership_converges_after_faults_stop() {
     let seeds = harness::fault_table::seeds(1_000);
     match run::<Member, Laws>(&Word::Storms(seeds), &[]) {
         Ok(words) => println!("{words}"),
@@ -334,7 +334,7 @@ fn after_each_storm_everybody_knows_everybody() {
 }
 
 #[test]
-fn each_law_notices_its_fault_alone() {
+fn each_invariant_detects_its_fault_alone() {
     for law in proof_kit::laws::<Member, Laws>() {
         if law.seeded != Fault::None {
             assert!(noticed::<Member, Laws>(&law, 500).is_some(), "{law:?}");
@@ -343,14 +343,14 @@ fn each_law_notices_its_fault_alone() {
 }
 
 #[test]
-fn among_liars_nobody_panics() {
+fn forged_frames_cause_no_panic() {
     let seeds = harness::fault_table::seeds(200);
     run::<Member, Laws>(&Word::Hostile(seeds), &[]).unwrap();
 }
 
 /// Two members, all orders of their first frames and timers, each frame any number of times or never, and a crash.
 #[test]
-fn small_world_has_no_bad_order() {
+fn model_checking_finds_no_violation() {
     let crash = Bounds {
         crashes: 1,
         ..Bounds::in_time(1, 0)

@@ -78,7 +78,7 @@ impl<const N: usize> Node for Member<N> {
     }
 }
 
-pub(super) const fn weather(lost: u64) -> Weather {
+pub(super) const fn lossy_network(lost: u64) -> Weather {
     Weather {
         lost,
         delay: [Duration::from_millis(1), Duration::from_millis(20)],
@@ -88,7 +88,7 @@ pub(super) const fn weather(lost: u64) -> Weather {
 /// A group whose members have all joined through the first one.
 pub(super) fn group<const N: usize>(len: u16, lost: u64, seed: u64) -> World<Member<N>> {
     let members = (0..len).map(|me| Member::new(Instant::ZERO, me, seed));
-    let mut world = World::new(members.collect(), weather(lost), seed);
+    let mut world = World::new(members.collect(), lossy_network(lost), seed);
     for me in 1..len {
         join(&mut world, me, 0);
     }

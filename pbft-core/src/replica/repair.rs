@@ -13,7 +13,7 @@ use crate::{Digest, Keys, Request, Sequence, Status};
 
 /// Whether two members have nothing to send each other. One of them may be waiting for a later
 /// view.
-fn is_level(one: &Status, other: &Status) -> bool {
+fn is_in_sync(one: &Status, other: &Status) -> bool {
     let later = if one.view > other.view { one } else { other };
     let views_agree = match one.view == other.view {
         true => one.is_established == other.is_established,
@@ -58,7 +58,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         };
         asked.extend(core::mem::take(&mut self.deferred));
         self.mark_question(asked);
-        self.tend_transfer();
+        self.tick_transfer();
         // A member that has left its view alone does not know the group's primary.
         let primary = match self.is_established {
             true => Set::one(self.primary()),
@@ -123,7 +123,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
         self.maybe_leave();
         self.level = self.level.without(to);
-        if is_level(status, &self.status()) {
+        if is_in_sync(status, &self.status()) {
             self.level.insert(from);
         }
         if status.decided >= self.decided {

@@ -268,7 +268,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     /// Retries if no chunk has arrived, and switches source if it is silent or slow.
-    pub(super) fn tend_transfer(&mut self) {
+    pub(super) fn tick_transfer(&mut self) {
         if self.target().is_none() || self.transfer.is_writing {
             return;
         }

@@ -107,7 +107,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if self.is_established && !self.queue.is_empty() {
             self.timer.start(self.now());
         }
-        self.maybe_start_clock();
+        self.maybe_start_change_timer();
     }
 
     pub(super) fn on_timer_expired(&mut self) {
@@ -153,7 +153,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .filter_map(|it| self.views.get(it).copied());
         match views.filter(has_honest).max() {
             Some(view) if view > self.view => self.become_changing(view),
-            _ => self.maybe_start_clock(),
+            _ => self.maybe_start_change_timer(),
         }
     }
 
@@ -164,7 +164,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// The view-change timer starts only once a quorum has entered the view, so that an isolated
     /// member does not race ahead.
-    fn maybe_start_clock(&mut self) {
+    fn maybe_start_change_timer(&mut self) {
         if !self.is_established && self.reached(self.view) + 1 >= self.config.group.quorum() {
             self.timer.start(self.now());
         }
@@ -197,7 +197,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// Performs this replica's part of a view change, including after a restart.
     pub(super) fn begin_change(&mut self) {
-        self.maybe_start_clock();
+        self.maybe_start_change_timer();
         if self.is_collecting() {
             self.maybe_establish();
         } else {

@@ -281,7 +281,7 @@ enum Began {
     /// With what it had.
     Again,
     /// As another one: it had nothing, and nobody knew it.
-    Anew,
+    Fresh,
     /// The node refused to start because its storage is corrupt.
     Refused,
 }
@@ -306,7 +306,7 @@ fn come_back(stage: &mut Stage<'_>, blow: Blow) -> Result<Began, Refused> {
         return match refusal {
             Refusal::Empty if stage.is_nobody() => {
                 stage.begin_rig()?;
-                Ok(Began::Anew)
+                Ok(Began::Fresh)
             }
             Refusal::Empty => Err((
                 Duty::KeepName,

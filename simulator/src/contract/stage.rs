@@ -19,7 +19,7 @@ use super::witness::{Seen, Witness};
 /// How long a frame takes.
 const DELAY: Duration = Duration::from_millis(1);
 /// How long the group gets for something that takes a few election timeouts.
-const PATIENCE_MILLIS: u64 = 8_000;
+const WAIT_MAX_MILLIS: u64 = 8_000;
 /// A run has a few hundred events. Reaching this limit means that the driver is spinning.
 const EVENTS_MAX: u64 = 100_000;
 
@@ -390,7 +390,7 @@ impl<'r> Stage<'r> {
         otherwise: &str,
         mut is_so: impl FnMut(&mut Self) -> Result<Option<Flow>, (Duty, String)>,
     ) -> Result<Flow, (Duty, String)> {
-        for _ in 0..PATIENCE_MILLIS / 20 {
+        for _ in 0..WAIT_MAX_MILLIS / 20 {
             if let Some(flow) = is_so(self)? {
                 return Ok(flow);
             }

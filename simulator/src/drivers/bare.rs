@@ -101,10 +101,10 @@ impl<S: Asked> Bare<S> {
             }
             self.compact()?;
             if let Some(write) = self.raft.poll_persist() {
-                let (mut scratch, anew) = ([0; RECORD_HEADER_BYTES_MAX], write.snapshot());
+                let (mut scratch, base_snapshot) = ([0; RECORD_HEADER_BYTES_MAX], write.snapshot());
                 let record = write.record(&mut scratch);
                 let store: &mut Store<S> = &mut self.disk;
-                let stored = store.append(&record, anew.as_ref());
+                let stored = store.append(&record, base_snapshot.as_ref());
                 if stored.map_err(Failure::Disk)? == Stored::Full {
                     return Err(Failure::Full);
                 }

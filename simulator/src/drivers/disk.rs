@@ -73,13 +73,17 @@ impl<S: State> Disk<S> for Slow {
         Ok(())
     }
 
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, Self::Error> {
-        let image = anew.map(|name| (*name, self.image(name).to_vec()));
-        if let Some(name) = anew {
+    fn append(
+        &mut self,
+        record: &[&[u8]],
+        base_snapshot: Option<&Snapshot>,
+    ) -> Result<Stored, Self::Error> {
+        let image = base_snapshot.map(|name| (*name, self.image(name).to_vec()));
+        if let Some(name) = base_snapshot {
             self.images
                 .retain(|(other, _)| other.last.index >= name.last.index);
         }
-        self.due = Some((anew.is_some(), write(&(image, record.concat()))));
+        self.due = Some((base_snapshot.is_some(), write(&(image, record.concat()))));
         self.ended = None;
         Ok(Stored::Later)
     }

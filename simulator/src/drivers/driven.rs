@@ -368,11 +368,13 @@ impl<S: Asked, P: Drivable> Process for Driven<S, P> {
     }
 
     fn words(packet: &[u8]) -> String {
-        let mut letters =
+        let mut kind_names =
             "blank member newcomer command taken blank-too acknowledged command".split(' ');
-        let letter = packet.first().and_then(|kind| letters.nth((*kind).into()));
-        match (letter, wire::decode(packet)) {
-            (Some(letter), _) => format!("{letter} {packet:?}"),
+        let kind_name = packet
+            .first()
+            .and_then(|kind| kind_names.nth((*kind).into()));
+        match (kind_name, wire::decode(packet)) {
+            (Some(kind_name), _) => format!("{kind_name} {packet:?}"),
             (None, _) if !is_raft::<P>() => format!("frame {packet:02x?}"),
             (None, Ok(message)) => format!("{:?} in term {}", message.body, message.term),
             (None, Err(_)) => "nonsense".into(),

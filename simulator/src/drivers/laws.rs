@@ -23,7 +23,7 @@ pub struct Laws {
     applied: Vec<(u32, String)>,
     /// How many clients there were, which member owes an answer to whom, and what the others were told.
     asked: u32,
-    owed: BTreeMap<u32, usize>,
+    unanswered: BTreeMap<u32, usize>,
     told: BTreeMap<u32, Outcome<u32>>,
     has_lost_disk: bool,
     /// Whether a configuration in which all members vote has been committed.
@@ -181,7 +181,7 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
                 self.asked = self.asked.max(client(command));
                 let has_halted = group.member(*me).is_some_and(Driven::has_halted);
                 if !group.plan.contains(*me) && !has_halted {
-                    self.owed.insert(client(command), *me);
+                    self.unanswered.insert(client(command), *me);
                 }
             }
             Event::Asked(me, Wish::LoseDisk) => {
@@ -204,7 +204,7 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
                 if matches!(outcome, Outcome::Done(_)) {
                     *self.done.entry(*id as usize % CLIENTS).or_default() += 1;
                 }
-                self.owed.remove(id);
+                self.unanswered.remove(id);
                 let before = self.told.insert(*id, *outcome);
                 let words = || format!("client {id}: {before:?}, then {outcome:?}");
                 court.must("one-outcome", before.is_none(), words);
@@ -219,7 +219,7 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
                 };
                 court.must(law, false, || format!("member {me}: {why}"));
             }
-            Event::Crashed(me) => self.owed.retain(|_, member| member != me),
+            Event::Crashed(me) => self.unanswered.retain(|_, member| member != me),
             Event::Served(me) => {
                 let member = group.member(*me);
                 // A bootstrap counts only once it is stored, since a crash before that undoes it.
@@ -283,7 +283,7 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
         !(0..group.len()).all(is_linked)
             || lacks_seed
             || self.is_serving()
-                && self.owed.is_empty()
+                && self.unanswered.is_empty()
                 && group.members().all(|(me, member, _)| {
                     let has_vote = |raft: &P| raft.is_voter() && !raft.is_joint();
                     match member.raft().is_some_and(has_vote) {

@@ -13,7 +13,7 @@ use crate::world::chain::{hash_bytes, mix};
 
 /// The log of a term's leader.
 #[derive(Clone, Debug)]
-struct Office {
+struct Leadership {
     leader: Identity,
     log: Log,
 }
@@ -30,7 +30,7 @@ pub struct History {
     /// Nodes that were told to stand, and in which term.
     told: BTreeSet<(Identity, u64)>,
     /// The leaders by term.
-    offices: BTreeMap<u64, Office>,
+    leaderships: BTreeMap<u64, Leadership>,
     /// Who agreed to be silent, as the leader of the term was told, in its latest attempt.
     agreed: BTreeMap<u64, (u64, BTreeSet<Identity>)>,
 }
@@ -92,22 +92,22 @@ impl History {
                 "quiet: a leader is silent and has work".into()
             })?;
         }
-        let Some(office) = self.offices.get_mut(&state.term) else {
-            let office = Office {
+        let Some(leadership) = self.leaderships.get_mut(&state.term) else {
+            let leadership = Leadership {
                 leader: state.me,
                 log: state.log.clone(),
             };
-            self.offices.insert(state.term, office);
+            self.leaderships.insert(state.term, leadership);
             return Ok(());
         };
-        must(office.leader == state.me, || {
+        must(leadership.leader == state.me, || {
             format!(
                 "§3.4: term {} has the leaders {:?} and {:?}",
-                state.term, office.leader, state.me
+                state.term, leadership.leader, state.me
             )
         })?;
-        if !Arc::ptr_eq(&office.log.entries, &state.log.entries) {
-            office.log = state.log.clone();
+        if !Arc::ptr_eq(&leadership.log.entries, &state.log.entries) {
+            leadership.log = state.log.clone();
         }
         Ok(())
     }
@@ -173,12 +173,12 @@ impl History {
 
     /// What is acknowledged to a leader is what the leader has.
     fn acknowledge(&self, term: u64, state: &Abstract, verified: u64) -> Result<(), String> {
-        let Some(office) = self.offices.get(&term) else {
+        let Some(leadership) = self.leaderships.get(&term) else {
             return Err(format!(
                 "§3.5: term {term} is acknowledged and has no leader"
             ));
         };
-        let from = state.log.base.index.max(office.log.base.index);
+        let from = state.log.base.index.max(leadership.log.base.index);
         let part = |log: &Log| {
             let count = verified.checked_sub(from)? as usize;
             log.after(from).get(..count).map(<[Entry]>::to_vec)
@@ -188,7 +188,7 @@ impl History {
         };
         // A witness has what it keeps of what the leader has.
         let is_kept = |(mine, theirs): (&Entry, &Entry)| mine == theirs || *mine == theirs.hollow();
-        let is_same = match (part(&state.log), part(&office.log)) {
+        let is_same = match (part(&state.log), part(&leadership.log)) {
             (Some(mine), Some(theirs)) => mine.iter().zip(&theirs).all(is_kept),
             (mine, theirs) => mine == theirs,
         };

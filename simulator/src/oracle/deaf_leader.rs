@@ -26,13 +26,13 @@ pub(super) struct DeafLeader {
     /// When each leader first spoke of its latest rounds.
     rounds: [[(Name, Instant); ROUNDS]; HOSTS_MAX],
     /// The term and configuration in which each host was last seen as leader, and since when.
-    office: [(Term, LogIndex, Instant); HOSTS_MAX],
+    leadership: [(Term, LogIndex, Instant); HOSTS_MAX],
 }
 
 impl DeafLeader {
     /// The host begins to look at its clock again.
     pub(super) fn on_start(&mut self, host: usize) {
-        self.office[host] = Default::default();
+        self.leadership[host] = Default::default();
         self.heard[host] = Default::default();
     }
 
@@ -63,10 +63,10 @@ impl DeafLeader {
         members: &Members,
         patience: Duration,
     ) -> Option<Result<(), String>> {
-        let (term, configuration, since) = self.office[host];
+        let (term, configuration, since) = self.leadership[host];
         let same = (term, configuration) == (view.hard.term, view.configuration_index);
         if !same {
-            self.office[host] = (view.hard.term, view.configuration_index, now);
+            self.leadership[host] = (view.hard.term, view.configuration_index, now);
             return None;
         }
         let mut reached = 1 << host;
@@ -103,7 +103,7 @@ mod tests {
         let (view, patience) = (View::default(), Duration::from_millis(400));
         let at = |millis: u64| Instant::from_micros(millis * 1000);
         let mut oracle = DeafLeader::default();
-        oracle.office[0] = (Term::new(9), LogIndex::ZERO, at(0));
+        oracle.leadership[0] = (Term::new(9), LogIndex::ZERO, at(0));
         let woken = |oracle: &mut DeafLeader, millis| {
             oracle.on_woken(0, at(millis), &view, &members, patience)
         };

@@ -26,7 +26,7 @@ use crate::world::clock::Moment;
 use crate::world::host::{Host, Machine};
 
 /// The time allowed for recovery after faults stop, in maximum election timeouts.
-const PATIENCE: u64 = 50;
+const RECOVERY_TIMEOUTS: u64 = 50;
 /// How long it must stay well, in the same; what is taken in the first third is applied in it.
 const STRETCH: u64 = 3;
 /// The number of terms after the fault phase whose first proposal is remembered.
@@ -157,7 +157,7 @@ impl Liveness {
             },
         };
         let waited = elapsed(self.since, now);
-        if waited <= self.timeout.saturating_mul(PATIENCE) {
+        if waited <= self.timeout.saturating_mul(RECOVERY_TIMEOUTS) {
             return Recovery::Open;
         }
         let waited = waited.as_millis();

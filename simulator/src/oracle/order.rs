@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn each_law_can_be_broken() {
+    fn each_invariant_can_fail() {
         let stored = LogIndex::new(6);
         assert!(check(0, &view(), stored).is_ok());
         let mut breaks: Vec<(View, u64)> = Vec::new();

@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_is_owed_to_one_attempt_of_one_node() {
+    fn a_rejection_applies_to_one_attempt_of_one_node() {
         let mut patience = Patience::default();
         patience.waits[1].refuses[2] = Some(7);
         assert!(patience.on_granted(1, 2, 6).is_ok());

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_law_can_be_broken() {
+    fn each_invariant_can_fail() {
         let message = |body| Message {
             group: GroupId::new(1),
             incarnation: Incarnation::new(1),

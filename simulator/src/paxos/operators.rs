@@ -14,7 +14,7 @@ pub(super) const TRUST: Law = law(
 );
 
 /// Each protocol is checked against a prefix of these invariants.
-const LAWS: [Law; 3] = [
+const INVARIANTS: [Law; 3] = [
     TRUST,
     law(
         "same-state",
@@ -30,7 +30,7 @@ const LAWS: [Law; 3] = [
 
 /// Members that operators give orders to.
 pub(super) trait Obeys: Process<Plan = Plan, Wish = Wish> {
-    const LAWS: usize;
+    const INVARIANTS: usize;
     const CASES: &'static [&'static str];
 
     /// Whether all that will come to be the same is.
@@ -48,7 +48,7 @@ where
     D: Clone + PartialEq + Debug,
 {
     fn laws() -> Vec<Law> {
-        LAWS[..P::LAWS].to_vec()
+        INVARIANTS[..P::INVARIANTS].to_vec()
     }
 
     fn cases() -> &'static [&'static str] {

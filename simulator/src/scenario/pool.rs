@@ -99,8 +99,8 @@ impl Pool {
         }
         let fits = |(place, name): &(u32, &FrameName)| {
             let frame = self.frames.get(*place as usize);
-            let arrives_anew = frame.is_some_and(|f| !f.is_lost && f.arrivals == 0);
-            pattern.fits(name) && (arrives_anew || pattern.number.is_some() && is_there(place))
+            let is_first_arrival = frame.is_some_and(|f| !f.is_lost && f.arrivals == 0);
+            pattern.fits(name) && (is_first_arrival || pattern.number.is_some() && is_there(place))
         };
         let places = (0..names.all().len() as u32).zip(names.all());
         let found = if pattern.is_newest {

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn an_office_is_handed_over() {
+    fn leadership_is_transferred() {
         let (mut stage, leader) = settled(6);
         let other = (leader + 1) % 3;
         assert!(stage.transfer(leader, other).unwrap());

@@ -53,7 +53,7 @@ mod tests {
     use crate::world::swarm::FRAME_BYTES_MAX;
 
     #[test]
-    fn the_story_of_a_stage_goes_as_it_went_there() {
+    fn an_exported_scenario_replays_the_run() {
         let mut stage = Stage::recorded(SETTING, FRAME_BYTES_MAX, 8).unwrap();
         let part = Duration::from_millis(400);
         let old = stage.leader().unwrap();

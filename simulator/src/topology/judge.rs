@@ -7,7 +7,7 @@ use crate::topology::group::{ELECTION_TIMEOUT, Group};
 use crate::topology::sabotage::Fault;
 
 /// Election timeouts until a command must be committed, and again how long a leader is watched.
-const PATIENCE: u64 = 10;
+const TIMEOUTS_MAX: u64 = 10;
 /// How often the group is looked at and given a command, within an election timeout.
 const LOOKS: u64 = 4;
 
@@ -72,7 +72,7 @@ impl Starts {
         let other = Graph::new(nodes, draw.below(all + 1) as u32);
         let mut group = self.groups[draw.below(nodes as u64) as usize].clone();
         group.set_graph(other);
-        for _ in 0..draw.below(PATIENCE * LOOKS) {
+        for _ in 0..draw.below(TIMEOUTS_MAX * LOOKS) {
             group.propose();
             group.run(Duration::from_micros(ELECTION_TIMEOUT.as_micros() / LOOKS));
         }
@@ -195,7 +195,7 @@ pub fn run(mut group: Group, graph: Graph) -> Run {
         }
     };
     let start = group.progress();
-    for turn in 1..=PATIENCE * LOOKS {
+    for turn in 1..=TIMEOUTS_MAX * LOOKS {
         group.propose();
         inputs += group.run(Duration::from_micros(ELECTION_TIMEOUT.as_micros() / LOOKS));
         if group.progress() > start && first_commit.is_none() {
@@ -207,7 +207,7 @@ pub fn run(mut group: Group, graph: Graph) -> Run {
     let leader = group.established();
     let known = leader.map_or(0, |(_, node)| group.commit(node));
     let mut is_stable = leader.is_some();
-    for _ in 0..PATIENCE {
+    for _ in 0..TIMEOUTS_MAX {
         let look = look_on(&mut group, &mut inputs);
         is_stable &= look.leader == leader && look.is_same && look.advanced;
     }

@@ -55,7 +55,7 @@ pub(super) struct Journal<F> {
     flash: F,
     mistake: Mistake,
     /// The active area and its sequence number.
-    office: Option<(usize, u32)>,
+    active_area: Option<(usize, u32)>,
     /// Where the next item goes, from the beginning of the area.
     end: usize,
 }
@@ -78,7 +78,7 @@ impl<F: NorFlash> Journal<F> {
         Journal {
             flash,
             mistake,
-            office: None,
+            active_area: None,
             end: 0,
         }
     }
@@ -150,7 +150,7 @@ impl<F: NorFlash> Journal<F> {
 
     /// Writes these items to the next area and activates it.
     fn move_on(&mut self, items: &[Item]) -> Result<(), Failed> {
-        let (next, number) = match self.office {
+        let (next, number) = match self.active_area {
             Some((area, number)) => ((area + 1) % self.areas(), number + 1),
             None => (0, 1),
         };
@@ -166,7 +166,7 @@ impl<F: NorFlash> Journal<F> {
         if self.mistake != Mistake::HeaderFirst {
             self.write_number(next, number)?;
         }
-        self.office = Some((next, number));
+        self.active_area = Some((next, number));
         Ok(())
     }
 
@@ -187,10 +187,10 @@ impl<F: NorFlash> Journal<F> {
             latest = latest.max(found.map(|number| (number, area)));
         }
         let Some((number, area)) = latest else {
-            self.office = None;
+            self.active_area = None;
             return Ok(Vec::new());
         };
-        self.office = Some((area, number));
+        self.active_area = Some((area, number));
         let bytes = self.read(area, self.area_bytes()).map_err(unusable)?;
         let items = self.items(&bytes)?;
         if self.mistake == Mistake::StaysPut {
@@ -208,7 +208,7 @@ impl<F: NorFlash> Journal<F> {
 
     /// The snapshots that are kept.
     fn snapshots(&mut self) -> Result<Vec<(u64, Vec<u8>)>, Refusal> {
-        let Some((area, _)) = self.office else {
+        let Some((area, _)) = self.active_area else {
             return Ok(Vec::new());
         };
         let bytes = self.read(area, self.area_bytes());
@@ -294,8 +294,8 @@ impl<F: NorFlash + Medium> Store for Journal<F> {
     fn append(&mut self, write: &Write<'_>) -> Result<(), Failed> {
         let mut scratch = [0; RECORD_HEADER_BYTES_MAX];
         let record = Item::Record(write.record(&mut scratch).concat());
-        let office = self.office.filter(|_| !write.begins_anew());
-        if let Some((area, _)) = office {
+        let active_area = self.active_area.filter(|_| !write.begins_anew());
+        if let Some((area, _)) = active_area {
             return self.push(area, &record);
         }
         // This record stands for all before it, and for all snapshots but its own.
@@ -309,7 +309,7 @@ impl<F: NorFlash + Medium> Store for Journal<F> {
     }
 
     fn save(&mut self, name: &Snapshot, bytes: &[u8]) -> Result<(), Failed> {
-        let (area, _) = self.office.ok_or(Failed)?;
+        let (area, _) = self.active_area.ok_or(Failed)?;
         self.push(
             area,
             &Item::Snapshot(name.last.index.value(), bytes.to_vec()),

@@ -40,7 +40,7 @@ fn thousand_members_notice_a_crash() {
 }
 
 #[test]
-fn who_leaves_has_left_and_not_failed() {
+fn graceful_leave_is_not_reported_as_failure() {
     let mut world = group::<16>(9, 0, 1);
     settle(&mut world, 20);
     world.tend(4, |member, now, sent| {

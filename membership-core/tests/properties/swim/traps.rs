@@ -36,7 +36,7 @@ fn member_that_is_left_alone_comes_back() {
 
 /// Two members that consider each other failed tell each other so only once.
 #[test]
-fn the_undead_do_not_flood_each_other() {
+fn mutually_failed_members_do_not_flood_each_other() {
     let mut world = group::<4>(2, 0, 1);
     settle(&mut world, 20);
     world.sides[1] = 1;
@@ -58,7 +58,7 @@ fn names_that_come_and_go_do_not_fill_the_table() {
         (0..40)
             .map(|me| Member::<6>::new(Instant::ZERO, me, 1))
             .collect(),
-        weather(0),
+        lossy_network(0),
         1,
     );
     (1..4).for_each(|me| join(&mut world, me, 0));
@@ -86,7 +86,7 @@ fn table_that_is_larger_than_a_packet_is_told_in_parts() {
 
 /// Its queue is full of unread acks when it resumes.
 #[test]
-fn suspended_member_blames_nobody() {
+fn suspended_member_suspects_no_peer() {
     for seed in 0..20 {
         let mut world = group::<16>(9, 0, seed);
         settle(&mut world, 20);
@@ -103,7 +103,7 @@ fn suspended_member_blames_nobody() {
 
 /// Once all members know of a failure, it is no longer gossiped.
 #[test]
-fn the_dead_are_not_told_of_for_ever() {
+fn gossip_about_a_failure_ends() {
     let mut world = group::<16>(9, 0, 1);
     settle(&mut world, 20);
     world.crash(3);
@@ -211,7 +211,7 @@ fn probing_resumes_when_a_member_returns_after_all_have_left() {
 #[test]
 fn newcomer_replaces_a_seed_node_last() {
     let members = (0..4).map(|me| Member::<2>::new(Instant::ZERO, me, 1));
-    let mut world = World::new(members.collect(), weather(0), 1);
+    let mut world = World::new(members.collect(), lossy_network(0), 1);
     world.crash(3);
     join(&mut world, 1, 0);
     join(&mut world, 2, 0);
@@ -245,7 +245,11 @@ fn group_works_with_frames_that_have_no_room_for_a_record() {
             packet,
             ..Member::new(Instant::ZERO, me, 1)
         };
-        let mut world = World::new((0..7).map(member).collect(), weather(50), packet as u64);
+        let mut world = World::new(
+            (0..7).map(member).collect(),
+            lossy_network(50),
+            packet as u64,
+        );
         (1..7).for_each(|me| join(&mut world, me, 0));
         settle(&mut world, 80);
         world.crash(3);

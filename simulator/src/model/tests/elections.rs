@@ -198,9 +198,9 @@ fn a_node_comes_back_with_what_it_had() {
     assert!(check(stored, &follower()).is_err(), "a vote is forgotten");
     let short = with_log(state.clone(), &[command(1), command(1)]);
     assert!(check(stored, &short).is_err(), "an entry is forgotten");
-    let office = but(&state, |state| state.role = Role::Leader);
+    let as_leader = but(&state, |state| state.role = Role::Leader);
     assert!(
-        check(stored, &office).is_err(),
+        check(stored, &as_leader).is_err(),
         "nobody comes back in office"
     );
     let ahead = but(&state, |state| state.commit = 4);

@@ -332,7 +332,7 @@ impl<M: Mode> Log<M> {
 }
 
 impl<M: Mode> Obeys for Log<M> {
-    const LAWS: usize = 2 + M::IS_CHAINED as usize;
+    const INVARIANTS: usize = 2 + M::IS_CHAINED as usize;
     const CASES: &'static [&'static str] = &[
         match M::IS_CHAINED {
             true => "commands passed over",

@@ -209,7 +209,7 @@ impl Registers {
 }
 
 impl Obeys for Registers {
-    const LAWS: usize = 1;
+    const INVARIANTS: usize = 1;
     const CASES: &'static [&'static str] = &[
         "changes of unknown outcome",
         "turns that came again",

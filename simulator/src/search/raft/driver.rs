@@ -61,7 +61,7 @@ impl Acting<'_> {
                 .store(place, disk, &record, true, &mut nodes.prefixes)
         };
         let Some(after) = after else {
-            self.break_law("recovery");
+            self.report_violation("recovery");
             return false;
         };
         let now = self.local.now;
@@ -149,16 +149,16 @@ impl Acting<'_> {
             }
         }
         is_wrong |= is_due && machine.delivered() > before;
-        let owed = machine.commit().min(machine.durable());
-        if is_wrong || machine.delivered() < owed.max(at) {
-            self.break_law("delivery");
+        let deliverable = machine.commit().min(machine.durable());
+        if is_wrong || machine.delivered() < deliverable.max(at) {
+            self.report_violation("delivery");
         }
     }
 
     fn hear(&mut self) {
         while let Some(event) = self.local.machine.poll_event() {
             if let Event::Faulted(_) = event {
-                self.break_law("invariants");
+                self.report_violation("invariants");
             }
         }
     }

@@ -27,7 +27,7 @@ impl Ended {
 }
 
 /// The invariant that reads are checked against.
-const LAW: &str = "linearizability";
+const INVARIANT: &str = "linearizability";
 
 impl Acting<'_> {
     pub(super) fn read(&mut self) {
@@ -42,7 +42,7 @@ impl Acting<'_> {
     pub(super) fn propose(&mut self) {
         let is_leaving = self.local.machine.transferring_to().is_some();
         if self.local.machine.propose(&[]).is_ok() && is_leaving {
-            self.break_law("transfer");
+            self.report_violation("transfer");
         }
         self.stepped(&model::Input::Propose);
     }
@@ -63,7 +63,7 @@ impl Acting<'_> {
             self.stepped(&model::Input::Nothing);
             let mut tickets = self.local.tickets.iter();
             let Some(place) = tickets.position(|ticket| *ticket == outcome.ticket()) else {
-                self.break_law("tickets");
+                self.report_violation("tickets");
                 break;
             };
             let _ = self.local.tickets.remove(place);
@@ -77,7 +77,7 @@ impl Acting<'_> {
                 ReadOutcome::Ready { index, .. } => {
                     // The state is that which was handed over.
                     if index > self.local.machine.delivered() {
-                        self.break_law(LAW);
+                        self.report_violation(INVARIANT);
                     }
                     Some(index.value() as u32)
                 }
@@ -85,7 +85,7 @@ impl Acting<'_> {
             self.ended.push(Ended { place, index });
         }
         if self.local.machine.reads() != self.local.tickets.len() as u64 {
-            self.break_law("tickets");
+            self.report_violation("tickets");
         }
         any
     }
@@ -106,7 +106,7 @@ impl Past {
             }
             let floor = reads.remove(read.place);
             if read.index.is_some_and(|index| index < floor) {
-                return Err(LAW);
+                return Err(INVARIANT);
             }
         }
         Ok(())

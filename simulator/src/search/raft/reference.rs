@@ -15,7 +15,7 @@ use crate::model::{
 };
 
 /// The invariant name under which the model reports.
-pub(super) const LAW: &str = "reference";
+pub(super) const INVARIANT: &str = "reference";
 
 /// A node in the middle of a step, as the model sees it.
 pub(super) struct Reference {

@@ -16,7 +16,7 @@ use super::pace::Pace;
 use super::prefix::Prefixes;
 use super::profile::Profile;
 use super::reading::Ended;
-use super::reference::{LAW, Reference};
+use super::reference::{INVARIANT, Reference};
 use super::sabotage::Sabotage;
 use crate::model;
 use crate::search::table::Table;
@@ -277,7 +277,7 @@ impl Nodes {
         let is_idle = local == id && sent.is_empty() && ended.is_empty();
         let mut broken = self.disk_step(id, local);
         if broken.is_none() && reference.rule.is_some() {
-            broken = Some(LAW);
+            broken = Some(INVARIANT);
             self.rule = self.rule.take().or(reference.rule);
         }
         Outcome {
@@ -334,13 +334,13 @@ impl<'a> Acting<'a> {
 }
 
 impl Acting<'_> {
-    pub(super) fn break_law(&mut self, law: &'static str) {
+    pub(super) fn report_violation(&mut self, law: &'static str) {
         self.broken = self.broken.or(Some(law));
     }
 
     pub(super) fn note<E>(&mut self, result: Result<(), E>) {
         if result.is_err() {
-            self.break_law("invariants");
+            self.report_violation("invariants");
         }
     }
 
@@ -409,7 +409,7 @@ impl Acting<'_> {
         let frame = self.nodes.frames.get(id);
         let (from, bytes) = (usize::from(frame.from), frame.bytes.clone());
         let Ok(message) = wire::decode(&bytes) else {
-            return self.break_law("wire");
+            return self.report_violation("wire");
         };
         let now = self.local.now;
         self.is_told = message.body == Body::TimeoutNow;
@@ -453,7 +453,7 @@ impl Acting<'_> {
         let disks = &self.nodes.disks;
         let content = &disks.get(self.local.disk).content;
         let Some(machine) = disks.restore(place, content, self.local.life) else {
-            return self.break_law("recovery");
+            return self.report_violation("recovery");
         };
         self.local.machine = machine;
         self.local.tickets.clear();
@@ -482,7 +482,7 @@ impl Acting<'_> {
             .store(place, disk, &record, is_whole, &mut nodes.prefixes);
         match kept {
             Some(disk) => self.local.disk = disk,
-            None => self.break_law("recovery"),
+            None => self.report_violation("recovery"),
         }
     }
 }
