@@ -202,7 +202,8 @@ impl<K: Keys, const B: usize> Client<K, B> {
         ))
     }
 
-    /// When to call [`handle_timeout`](Client::handle_timeout); `None` while no request waits for its outcome.
+    /// When to call [`handle_timeout`](Client::handle_timeout); `None` while no request waits for
+    /// its outcome.
     pub const fn poll_timeout(&self) -> Option<Instant> {
         match (self.again, self.time.poll_timeout()) {
             (Some(_), Some(recheck)) => Some(recheck),

@@ -99,7 +99,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Settings for a local network: an interval of 100 ms, and a view timeout from one second to ten minutes.
+    /// Settings for a local network: an interval of 100 ms, and a view timeout from one second to
+    /// ten minutes.
     #[must_use]
     pub const fn new(group: Group, me: u8) -> Config {
         Config {
@@ -132,9 +133,9 @@ impl Config {
 /// primary never waits to fill a batch: batches form when requests wait for a free slot.
 ///
 /// Members of release a278bbd8 cannot read batches. In a running group, upgrade all members, then
-/// set `Accept` on all, and then `Propose`. To go back, set `Accept` on all and then
-/// `Off`, and wait until every member is two checkpoints beyond the highest stable one. A wrong order cannot break agreement, but a
-/// member does not vote for the proposals that it refuses.
+/// set `Accept` on all, and then `Propose`. To go back, set `Accept` on all and then `Off`, and
+/// wait until every member is two checkpoints beyond the highest stable one. A wrong order cannot
+/// break agreement, but a member does not vote for the proposals that it refuses.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -54,7 +54,8 @@ impl Set {
     }
 }
 
-/// A value for each of 3F + 1 members. Stable Rust has no arithmetic in the length of an array, so the array is nested.
+/// A value for each of 3F + 1 members. Stable Rust has no arithmetic in the length of an array, so
+/// the array is nested.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Table<T, const F: usize>(T, [[T; 3]; F]);
 

@@ -148,7 +148,8 @@ pub struct ViewChange<'a> {
     pub view: View,
     /// Its stable checkpoint.
     pub stable: Sequence,
-    /// For each slot after `stable`: one more than the view of its certificate, or 0 if it has none; little endian.
+    /// For each slot after `stable`: one more than the view of its certificate, or 0 if it has
+    /// none; little endian.
     #[cfg_attr(feature = "serde", serde(borrow, with = "crate::serde::rows"))]
     pub claims: &'a [[u8; 4]],
     /// The member and its signature.
@@ -247,7 +248,8 @@ impl Evidence {
     }
 }
 
-/// Up to 2F votes for one statement. The vote that completes the quorum goes straight into a [`Certificate`].
+/// Up to 2F votes for one statement. The vote that completes the quorum goes straight into a
+/// [`Certificate`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Tally<const F: usize> {
     /// The number of votes plus one. Being non-zero gives `Option<Certificate>` a niche.

@@ -54,8 +54,8 @@ use crate::{
 /// A PBFT replica in a group of at most 3`F` + 1, with a window of `W` slots, for `C` clients whose
 /// commands have at most `B` bytes.
 ///
-/// `F` is 1 to 4. `W` is even, from 2 to 64; there is a checkpoint after every `W / 2` slots. All members need the same `W`, `C` and
-/// `B`. The replica owns its [`Keys`], which may be a reference.
+/// `F` is 1 to 4. `W` is even, from 2 to 64; there is a checkpoint after every `W / 2` slots. All
+/// members need the same `W`, `C` and `B`. The replica owns its [`Keys`], which may be a reference.
 ///
 /// | purpose | methods |
 /// |---|---|

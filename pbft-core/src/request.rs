@@ -13,7 +13,8 @@ use crate::{Digest, Group, Keys, Party, Signature, Statement, Verifier};
 /// The client id that marks a batch. Real clients are below 32,768.
 const BATCH: u16 = u16::MAX;
 
-/// A command of a client. Where a request is optional, `None` is the null request, which fills a gap and does nothing.
+/// A command of a client. Where a request is optional, `None` is the null request, which fills a
+/// gap and does nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

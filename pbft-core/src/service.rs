@@ -24,11 +24,13 @@ pub trait Service: Default {
     /// bytes.
     fn save(&self, out: &mut impl FnMut(&[u8]));
 
-    /// Reads what [`save`](Service::save) wrote. `read` fills a buffer with the next bytes, or gives `None` at the end.
+    /// Reads what [`save`](Service::save) wrote. `read` fills a buffer with the next bytes, or
+    /// gives `None` at the end.
     fn load(read: &mut impl FnMut(&mut [u8]) -> Option<()>) -> Option<Self>;
 }
 
-/// A service with a session for each of `C` clients. A session has the latest number and its result of at most `B` bytes.
+/// A service with a session for each of `C` clients. A session has the latest number and its result
+/// of at most `B` bytes.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Replicated<S, const C: usize, const B: usize> {

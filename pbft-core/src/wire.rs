@@ -1,4 +1,5 @@
-//! Frames: the sender, the receiver, a message, and a tag over all three. Each frame has exactly one encoding.
+//! Frames: the sender, the receiver, a message, and a tag over all three. Each frame has exactly
+//! one encoding.
 //!
 //! The tag authenticates the sender, so the transport need not. `docs/WIRE.md` of the repository
 //! lists the fields.
@@ -122,10 +123,11 @@ pub enum Refusal {
     /// The sender is a non-member, or the frame is for another receiver. Check the addresses.
     #[doc(alias = "non-member")]
     Stranger,
-    /// The frame does not fit the capacities of this replica. All members need the same `W`, `C` and `B`.
-    /// Or it proposes a batch, and [`Batching`](crate::Batching) is off here.
+    /// The frame does not fit the capacities of this replica. All members need the same `W`, `C`
+    /// and `B`. Or it proposes a batch, and [`Batching`](crate::Batching) is off here.
     Capacity,
-    /// The tag is wrong: the frame was changed, or is forged, or the two parties have different keys or groups.
+    /// The tag is wrong: the frame was changed, or is forged, or the two parties have different
+    /// keys or groups.
     WrongTag,
     /// The tag is valid but a signature is not: this sender is Byzantine, or a public key is wrong.
     WrongSignature(Party),

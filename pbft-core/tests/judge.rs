@@ -285,7 +285,8 @@ impl Judge<Member> for Laws {
         self.answered.to_vec()
     }
 
-    /// Each client has the results of two more requests, and all honest members have the same state.
+    /// Each client has the results of two more requests, and all honest members have the same
+    /// state.
     fn is_well(&self, group: &Group<'_, Member>) -> bool {
         let members = group.plan.order.len();
         let is_answered = |client: usize| {

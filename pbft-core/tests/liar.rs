@@ -280,7 +280,8 @@ impl Liar {
         ))
     }
 
-    /// Proposes another request: with this certificate, with none, or with the oldest true one that it has heard of.
+    /// Proposes another request: with this certificate, with none, or with the oldest true one that
+    /// it has heard of.
     fn propose(&mut self, to: Party, slot: (View, Sequence), prepared: Option<Prepared<'_>>) {
         let is_for_slot = |frame: &&Vec<u8>| matches!(Frame::decode(frame).unwrap().message(), Message::Certificate { sequence, .. } if *sequence == slot.1);
         let old = self

@@ -185,7 +185,8 @@ pub(crate) struct Journal {
     pub(crate) view: u64,
     pub(crate) is_established: bool,
     pub(crate) stable: u64,
-    /// The sequence number, whether the member has voted, whether the slot is decided, and the view of its certificate.
+    /// The sequence number, whether the member has voted, whether the slot is decided, and the view
+    /// of its certificate.
     pub(crate) slots: Vec<(u64, bool, bool, Option<u64>)>,
 }
 

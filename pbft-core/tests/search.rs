@@ -72,7 +72,8 @@ impl Script {
                     }));
                 }
             }
-            // It claims nothing. To an honest primary it may also claim a certificate that it cannot show.
+            // It claims nothing. To an honest primary it may also claim a certificate that it
+            // cannot show.
             for claim in (0..=u32::from(!leads)).filter(|_| view > 0) {
                 let mut claims = [[0; 4]; W];
                 claims[0] = (claim * view).to_le_bytes();
@@ -91,7 +92,8 @@ impl Script {
         lies
     }
 
-    /// As a primary it passes every view change on, and proposes both requests with every certificate.
+    /// As a primary it passes every view change on, and proposes both requests with every
+    /// certificate.
     pub(crate) fn answer(self, frame: &[u8]) -> Lies {
         match *Frame::decode(frame).unwrap().message() {
             Message::ViewChange(change) => self.to_all(Message::NewView(change)),

@@ -1,4 +1,5 @@
-//! Twelve mistakes that implementations of PBFT have made, or that its relatives have in their papers.
+//! Twelve mistakes that implementations of PBFT have made, or that its relatives have in their
+//! papers.
 
 use harness::pbft_keys::{CHECKED, Toy, digest};
 use pbft_core::*;
@@ -63,7 +64,8 @@ fn b2_what_was_prepared_survives_restarts_and_two_view_changes() {
     stage.lie(commit(0, 1, a), &[3]);
     assert_eq!(stage.counts(), [0, 0, 1]);
     stage.ask(request(1, 1, "other"), &[1, 2]);
-    // In view 1 nothing is prepared. Then member 2 leads, and all that it knows comes from its disk.
+    // In view 1 nothing is prepared. Then member 2 leads, and all that it knows comes from its
+    // disk.
     for _ in 0..2 {
         stage.suspect(&[1, 2, 3]);
         stage.run(&|_, _, it| !matches!(it, Message::Prepare { .. } | Message::Decided { .. }));

@@ -1,4 +1,5 @@
-//! An atomic circuit breaker, token bucket and steady clock, shared by threads and interrupt handlers.
+//! An atomic circuit breaker, token bucket and steady clock, shared by threads and interrupt
+//! handlers.
 //!
 //! The state of a [`Breaker`](crate::Breaker) or a [`Bucket`](crate::Bucket) is one word. These
 //! types follow the same rules and replace that word atomically. They are lock-free: an update is

@@ -310,8 +310,8 @@ impl<const CALLS: usize> Client<CALLS> {
     }
 
     /// The caller no longer wants an answer. The call's slot is free at once, and if it was the
-    /// breaker's probe, a later call takes its place. It counts neither for nor against the service,
-    /// so report a timeout with [`handle_failure`](Self::handle_failure) first.
+    /// breaker's probe, a later call takes its place. It counts neither for nor against the
+    /// service, so report a timeout with [`handle_failure`](Self::handle_failure) first.
     pub fn cancel(&mut self, now: Instant, mut call: Call) {
         let now = &Now::observe(&mut self.clock, now);
         self.enter(now, &mut call, Stage::Over(NoAnswer::Failed));

@@ -1,7 +1,8 @@
 //! The atomic bucket and breaker under every interleaving and every ordering that the memory model
 //! allows.
 //!
-//! `RUSTFLAGS="--cfg loom" cargo test --release -p resilience-core --features atomic --test loom_shared`
+//! `RUSTFLAGS="--cfg loom" cargo test --release -p resilience-core --features atomic --test
+//! loom_shared`
 //!
 //! The clock is part of the model: a word that threads advance and read with relaxed ordering, so
 //! `now` is sometimes stale or goes back. A limiter that trusts such a clock grants far too much,

@@ -50,7 +50,8 @@ fn retry_respects_the_minimum_delay() {
 }
 
 proptest! {
-    /// The budget belongs to the client: however calls and failures are mixed, the load grows by a tenth.
+    /// The budget belongs to the client: however calls and failures are mixed, the load grows by a
+    /// tenth.
     #[test]
     fn retries_are_a_part_of_the_calls(steps in prop::collection::vec(prop::bool::weighted(0.3), 0..2_000)) {
         let (mut client, mut calls, mut retries) = (Retries::new(1), 0, 0);

@@ -83,7 +83,8 @@ enum Fact {
         now: Instant,
         deadline: Deadline,
         is_retry: bool,
-        /// Its deadline leaves it less than the time of an attempt, so it may not count as a failure.
+        /// Its deadline leaves it less than the time of an attempt, so it may not count as a
+        /// failure.
         is_short: bool,
     },
     Answered(usize),

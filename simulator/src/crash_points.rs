@@ -47,16 +47,16 @@ pub use script::{SCRIPTS, Script};
 
 use script::Act;
 
-/// What is tried.
+/// The options of crash-point testing.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     /// Records up to this size are torn at every byte.
     pub exact_bytes_max: usize,
-    /// Run this point alone, and say what happens.
+    /// Runs only this crash point, and prints its trace.
     pub only: Option<u64>,
-    /// What is broken on purpose.
+    /// The injected harness fault.
     pub sabotage: Sabotage,
-    /// Whether the driver takes a damaged record at the end for a torn one: a seeded fault.
+    /// Injected fault: the driver treats a corrupt last record as torn.
     pub ignores_damage: bool,
 }
 
@@ -71,43 +71,43 @@ impl Default for Settings {
     }
 }
 
-/// What was done.
+/// Statistics of crash-point testing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Tally {
-    /// Histories that ended.
+    /// Completed runs.
     pub histories: u64,
-    /// Moments at which a disk had something else to do than before.
+    /// Moments at which a disk's pending work changed.
     pub boundaries: u64,
-    /// Crash points: such a moment, who crashes, and what remains.
+    /// Crash points: combinations of such a moment, the crashed nodes and the surviving data.
     pub points: u64,
-    /// Of these, with a record torn.
+    /// Crash points with a torn record.
     pub torn: u64,
-    /// Of these, with two nodes.
+    /// Crash points with two crashed nodes.
     pub pairs: u64,
-    /// Of these, with all nodes.
+    /// Crash points at which all nodes crashed.
     pub blackouts: u64,
     /// Stored records that were damaged.
     pub decays: u64,
     /// Corrupt nodes that refused to start and were removed, wiped and added again.
     pub rejoined: u64,
-    /// Groups that stood still because every replica was damaged.
+    /// Clusters that halted because every replica was corrupt.
     pub halts: u64,
-    /// Steps of the worlds.
+    /// Simulation steps.
     pub steps: u64,
 }
 
-/// What went wrong, and where.
+/// A violation, and the crash point that caused it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Finding {
-    /// Which script.
+    /// The script's name.
     pub script: &'static str,
     /// The seed that it ran with.
     pub seed: u64,
-    /// Which point of it.
+    /// The number of the crash point.
     pub point: u64,
-    /// What happened there.
+    /// A description of the crash.
     pub what: String,
-    /// Who noticed what.
+    /// The violation.
     pub violation: Violation,
 }
 
@@ -123,7 +123,8 @@ impl fmt::Display for Finding {
 
 impl std::error::Error for Finding {}
 
-/// Two worlds whose buffers are used again: the history, and a copy that is crashed.
+/// The crash-point runner. It reuses two simulated clusters: the main run, and the copy that is
+/// crashed.
 #[derive(Debug)]
 pub struct Room {
     world: World,
@@ -141,7 +142,7 @@ pub struct Room {
 const RECOVERY_BOUND: u64 = 6_000;
 
 impl Room {
-    /// An empty one.
+    /// Creates a runner.
     pub fn new(settings: Settings) -> Self {
         Room {
             world: World::blank(),
@@ -155,16 +156,16 @@ impl Room {
         }
     }
 
-    /// What was done so far.
+    /// The statistics so far.
     pub fn tally(&self) -> Tally {
         self.tally
     }
 
-    /// Runs a script with a seed, and crashes it everywhere.
+    /// Runs a script with a seed, and tests all its crash points.
     ///
     /// # Errors
     ///
-    /// [`Finding`]: the first point at which an oracle noticed something.
+    /// [`Finding`]: the first crash point with a violation.
     pub fn run(&mut self, script: Script, seed: u64) -> Result<(), Box<Finding>> {
         self.place = (script.name, seed);
         self.point = 0;

@@ -12,17 +12,17 @@ use crate::world::{Options, Progress, World};
 /// Two runs of one seed that differ.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Difference {
-    /// Which way the second one was run.
+    /// How the second run was executed.
     pub what: &'static str,
     /// Its hash.
     pub hash: u128,
 }
 
-/// Runs a history again in each way. The two worlds may have been anything before.
+/// Repeats a run in each of the three ways. The previous state of the two clusters does not matter.
 ///
 /// # Errors
 ///
-/// The first way in which it went another way.
+/// The first repetition that differed.
 pub fn compare(history: &History, world: &mut World, fork: &mut World) -> Result<(), Difference> {
     let (seed, silent) = (history.seed, Options::default());
     let same = |what, hash| {

@@ -6,14 +6,14 @@
 use core::fmt;
 use std::collections::BTreeMap;
 
-/// How two values of a figure become one.
+/// How two values of a statistic are merged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Merge {
     /// Counts add up.
     Sum,
-    /// The smaller one stands.
+    /// The minimum.
     Min,
-    /// The larger one stands.
+    /// The maximum.
     Max,
 }
 
@@ -49,7 +49,7 @@ pub struct Figures {
 }
 
 impl Figures {
-    /// No figures yet; those to come belong to this command.
+    /// Creates an empty set of figures for this subcommand.
     pub fn new(word: &str) -> Self {
         Figures {
             word: word.into(),
@@ -70,7 +70,7 @@ impl Figures {
             .or_insert((value, merge));
     }
 
-    /// Adds what the report of another run says; what is no figure is passed over.
+    /// Merges the figures in another run's report, and ignores its other lines.
     pub fn merge(&mut self, report: &str) {
         for line in report.lines() {
             let mut words = line.split_whitespace();
@@ -88,7 +88,7 @@ impl Figures {
         }
     }
 
-    /// The same figures as those of this command.
+    /// Attributes these figures to another subcommand.
     pub fn of(self, word: &str) -> Self {
         let mut figures = Figures::new(word);
         for ((_, name), (value, merge)) in self.all {
@@ -103,7 +103,7 @@ impl Figures {
         found.map(|(value, _)| *value)
     }
 
-    /// The value of a figure that adds up, if it is one.
+    /// The value of a figure, if it is merged by summing.
     pub fn sum(&self, word: &str, name: &str) -> Option<u64> {
         let (value, merge) = self.all.get(&(word.to_owned(), name.to_owned()))?;
         (*merge == Merge::Sum).then_some(*value)

@@ -26,14 +26,14 @@ use crate::oracle::Bench;
 
 pub use stopwatch::Stopwatch;
 
-/// One attempt to find something.
+/// One run of a checker.
 #[derive(Clone, Copy, Debug)]
 pub struct Trial {
     /// Attempts with different numbers look at different seeds.
     pub number: u32,
-    /// Nothing new is started after so long, see [`Stopwatch`].
+    /// The time after which no new work starts; see [`Stopwatch`].
     pub budget: Duration,
-    /// The oracles that judge.
+    /// The enabled oracles.
     pub bench: Bench,
 }
 
@@ -44,31 +44,31 @@ impl Trial {
     }
 }
 
-/// What came of a hunt.
+/// The result of a trial.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Hunt {
-    /// Seeds, states or scripts that were looked at.
+    /// The number of seeds, states or scripts checked.
     pub tries: u64,
     /// What was found.
     pub caught: Option<Caught>,
 }
 
-/// Something is wrong.
+/// A detected bug.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Caught {
     /// The name of the oracle, invariant or counter that detected it, as one word.
     pub by: String,
-    /// What it says.
+    /// The checker's message.
     pub what: String,
 }
 
-/// A way of looking for what is wrong.
+/// A method of finding bugs.
 pub trait Checker: Sync {
     /// Its name on the command line.
     fn name(&self) -> &'static str;
     /// What it counts.
     fn unit(&self) -> &'static str;
-    /// Looks until it finds something or the budget of the trial is used up.
+    /// Runs until it finds a bug or exhausts the trial's budget.
     fn hunt(&self, trial: &Trial) -> Hunt;
 }
 

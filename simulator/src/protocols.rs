@@ -7,14 +7,14 @@ use crate::contract::Applied;
 use crate::drivers::{Driven, Laws};
 use crate::paxos;
 
-/// A protocol, whatever its members are.
+/// A protocol, with the type of its nodes erased.
 #[derive(Clone, Copy, Debug)]
 pub struct Protocol {
-    /// One word.
+    /// Its name, as one word.
     pub name: &'static str,
-    /// What its members are judged by.
+    /// Its invariants.
     pub laws: fn() -> Vec<Law>,
-    /// Does what a word says, and tells about it; an error is a finding.
+    /// Runs a subcommand and returns its report. An error is a finding.
     pub work: fn(&Word) -> Result<String, String>,
 }
 

@@ -5,31 +5,31 @@ use crate::world::stats::Stats;
 use crate::world::trace::Verbosity;
 use crate::world::{Options, World};
 
-/// How a history ended.
+/// The result of a simulation run.
 #[derive(Clone, Debug)]
 pub struct History {
-    /// The seed that makes it.
+    /// The run's seed.
     pub seed: u64,
-    /// A hash of all that happened.
+    /// A hash of all events.
     pub hash: u128,
-    /// What was counted.
+    /// The event counters.
     pub stats: Stats,
-    /// How often each oracle judged.
+    /// The number of checks per oracle.
     pub judged: Judged,
     /// Simulated microseconds.
     pub micros: u64,
-    /// What went wrong.
+    /// The violation, if any.
     pub violation: Option<Violation>,
-    /// The last events in words, if they were asked for.
+    /// The last events as text, if they were requested.
     pub lines: Vec<String>,
 }
 
-/// Runs the history of a seed.
+/// Runs the simulation for a seed.
 pub fn run(seed: u64, options: Options) -> History {
     run_in(&mut World::blank(), seed, options)
 }
 
-/// Runs the history of a seed in a world that is there already: it costs no memory.
+/// Runs the simulation for a seed in an existing cluster, reusing its buffers.
 pub fn run_in(world: &mut World, seed: u64, options: Options) -> History {
     let violation = match world.reset(seed, options) {
         Ok(()) => world
@@ -49,7 +49,7 @@ pub fn run_in(world: &mut World, seed: u64, options: Options) -> History {
     }
 }
 
-/// The report of a failure: the last events, what contradicts what, and how to see it again.
+/// The report of a failure: the last events, the violation, and the command to replay it.
 pub fn report(seed: u64, options: Options, replay: &str) -> String {
     let again = run(
         seed,

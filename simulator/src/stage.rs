@@ -24,18 +24,18 @@ use crate::world::{Options, Progress, World};
 
 pub use watch::Flight;
 
-/// What kind of group it is.
+/// The options of a scripted cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
     /// Nodes, all of them voters: 1 to [`HOSTS_MAX`].
     pub hosts: usize,
-    /// Least and greatest delay of a frame, one way.
+    /// The range of one-way frame delays.
     pub latency: (Duration, Duration),
-    /// Least and greatest time a follower waits for a leader.
+    /// The range of election timeouts.
     pub election_timeout: (Duration, Duration),
-    /// A leader's heartbeat.
+    /// The heartbeat interval.
     pub heartbeat: Duration,
-    /// Least and greatest time of a write to the disk.
+    /// The range of disk write times.
     pub write: (Duration, Duration),
 }
 
@@ -69,11 +69,11 @@ pub struct Stage {
 }
 
 impl Stage {
-    /// A group that was founded just now; the seed chooses delays and timeouts.
+    /// A newly bootstrapped cluster. The seed determines delays and timeouts.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn new(setting: Setting, seed: u64) -> Result<Self, Violation> {
         Stage::begin(setting.swarm(), seed, Verbosity::Silent)
     }
@@ -104,7 +104,7 @@ impl Stage {
     ///
     /// # Errors
     ///
-    /// What an oracle noticed, that nothing comes of it among others.
+    /// A violation, including a failure to form the cluster.
     pub fn settled(setting: Setting, seed: u64) -> Result<Self, Violation> {
         Stage::new(setting, seed)?.settle()
     }
@@ -160,11 +160,11 @@ impl Stage {
         self.world.now()
     }
 
-    /// Lets the next thing happen.
+    /// Executes the next event.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn step(&mut self) -> Result<Progress, Violation> {
         // What was sent since belongs to the moment before.
         self.look_at_frames();
@@ -181,11 +181,11 @@ impl Stage {
         progress
     }
 
-    /// Lets time pass, and what happens meanwhile happen.
+    /// Runs the simulation for `time`.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn advance(&mut self, time: Duration) -> Result<(), Violation> {
         self.look_at_frames();
         let end = self.now().plus(time);
@@ -201,7 +201,7 @@ impl Stage {
         self.world.leader()
     }
 
-    /// How often what has happened.
+    /// The event counters.
     pub fn stats(&self) -> &Stats {
         self.world.stats()
     }
@@ -216,16 +216,17 @@ impl Stage {
         self.world.hosts[host].app
     }
 
-    /// The commands that a host has applied since the beginning; what came to it in a snapshot is not among them.
+    /// The commands that a host has applied, excluding those that it received in a snapshot.
     pub fn applied(&self, host: usize) -> &[EntryId] {
         &self.applied[host]
     }
 
-    /// A client hands a command to a host. `None`: the host is down, leads nobody, or has no room.
+    /// Proposes a command at a host. Returns `None` if the host is down, is not the leader, or has
+    /// no room.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn propose(&mut self, host: usize, payload: &[u8]) -> Result<Option<EntryId>, Violation> {
         let now = self.world.now;
         // A scenario's commands begin with an eight-byte number.
@@ -245,13 +246,13 @@ impl Stage {
         Ok(proposed.and_then(Result::ok))
     }
 
-    /// A host loses its memory and stays down.
+    /// Crashes a host, which stays down.
     pub fn crash(&mut self, host: usize) {
         self.world.hosts[host].is_frozen = true;
         self.world.crash(host);
     }
 
-    /// A host that is down comes back with what its disk has.
+    /// Restarts a crashed host from its disk.
     pub fn restart(&mut self, host: usize) {
         self.world.hosts[host].is_frozen = false;
         self.world.queue.push(self.world.now, Due::Restart(host));
@@ -262,7 +263,7 @@ impl Stage {
         self.world.network.cut(from, to);
     }
 
-    /// These hosts and the others do not reach each other any more.
+    /// Partitions these hosts from the others.
     pub fn split(&mut self, side: &[usize]) {
         let hosts = self.world.hosts.len();
         for from in 0..hosts {

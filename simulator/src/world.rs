@@ -136,17 +136,17 @@ copies_in_place!(World {
     is_over
 });
 
-/// What came of one step.
+/// The result of one step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Progress {
     /// There is more to come.
     Goes,
-    /// The history ended well.
+    /// The run has ended without a violation.
     Ends,
 }
 
 impl World {
-    /// The world of a seed at its beginning.
+    /// The initial cluster for a seed.
     ///
     /// # Errors
     ///
@@ -157,8 +157,8 @@ impl World {
         Ok(world)
     }
 
-    /// A world without hosts, to be [`reset`](World::reset) or to become a copy. It has room for
-    /// what worlds need, so that hardly any asks for more.
+    /// A cluster without hosts, to [`reset`](World::reset) or copy into. Its buffers are
+    /// preallocated for almost any run.
     pub fn blank() -> Self {
         let mut world = World::hollow();
         world.swarm.hosts = HOSTS_MAX;
@@ -205,16 +205,17 @@ impl World {
         }
     }
 
-    /// Becomes the world of a seed at its beginning, whatever it was before.
+    /// Resets to the initial cluster for a seed.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed already while the machines were set up.
+    /// A violation while the nodes were set up.
     pub fn reset(&mut self, seed: u64, options: Options) -> Result<(), Violation> {
         self.reset_as(options.swarm(seed), seed, options)
     }
 
-    /// Becomes a world of this kind at its beginning; the seed chooses what else is left to chance.
+    /// Resets to an initial cluster with these options. The seed determines the remaining
+    /// randomness.
     ///
     /// # Errors
     ///
@@ -256,7 +257,7 @@ impl World {
         }
     }
 
-    /// Goes on with other chance, as if everything that is random had been drawn from this seed.
+    /// Reseeds all random generators, and continues from the current state.
     pub fn reseed(&mut self, seed: u64) {
         self.network.reseed(Random::new(seed, Stream::Network));
         self.fault_random = Random::new(seed, Stream::Faults);
@@ -278,7 +279,7 @@ impl World {
         self.clone_from(other);
     }
 
-    /// Bytes that a copy copies.
+    /// The number of bytes that copying it copies.
     pub fn bytes(&self) -> usize {
         let hosts: usize = self.hosts.iter().map(Host::bytes).sum();
         size_of::<Self>() + self.network.bytes() + hosts + self.oracles.bytes()
@@ -306,12 +307,12 @@ impl World {
         Ok(())
     }
 
-    /// From now on one host lies. Drop the oracles that rest on agreement.
+    /// Makes one host Byzantine from now on. Disable the oracles that rely on agreement.
     pub fn betray(&mut self, traitor: Traitor) {
         self.traitor = Some(traitor);
     }
 
-    /// The host that lies.
+    /// The Byzantine host, if any.
     pub fn traitor(&self) -> Option<&Traitor> {
         self.traitor.as_ref()
     }
@@ -326,7 +327,7 @@ impl World {
         &self.swarm
     }
 
-    /// What was counted so far.
+    /// The event counters so far.
     pub fn stats(&self) -> &Stats {
         &self.stats
     }
@@ -336,11 +337,11 @@ impl World {
         &self.trace
     }
 
-    /// Lets the next thing happen.
+    /// Executes the next event.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn step(&mut self) -> Result<Progress, Violation> {
         let Some((now, due)) = self.queue.pop() else {
             return Ok(Progress::Ends);
@@ -381,18 +382,17 @@ impl World {
         })
     }
 
-    /// Lets everything happen until the history ends.
+    /// Runs to the end.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn run_to_end(&mut self) -> Result<(), Violation> {
         while self.step()? == Progress::Goes {}
         Ok(())
     }
 
-    /// After the end: gives what the clients saw in one of eight histories to the checker of
-    /// [`crate::linear`].
+    /// After one run in eight, checks the client history with [`crate::linear`].
     pub fn look_back(&mut self, seed: u64) -> Result<(), Violation> {
         if seed.is_multiple_of(8) && self.oracles.on_end()? {
             self.stats.add(Count::HistorySearched);
@@ -425,7 +425,7 @@ impl World {
         self.oracles.judge(oracle, found)
     }
 
-    /// How often each oracle judged so far.
+    /// The number of checks per oracle so far.
     pub fn judged(&self) -> &Judged {
         self.oracles.court().judged()
     }

@@ -32,7 +32,8 @@ fn a_sound_journal_passes() {
     }
 }
 
-/// Power fails after a snapshot was stored and before anybody was told. The node comes back with more than it ever promised.
+/// Power fails after a snapshot was stored and before anybody was told. The node comes back with
+/// more than it ever promised.
 #[test]
 fn a_snapshot_ahead_of_all_promises_is_no_fault() {
     let options = Options {

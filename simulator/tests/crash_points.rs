@@ -19,8 +19,8 @@ fn every_script_survives_every_crash_and_every_decay() {
     assert_eq!(tally.decays, tally.rejoined);
 }
 
-/// The scripts changed the membership and called elections without telling the oracles, and the model, which looks at one
-/// seed in 32, missed the step. Found by a campaign.
+/// The scripts changed the membership and called elections without telling the oracles, and the
+/// model, which looks at one seed in 32, missed the step. Found by a campaign.
 #[test]
 fn the_model_is_told_of_what_a_script_does() {
     let mut room = Room::new(Settings::default());

@@ -226,8 +226,8 @@ impl<I: Canonical + Copy + Ord, const N: usize, T: Canonical + Copy + Eq> Swim<I
         self.announce();
     }
 
-    /// Leaves the group. Send what [`poll_transmit`](Self::poll_transmit) still has. After that, only
-    /// the members that named this one in [`join`](Self::join) look for it.
+    /// Leaves the group. Send what [`poll_transmit`](Self::poll_transmit) still has. After that,
+    /// only the members that named this one in [`join`](Self::join) look for it.
     pub fn leave(&mut self) {
         self.standing = self.standing.left();
         (self.turn, self.patience) = (Instant::MAX, Instant::MAX);

@@ -348,7 +348,8 @@ fn forged_frames_cause_no_panic() {
     run::<Member, Laws>(&Word::Hostile(seeds), &[]).unwrap();
 }
 
-/// Two members, all orders of their first frames and timers, each frame any number of times or never, and a crash.
+/// Two members, all orders of their first frames and timers, each frame any number of times or
+/// never, and a crash.
 #[test]
 fn model_checking_finds_no_violation() {
     let crash = Bounds {

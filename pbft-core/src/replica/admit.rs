@@ -70,7 +70,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         })
     }
 
-    /// Checks the tag of a frame and then its signatures. It changes nothing, so several threads can do it at once.
+    /// Checks the tag of a frame and then its signatures. It changes nothing, so several threads
+    /// can do it at once.
     ///
     /// # Errors
     ///

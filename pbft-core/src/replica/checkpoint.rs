@@ -37,7 +37,8 @@ pub enum Committed<'a> {
     ),
     /// Call [`Replica::checkpoint`]. This is returned again until then.
     Checkpoint,
-    /// Store the snapshot of the state, keep the stable one too, and call [`Replica::handle_saved`].
+    /// Store the snapshot of the state, keep the stable one too, and call
+    /// [`Replica::handle_saved`].
     Save(Checkpoint),
 }
 
@@ -118,7 +119,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Some(Committed::Save(checkpoint))
     }
 
-    /// Hashes the state and votes for it, after [`Committed::Checkpoint`]. At any other time it does nothing.
+    /// Hashes the state and votes for it, after [`Committed::Checkpoint`]. At any other time it
+    /// does nothing.
     #[inline(never)]
     pub fn checkpoint<S: Service>(&mut self, state: &Replicated<S, C, B>) {
         if self.executed != self.next_checkpoint() || self.ballot.is_own || self.transfer.is_writing

@@ -7,7 +7,8 @@
 //!
 //! # Deviations
 //!
-//! The primary's pre-prepare is signed as a prepare and counts as its one vote. So a certificate is simply a quorum of signers.
+//! The primary's pre-prepare is signed as a prepare and counts as its one vote. So a certificate is
+//! simply a quorum of signers.
 
 use super::Replica;
 use super::slot::{Say, Stance};
@@ -173,7 +174,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// A quorum of commits decides a slot only if this member has the request: a digest cannot be executed.
+    /// A quorum of commits decides a slot only if this member has the request: a digest cannot be
+    /// executed.
     fn maybe_decide(&mut self, sequence: Sequence) {
         let quorum = self.config.group.quorum();
         if let Some(slot) = self.slot_mut(sequence)

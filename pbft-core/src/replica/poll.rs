@@ -102,7 +102,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
     }
 
-    /// Writes the reply to the latest request of a client; `None` if there is none, or if it does not fit.
+    /// Writes the reply to the latest request of a client; `None` if there is none, or if it does
+    /// not fit.
     pub fn reply<'b, S: Service>(
         &self,
         client: u16,

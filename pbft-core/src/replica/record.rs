@@ -34,11 +34,13 @@ pub struct Recovery<K, const F: usize, const W: usize, const C: usize, const B: 
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RestoreError {
-    /// The journal is that of another member or group, or was written with another `W`, `C` or `B`. Use the right disk and settings.
+    /// The journal is that of another member or group, or was written with another `W`, `C` or `B`.
+    /// Use the right disk and settings.
     Foreign,
     /// A record is damaged, or the first one is missing.
     Damaged,
-    /// The state is not that of the checkpoint: the snapshot is damaged, or [`Service::load`] does not undo [`Service::save`].
+    /// The state is not that of the checkpoint: the snapshot is damaged, or [`Service::load`] does
+    /// not undo [`Service::save`].
     Snapshot,
 }
 

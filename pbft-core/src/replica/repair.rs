@@ -65,7 +65,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             false => peers,
         };
         self.queue.tick(primary.without(Set::one(self.config.me)));
-        // Without progress all requests go to all members, so that they suspect the primary together.
+        // Without progress all requests go to all members, so that they suspect the primary
+        // together.
         if self
             .timer
             .has_run(self.config.retransmit_interval, self.now())

@@ -3,10 +3,11 @@
 //!
 //! # Deviations
 //!
-//! The paper keeps every request and certificate until the checkpoint. A slot keeps one request, and drops its certificate when it
-//! takes another request. That is safe. Suppose a request is committed in some view. Then all certificates from that view on are for
-//! that request, and so are all proposals that an honest member accepts later, see [`view`](super::view). So no honest member ever
-//! drops a certificate on which a commit rests.
+//! The paper keeps every request and certificate until the checkpoint. A slot keeps one request,
+//! and drops its certificate when it takes another request. That is safe. Suppose a request is
+//! committed in some view. Then all certificates from that view on are for that request, and so are
+//! all proposals that an honest member accepts later, see [`view`](super::view). So no honest
+//! member ever drops a certificate on which a commit rests.
 
 use crate::members::Set;
 use crate::proof::{Certificate, RawVote, Tally};

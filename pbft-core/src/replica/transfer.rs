@@ -192,7 +192,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 ..Transfer::NONE
             };
         }
-        // This member may yet reach the next checkpoint by itself, so it fetches that one only after a tick.
+        // This member may yet reach the next checkpoint by itself, so it fetches that one only
+        // after a tick.
         if had_target || checkpoint.sequence > self.next_checkpoint() {
             self.mark_fetch();
         }

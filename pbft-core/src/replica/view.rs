@@ -1,4 +1,5 @@
-//! The view change: the members replace a primary, and keep every request that may have been committed, `[Castro99 §4.4]`.
+//! The view change: the members replace a primary, and keep every request that may have been
+//! committed, `[Castro99 §4.4]`.
 //!
 //! A member that leaves a view signs a *claim* for each slot: the view of its prepared certificate.
 //! The next primary collects a quorum of these view changes, the *basis*, and broadcasts them as

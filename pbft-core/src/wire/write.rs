@@ -1,6 +1,7 @@
 //! Writes frames: [`begin`](Writer::begin), one message, [`seal`](Writer::seal).
 //!
-//! A replica calls the function for each kind with what it has in its slots, so no [`Message`] is built on the way out.
+//! A replica calls the function for each kind with what it has in its slots, so no [`Message`] is
+//! built on the way out.
 
 use super::{CLIENT, SLOT_BYTES, kind};
 use crate::bytes::Writer;

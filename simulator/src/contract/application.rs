@@ -3,10 +3,10 @@
 
 use raft_core::LogIndex;
 
-/// What has been applied, and a digest of it in order.
+/// The test state machine: the applied index, and a digest of the commands in order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Application {
-    /// The last command whose effect the digest contains, or the end of the snapshot it came from.
+    /// The index of the last applied command, or of the snapshot that the state was loaded from.
     pub applied: LogIndex,
     /// A digest of all commands so far.
     pub digest: u64,
@@ -16,13 +16,13 @@ pub struct Application {
 const SNAPSHOT_BYTES: usize = 600;
 
 impl Application {
-    /// Applies a command, as `poll_committed` hands it over.
+    /// Applies a command from `poll_committed`.
     pub fn apply(&mut self, index: LogIndex, payload: &[u8]) {
         self.digest = digest(self.digest, index, payload);
         self.applied = index;
     }
 
-    /// Its state as bytes, with everything up to `index` in it.
+    /// Encodes the state as a snapshot up to `index`.
     pub fn snapshot(&self, index: LogIndex) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(SNAPSHOT_BYTES);
         bytes.extend_from_slice(&index.value().to_le_bytes());
@@ -31,8 +31,8 @@ impl Application {
         bytes
     }
 
-    /// The state in a snapshot; none if they are too few. Whether they
-    /// are the right ones is for a checksum to say.
+    /// Decodes a snapshot, or returns `None` if it is too short. Detecting corruption is the job of
+    /// a checksum.
     pub fn load(bytes: &[u8]) -> Option<Self> {
         let (index, rest) = bytes.split_first_chunk::<8>()?;
         let (digest, _) = rest.split_first_chunk::<8>()?;

@@ -12,10 +12,11 @@ use super::application::Application;
 use super::medium::Medium;
 use super::rig::{Begin, FRAME_BYTES_MAX, Input, MEMBERS_MAX, Refusal, Rig, WINDOW_BYTES};
 
-/// So often a node is served after each input. A disk that answers later wakes it when it has written.
+/// So often a node is served after each input. A disk that answers later wakes it when it has
+/// written.
 const TURNS: usize = 6;
 
-/// The examiner's own state, for a disk under test.
+/// The tester's state machine, for a disk under test.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Applied(Application);
 
@@ -103,7 +104,8 @@ impl<M: Medium + Clone, F: Fn(M) -> D, D: Disk<Applied>> WithDisk<M, F, D> {
         Ok(())
     }
 
-    /// Gives the node what happened, and serves it. One that stops is started again by the examiner.
+    /// Gives the node what happened, and serves it. One that stops is started again by the
+    /// examiner.
     fn drive(&mut self, now: Instant, input: Option<Input<'_>>) {
         let (Some(node), sent) = (&mut self.node, &mut self.sent) else {
             return;

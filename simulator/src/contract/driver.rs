@@ -18,7 +18,7 @@ use super::flaw::Flaw;
 use super::medium::{Failed, Medium};
 use super::rig::{Begin, FRAME_BYTES_MAX, Input, MEMBERS_MAX, Refusal, Rig, WINDOW_BYTES};
 
-/// Where records and snapshots are kept: the part of a driver that most failures sit in.
+/// The storage of records and snapshots, which is where most driver bugs are.
 pub trait Store {
     /// Returns the latest full record and all records after it. A record torn by a power cut is
     /// dropped; any other corruption is an error.
@@ -51,11 +51,11 @@ pub trait Store {
     /// [`Refusal::Snapshot`]: it is not there, or damaged.
     fn load(&mut self, name: &Snapshot) -> Result<Vec<u8>, Refusal>;
 
-    /// What all this is kept on.
+    /// The underlying simulated storage.
     fn medium(&mut self) -> &mut dyn Medium;
 }
 
-/// A machine as the tester's drivers run it.
+/// The Raft node type that the tester's drivers run.
 pub type Machine = Raft<Vec<u8>, MEMBERS_MAX>;
 
 #[derive(Debug)]
@@ -66,7 +66,7 @@ struct Node {
     incoming: Vec<u8>,
 }
 
-/// A driver around a [`Store`]; a [`Rig`].
+/// A driver on top of a [`Store`]. It implements [`Rig`].
 #[derive(Debug)]
 pub struct Driver<S> {
     store: S,
@@ -94,7 +94,7 @@ impl<S: Store> Driver<S> {
         Driver::flawed(store, Flaw::None)
     }
 
-    /// A driver that does something wrong.
+    /// Creates a driver with an injected bug.
     pub fn flawed(store: S, flaw: Flaw) -> Self {
         Driver {
             store,
@@ -107,7 +107,7 @@ impl<S: Store> Driver<S> {
         }
     }
 
-    /// The machine, while it runs.
+    /// The Raft node, if it is running.
     pub fn raft(&self) -> Option<&Machine> {
         self.node.as_ref().map(|node| &node.raft)
     }
@@ -291,8 +291,8 @@ impl<S: Store> Driver<S> {
     }
 }
 
-/// Stores a piece of a snapshot: only the whole has to be durable, because a restart begins the
-/// transfer anew. None: the piece is of no use now. With the receipt comes whether what is stored is as it
+/// Stores a snapshot chunk: only the whole has to be durable, because a restart begins the transfer
+/// anew. None: the piece is of no use now. With the receipt comes whether what is stored is as it
 /// should be.
 fn keep_piece<S: Store>(
     store: &mut S,

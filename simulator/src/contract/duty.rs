@@ -9,36 +9,36 @@ use super::medium::{Fate, Fault};
 #[doc(alias = "Requirement")]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Duty {
-    /// What a message promises is durable before the message leaves.
+    /// State is durable before any message that depends on it is sent.
     StoreBeforeSending,
-    /// A node votes once in a term, whatever happens to it.
+    /// A node votes at most once per term, even across crashes.
     KeepVote,
-    /// The term that a node spoke in is never forgotten.
+    /// A node never forgets a term in which it has sent a message.
     KeepTerm,
-    /// What was acknowledged, and what was applied, is in the log for good.
+    /// Acknowledged and applied entries are never lost.
     KeepEntries,
-    /// Entries that took the place of others stay there.
+    /// Entries that replaced truncated ones stay in the log.
     KeepTruncation,
     /// A node that was added to the cluster remembers its identity.
     KeepName,
-    /// Every command is applied once, in order, and none that was not agreed on.
+    /// Every committed command is applied once and in order, and no other is.
     ApplyCommands,
-    /// The record that names a snapshot is stored after the snapshot.
+    /// A snapshot is stored before the record that refers to it.
     SnapshotFirst,
-    /// What a power cut tore is dropped, and the node starts.
+    /// A record torn by a power cut is dropped, and the node starts.
     DropTorn,
-    /// What is damaged is refused, with an error, and never just left out.
+    /// Corruption is reported as an error, never skipped.
     RefuseDamage,
     /// A failed write is not reported as done, and the driver reads its storage again.
     HeedFailures,
-    /// After a power cut the node comes back, answers, and catches up.
+    /// After a power cut the node restarts, responds and catches up.
     ComeBack,
     /// The driver performs no operation that the storage forbids.
     RespectMedium,
 }
 
 impl Duty {
-    /// In words, as a rule.
+    /// The requirement as a sentence.
     pub const fn rule(self) -> &'static str {
         match self {
             Duty::StoreBeforeSending => "what a message promises is stored before it leaves",
@@ -58,15 +58,14 @@ impl Duty {
     }
 }
 
-/// One thing that is done to a node in a history: a point at which it is crashed, a failure, or
-/// decay. By it a breach is replayed.
+/// One test case: a history and the fault injected into it. It is enough to replay a violation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Point {
-    /// What happens around it.
+    /// The workload.
     pub history: History,
     /// The storage operation that the fault hits, counted from the start of the run.
     pub operation: u64,
-    /// What strikes.
+    /// The fault.
     pub blow: Blow,
 }
 
@@ -74,18 +73,18 @@ pub struct Point {
 #[doc(alias = "InjectedFault")]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Blow {
-    /// Nothing: the history runs to its end.
+    /// No fault: the history runs to its end.
     None,
     /// Power fails, storage keeps what the [`Fate`] says, and the restarted node is probed.
     Crash(Fate),
-    /// The same, and the group goes on with the node.
+    /// Like `Crash`, but the cluster then continues with the node.
     CrashAndGoOn(Fate),
     /// Power fails, and fails again after the given number of operations of the restart. The second
     /// cut loses everything that was not synced.
     CrashAgain(Fate, u64),
     /// The operation fails.
     Failure(Fault),
-    /// At the end of the history a bit of what was stored flips.
+    /// A stored bit flips at the end of the history.
     Decay(u64),
 }
 
@@ -116,11 +115,11 @@ impl fmt::Display for Point {
 #[doc(alias = "Violation")]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Breach {
-    /// Which one.
+    /// The violated requirement.
     pub duty: Duty,
     /// What was seen: the two facts that contradict each other.
     pub what: String,
-    /// Where; hand it to [`replay`](super::replay).
+    /// The test case, which [`replay`](super::replay) reproduces.
     pub point: Point,
 }
 

@@ -8,20 +8,20 @@ use super::medium::{Fate, Fault};
 use super::rig::{Refusal, Rig};
 use super::stage::{Flow, Stage};
 
-/// How thorough an examination is.
+/// How thorough the conformance test is.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Histories that are drawn, beside those that are written by hand.
+    /// The number of random histories, in addition to the hand-written ones.
     pub histories: u64,
-    /// The seed of the first of them.
+    /// The seed of the first random history.
     pub first: u64,
     /// Writes up to this size are torn at every byte, longer ones at a sample of offsets.
     pub exact_bytes_max: usize,
     /// Inject a fault at every n-th operation: 1 for all, more for slow storage.
     pub stride: u64,
-    /// The most fates that are tried at an operation.
+    /// The maximum number of power-cut outcomes tried per operation.
     pub fates_max: usize,
-    /// How many bits decay, one after the other, at the end of each history.
+    /// How many single-bit flips are tried at the end of each history.
     pub decays_max: u64,
     /// Start no further history after this many seconds.
     pub seconds: Option<u64>,
@@ -41,18 +41,18 @@ impl Default for Options {
     }
 }
 
-/// What was tried, and withstood.
+/// Statistics of a passed conformance test.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Report {
     /// Histories that were run to their end.
     pub histories: u64,
-    /// Power cuts: an operation, and what survived.
+    /// Power cuts, counting each outcome at each operation.
     pub crashes: u64,
     /// Operations that failed.
     pub failures: u64,
     /// Bits that flipped.
     pub decays: u64,
-    /// Of these, how many the driver refused with an error; the others were in nobody's way.
+    /// The bit flips that the driver reported as errors. The others were harmless.
     pub refused: u64,
     /// The number of storage operations in the fault-free runs.
     pub operations: u64,
@@ -67,7 +67,7 @@ const NEVER: u64 = 1 << 60;
 ///
 /// # Errors
 ///
-/// [`Breach`]: the first duty that was not done.
+/// [`Breach`]: the first violated requirement.
 #[doc(alias("conformance_test", "crash_consistency"))]
 pub fn examine(rig: &mut dyn Rig, options: &Options) -> Result<Report, Breach> {
     let began = Clock::now();
@@ -84,11 +84,11 @@ pub fn examine(rig: &mut dyn Rig, options: &Options) -> Result<Report, Breach> {
     Ok(report)
 }
 
-/// Runs one point again, as [`Breach::point`] names it.
+/// Reruns the test case of a [`Breach::point`].
 ///
 /// # Errors
 ///
-/// [`Breach`]: the duty that was not done.
+/// [`Breach`]: the violated requirement.
 pub fn replay(rig: &mut dyn Rig, point: Point) -> Result<(), Breach> {
     try_point(rig, point).map(drop)
 }

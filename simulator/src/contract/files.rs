@@ -184,20 +184,21 @@ impl State {
     }
 }
 
-/// A handle to a simulated file system of one directory; its clones mean the same one.
+/// A handle to a simulated file system with one directory. Clones share the same files.
 #[derive(Clone, Debug, Default)]
 pub struct Files(Arc<Mutex<State>>);
 
 impl Files {
-    /// An empty one. Where it `reorders`, a power cut may keep any subset of what was not synced.
+    /// Creates an empty file system. If it `reorders`, a power cut may keep any subset of the
+    /// unsynced operations.
     pub fn new(reorders: bool) -> Self {
         let files = Files::default();
         files.state().reorders = reorders;
         files
     }
 
-    /// Makes decay worse: in place of a flipped bit, the whole block of 4,096 bytes around it reads
-    /// as zeros. A driver that takes zeros for the end of its journal fails then.
+    /// Makes corruption zero a whole block of 4,096 bytes instead of flipping a bit. This catches
+    /// drivers that treat zeros as the end of the journal.
     #[must_use]
     pub fn zeroing_blocks(self) -> Self {
         self.state().zeroes_blocks = true;
@@ -209,11 +210,11 @@ impl Files {
         self.0.lock().unwrap_or_else(|lock| lock.into_inner())
     }
 
-    /// Writes bytes at a place of a file, which is made if there is none.
+    /// Writes bytes at an offset of a file, creating it if necessary.
     ///
     /// # Errors
     ///
-    /// [`Failed`]: injected, or power is out.
+    /// [`Failed`], if a failure was injected or power is out.
     pub fn write(&self, name: &str, offset: usize, bytes: &[u8]) -> Result<(), Failed> {
         let mut state = self.state();
         let inode = state.open(name)?;
@@ -225,7 +226,7 @@ impl Files {
         })
     }
 
-    /// Writes bytes at the end of a file, which is made if there is none.
+    /// Appends bytes to a file, creating it if necessary.
     ///
     /// # Errors
     ///
@@ -234,7 +235,7 @@ impl Files {
         self.write(name, self.len(name).unwrap_or(0), bytes)
     }
 
-    /// Cuts a file short, or fills it up with zeros.
+    /// Truncates a file, or extends it with zeros.
     ///
     /// # Errors
     ///
@@ -245,7 +246,7 @@ impl Files {
         state.change(Operation::SetLen { inode, len })
     }
 
-    /// Makes the contents of a file durable, but not its name.
+    /// Makes a file's contents durable, but not its directory entry.
     ///
     /// # Errors
     ///
@@ -256,7 +257,7 @@ impl Files {
         state.sync(Some(inode))
     }
 
-    /// Makes all names durable.
+    /// Syncs the directory, which makes all file names durable.
     ///
     /// # Errors
     ///
@@ -265,12 +266,11 @@ impl Files {
         self.state().sync(None)
     }
 
-    /// Gives a file another name, in place of what had that name.
+    /// Renames a file, replacing any file called `to`.
     ///
     /// # Errors
     ///
-    /// As [`write`](Files::write), or there is no such file. A power cut never leaves both names
-    /// or none.
+    /// As [`write`](Files::write), or if there is no such file. A rename is atomic in a power cut.
     pub fn rename(&self, from: &str, to: &str) -> Result<(), Failed> {
         let mut state = self.state();
         let (inode, name) = (state.inode(from).ok_or(Failed)?, to.to_owned());
@@ -295,7 +295,7 @@ impl Files {
         Ok(())
     }
 
-    /// What a file holds, if there is one.
+    /// The contents of a file, if it exists.
     pub fn read(&self, name: &str) -> Option<Vec<u8>> {
         let state = self.state();
         let inode = state.inode(name)?;
@@ -311,7 +311,7 @@ impl Files {
         Some(())
     }
 
-    /// How long a file is, if there is one.
+    /// The length of a file, if it exists.
     pub fn len(&self, name: &str) -> Option<usize> {
         let state = self.state();
         let inode = state.inode(name)?;

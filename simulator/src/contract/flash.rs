@@ -181,9 +181,11 @@ impl Cells {
     }
 }
 
-/// A handle to a simulated flash with words of `WORD` bytes and pages of `PAGE` bytes, which is read
-/// in words of `READ` bytes; its clones mean the same one. It has the interface of `embedded-storage`, so that a driver which is
-/// generic over that runs on it unchanged.
+/// A handle to a simulated NOR flash. Clones share the same contents.
+///
+/// It is written in words of `WORD` bytes, erased in pages of `PAGE` bytes and read in words of
+/// `READ` bytes. It implements the `embedded-storage` traits, so a driver that is generic over them
+/// runs on it unchanged.
 #[derive(Clone, Debug)]
 pub struct Flash<const WORD: usize = 8, const PAGE: usize = 4096, const READ: usize = 1>(
     Arc<Mutex<Cells>>,
@@ -211,8 +213,7 @@ impl<const WORD: usize, const PAGE: usize, const READ: usize> Flash<WORD, PAGE, 
         })))
     }
 
-    /// How often each page was erased since the flash was made. Some ten thousand times is what a
-    /// page is usually good for.
+    /// The erase count of each page. Real pages typically last a few tens of thousands of erases.
     pub fn erases(&self) -> Vec<u32> {
         self.cells().erases.clone()
     }

@@ -7,34 +7,34 @@ pub enum Flaw {
     /// Nothing.
     #[default]
     None,
-    /// Messages leave before the write that they rest on begins.
+    /// Messages are sent before the write that they depend on starts.
     SendsBeforeStoring,
-    /// A write is reported when it is written and not synced yet.
+    /// A write is reported as done before it is synced.
     AcknowledgesBeforeSync,
     /// The vote is stored first, and the term after it.
     SplitsTermAndVote,
     /// A failed write or sync is reported as done.
     IgnoresFailures,
-    /// A torn record at the end of the journal is taken for a whole one.
+    /// A torn record at the end of the journal is treated as complete.
     ReplaysTornRecord,
-    /// Entries in the place of others are taken for stored already.
+    /// Entries that replace truncated ones are assumed to be stored already.
     ForgetsTruncation,
     /// Old records stay in their file, and are read after the new full record.
     KeepsOldJournal,
-    /// The record that names a snapshot is stored before the snapshot.
+    /// A snapshot is stored after the record that refers to it.
     NamesSnapshotFirst,
-    /// A restart claims that everything is applied that was, with the snapshot's state.
+    /// A restart loads the snapshot's state but keeps the old applied index.
     AppliesNothingAgain,
     /// A damaged record counts as the end of the journal.
     DropsDamage,
-    /// A file takes the place of another, and the directory is not synced.
+    /// A file is replaced without syncing the directory.
     ForgetsNames,
-    /// A snapshot is kept without a look at its checksum.
+    /// A snapshot's checksum is not verified.
     TrustsSnapshots,
 }
 
 impl Flaw {
-    /// Every one of them.
+    /// All flaws.
     pub const ALL: [Flaw; 12] = [
         Flaw::SendsBeforeStoring,
         Flaw::AcknowledgesBeforeSync,

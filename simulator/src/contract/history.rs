@@ -30,12 +30,12 @@ pub(super) enum Step {
 
 use Step::{Compact, Cut, Heal, Lead, Propose, Wait};
 
-/// A history: written by hand, or drawn from a seed.
+/// A test workload, hand-written or generated from a seed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum History {
-    /// The one with this number, below [`History::SCRIPTS`].
+    /// The hand-written history with this index, below [`History::SCRIPTS`].
     Script(usize),
-    /// The one that this seed draws.
+    /// The random history of this seed.
     Seed(u64),
 }
 
@@ -184,7 +184,7 @@ const SCRIPTS: [(&str, bool, &[Step]); 8] = [
 ];
 
 impl History {
-    /// How many are written by hand.
+    /// The number of hand-written histories.
     pub const SCRIPTS: usize = SCRIPTS.len();
 
     /// Whether the node under test bootstraps the cluster. Otherwise it joins.

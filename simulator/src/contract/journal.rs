@@ -49,7 +49,7 @@ impl Journal {
         Journal::flawed(files, Flaw::None)
     }
 
-    /// A journal that does something wrong.
+    /// Creates a journal with an injected bug.
     pub fn flawed(files: Files, flaw: Flaw) -> Self {
         Journal {
             files,

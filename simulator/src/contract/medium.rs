@@ -4,9 +4,9 @@ use core::fmt;
 
 /// Simulated storage, into which the tester injects faults.
 ///
-/// An *operation* is whatever can fail or be cut in two by a power cut: a write, a sync, a rename,
-/// a page that is erased. [`Files`](super::Files) and [`Flash`](super::Flash) are two to build on;
-/// another counts its operations and keeps what is not synced yet apart.
+/// An *operation* is anything that can fail or be torn by a power cut: a write, a sync, a rename, a
+/// page erase. [`Files`](super::Files) and [`Flash`](super::Flash) implement this trait. Another
+/// implementation must count its operations and keep unsynced data separate.
 #[doc(alias = "Storage")]
 pub trait Medium {
     /// The number of operations started so far. Reads do not count.
@@ -16,27 +16,30 @@ pub trait Medium {
     /// schedule.
     fn strike(&mut self, at: u64, fault: Fault);
 
-    /// Whether power is on. Once it is out every operation fails, and nothing leaves the node.
+    /// Whether power is on. Once it is out, every operation fails and the node sends nothing.
     fn is_powered(&self) -> bool;
 
-    /// The operations that a power cut may undo, oldest first: how many bytes each writes. The
-    /// one that power failed in is among them.
+    /// The lengths in bytes of the operations that a power cut may undo, oldest first, including
+    /// the interrupted one.
     fn unsynced(&self) -> Vec<usize>;
 
-    /// Whether of these any subset can survive, not only a prefix.
+    /// Whether any subset of the unsynced operations can survive, rather than only a prefix.
     fn reorders(&self) -> bool;
 
-    /// Cuts power, if it is on still; of what was not synced this much survives; power is back.
+    /// Cuts power if it is still on, keeps the unsynced operations that `fate` selects, and
+    /// restores power.
     fn settle(&mut self, fate: &Fate);
 
-    /// How many bits of acknowledged records could decay. Leave the latest record out if the
-    /// driver cannot tell a damaged one from a torn one there, and say so in its documentation.
+    /// The number of bits in acknowledged records that the tester may flip.
+    ///
+    /// Exclude the latest record if the driver cannot tell corruption there from a torn write, and
+    /// say so in the driver's documentation.
     fn decaying_bits(&self) -> u64;
 
     /// Flips the bit with this number.
     fn flip(&mut self, bit: u64);
 
-    /// Takes everything off; what was ordered to strike still does.
+    /// Erases everything. A scheduled fault stays scheduled.
     fn wipe(&mut self);
 
     /// Describes the first forbidden operation that the driver performed, if any.
@@ -45,35 +48,35 @@ pub trait Medium {
     }
 }
 
-/// What goes wrong with an operation.
+/// A fault of a storage operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
-    /// Power fails in the middle of it.
+    /// Power fails during the operation.
     PowerCut,
-    /// It fails, and nothing of it happened.
+    /// The operation fails without any effect.
     Refused,
-    /// It fails half way. A sync fails and drops what it should have made durable, which is read
-    /// back as if nothing had happened until the next power cut.
+    /// The operation fails halfway. A failed sync drops the data that it should have made durable,
+    /// although reads still return it until the next power cut.
     Broken,
 }
 
-/// What survives a power cut of the operations that were not synced.
+/// The outcome of a power cut: which unsynced operations survive.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Fate {
-    /// One bit for each operation, the oldest lowest: it survives as a whole.
+    /// The bit set of operations that survive completely, with the oldest in the lowest bit.
     pub kept: u64,
-    /// One that survives in part.
+    /// The operation that is torn, if any.
     pub torn: Option<Torn>,
 }
 
-/// An operation that survives in part.
+/// A torn write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Torn {
-    /// Which one, counted from the oldest.
+    /// The operation's index, counted from the oldest.
     pub operation: u32,
-    /// How many of its bytes are as they should be.
+    /// How many of its bytes were written.
     pub bytes: usize,
-    /// What stands in the place of the others.
+    /// What fills the rest.
     pub rest: Rest,
 }
 
@@ -81,7 +84,7 @@ pub struct Torn {
 /// documents how it interprets these.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Rest {
-    /// What was there before: at the end of a file, nothing.
+    /// The old contents, or nothing at the end of a file.
     Old,
     /// Zeros: the length was stored before the bytes.
     Zeros,

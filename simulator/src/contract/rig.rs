@@ -10,20 +10,20 @@ use raft_core::{GroupId, Identity};
 use super::application::Application;
 use super::medium::Medium;
 
-/// The most members of a configuration in a tester's group.
+/// The maximum number of members in the test cluster.
 pub const MEMBERS_MAX: usize = 5;
-/// The longest frame that its transport takes.
+/// The maximum frame size.
 pub const FRAME_BYTES_MAX: usize = 256;
 /// Bytes of each log window.
 pub const WINDOW_BYTES: usize = 16 * 1024;
 
 /// The driver under test: one node, as your application runs it, on its storage.
 ///
-/// After each of [`begin`](Rig::begin), [`restart`](Rig::restart) and [`handle`](Rig::handle) the
-/// driver does what it does after every input: persist, transmit, apply. When power fails half
-/// way ([`Medium::is_powered`]) nothing leaves any more, and the next call is `restart`. The
-/// machine's settings: election timeout 100 to 200 ms, heartbeat 20 ms, frames of
-/// [`FRAME_BYTES_MAX`], a window of [`WINDOW_BYTES`].
+/// After each of [`begin`](Rig::begin), [`restart`](Rig::restart) and [`handle`](Rig::handle), the
+/// driver must persist, send and apply as usual. If power fails meanwhile ([`Medium::is_powered`]),
+/// it must send nothing more, and the next call is `restart`. Configure the node with an election
+/// timeout of 100 to 200 ms, a heartbeat of 20 ms, frames of [`FRAME_BYTES_MAX`] and a window of
+/// [`WINDOW_BYTES`].
 #[doc(alias = "Harness")]
 pub trait Rig {
     /// Creates and starts a new node on empty storage. It either bootstraps a cluster or waits to
@@ -45,50 +45,50 @@ pub trait Rig {
     /// storage, because after a crash a driver may take a damaged last record for a torn one.
     fn stop(&mut self) {}
 
-    /// Something happened. A node that is down does nothing.
+    /// Handles an input. A node that is down ignores it.
     fn handle(&mut self, input: Input<'_>, now: Instant);
 
-    /// The next frame that left, oldest first.
+    /// Takes the oldest frame that the node has sent.
     fn take_sent(&mut self) -> Option<(NodeId, Vec<u8>)>;
 
     /// Whether the node is running. A driver may stop after a storage failure, and is then
     /// restarted.
     fn is_up(&self) -> bool;
 
-    /// Which life of which node it is, and of which group; none before it began.
+    /// The node's cluster and incarnation, or `None` before [`begin`](Rig::begin).
     fn identity(&self) -> Option<(GroupId, Identity)>;
 
-    /// When it wants to be given [`Input::Time`].
+    /// When the node next needs an [`Input::Time`].
     fn deadline(&self) -> Option<Instant>;
 
-    /// The state machine, as far as it was given commands.
+    /// The current state of the state machine.
     fn application(&self) -> Application;
 
     /// The node's storage.
     fn medium(&mut self) -> &mut dyn Medium;
 }
 
-/// How a node comes into being.
+/// The parameters of a new node.
 #[derive(Clone, Copy, Debug)]
 pub struct Begin {
-    /// Its name.
+    /// The node's id.
     pub node: NodeId,
     /// The cluster to join, or `None` for the bootstrap node.
     pub group: Option<GroupId>,
-    /// Differs at every start.
+    /// A seed that differs at every start.
     pub seed: u64,
 }
 
-/// Something happened to a node.
+/// An input for the node under test.
 #[derive(Clone, Copy, Debug)]
 pub enum Input<'a> {
     /// A frame arrived.
     Frame(NodeId, &'a [u8]),
     /// Time has passed.
     Time,
-    /// The application proposes a command; in vain if the node does not lead.
+    /// The application proposes a command. A non-leader ignores it.
     Propose(&'a [u8]),
-    /// The operator lets these nodes in as voters; in vain if the node does not lead.
+    /// The operator adds these nodes as voters. A non-leader ignores it.
     Admit(&'a [Identity]),
     /// The application compacts the log up to what is applied.
     Compact,
@@ -97,11 +97,11 @@ pub enum Input<'a> {
 /// Why a node refuses to start from its storage.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// There is nothing on it.
+    /// The storage is empty.
     Empty,
     /// A record is damaged, foreign or out of order.
     Damaged(String),
-    /// The snapshot that a record names is missing or damaged.
+    /// The snapshot that a record refers to is missing or corrupt.
     Snapshot(String),
     /// The storage cannot be read or written at the moment.
     Unusable(String),

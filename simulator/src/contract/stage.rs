@@ -457,7 +457,7 @@ impl<'r> Stage<'r> {
         answers
     }
 
-    /// What is on its way is lost.
+    /// What is in flight is lost.
     pub(super) fn lose_flights(&mut self) {
         self.flights.clear();
     }

@@ -13,23 +13,25 @@ use raft_driver::{State, load, save};
 
 use crate::world::random::{Random, Stream};
 
-/// What two members differ in, and after which commands.
+/// A divergence between two replicas, with the commands that caused it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Difference {
-    /// What was applied, in order: the last command showed it.
+    /// The applied commands, in order. The last one revealed the divergence.
     pub commands: Vec<Vec<u8>>,
-    /// What is different.
+    /// The kind of divergence.
     pub kind: Kind,
 }
 
-/// What is different.
+/// How two replicas diverged.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// The answers to the last command: that of a member that kept its memory, and that of one that loaded its state.
+    /// The results of the last command differ: first that of a replica that never restarted, then
+    /// that of one that loaded a snapshot.
     Answers(String, String),
-    /// What two members save that applied the same. Look for the order of a `HashMap`, for chance and time, and for what `save` forgets.
+    /// The snapshots differ after the same commands. Look for `HashMap` order, randomness, time,
+    /// and fields that `save` omits.
     Saved,
-    /// What was saved cannot be loaded.
+    /// A saved snapshot cannot be loaded.
     Unloadable,
 }
 

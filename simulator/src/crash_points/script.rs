@@ -28,7 +28,7 @@ pub(super) enum Act {
 
 use Act::{Admit, Campaign, CutFollower, CutLeader, Heal, Pass, Propose, Replace};
 
-/// One of them.
+/// A scripted workload.
 #[derive(Clone, Copy, Debug)]
 pub struct Script {
     /// Its name on the command line.

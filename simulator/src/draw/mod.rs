@@ -23,22 +23,22 @@ use proof_kit::draw::{self, Log, Pen, Rank, Sign};
 
 pub use proof_kit::draw::{Cause, Ending, Message, Row};
 
-/// What a node is.
+/// A node's role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Role {
-    /// It follows, or has no vote.
+    /// A follower or non-voter.
     #[default]
     Follower,
-    /// It asks for votes.
+    /// A candidate.
     Candidate,
-    /// It leads.
+    /// A leader.
     Leader,
 }
 
 /// What is shown of a node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct State {
-    /// What it is.
+    /// Its role.
     pub role: Role,
     /// Its term.
     pub term: u64,
@@ -85,15 +85,15 @@ impl From<State> for draw::State {
 /// What kind of message an arrow stands for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// Asks for a vote, or answers that.
+    /// A vote request or response.
     Election,
-    /// Asks or answers whether an election could be won.
+    /// A pre-vote request or response.
     PreVote,
     /// Entries or a heartbeat.
     Append,
     /// An acknowledgement.
     Ack,
-    /// A piece of a snapshot.
+    /// A snapshot chunk.
     Snapshot,
 }
 
@@ -109,7 +109,7 @@ impl From<Kind> for Pen {
     }
 }
 
-/// A space-time diagram; what can be done with it stands at [`proof_kit::draw::Diagram`].
+/// A space-time diagram. See [`proof_kit::draw::Diagram`] for its methods.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Diagram(draw::Diagram);
 

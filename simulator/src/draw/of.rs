@@ -42,8 +42,8 @@ impl Diagram {
         )
     }
 
-    /// The diagram of a trace with [`Verbosity::Keep`]; what happened before `begins` counts only
-    /// for what the nodes are at the beginning.
+    /// The diagram of a trace recorded with [`Verbosity::Keep`]. Events before `begins` only
+    /// determine the nodes' initial states.
     ///
     /// [`Verbosity::Keep`]: crate::world::trace::Verbosity::Keep
     pub fn of_trace(

@@ -125,7 +125,8 @@ impl<S: Asked> Bare<S> {
             match committed {
                 Committed::Command(command) => {
                     let done = Outcome::Done(self.state.apply(&command));
-                    // Clients whose entry was overwritten hear nothing, as of a member that crashed.
+                    // Clients whose entry was overwritten hear nothing, as of a member that
+                    // crashed.
                     let asked = self.waiting.iter().find(|(id, _)| *id == command.id);
                     asked
                         .into_iter()

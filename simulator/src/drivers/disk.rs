@@ -52,7 +52,7 @@ impl Slow {
         image.map_or(&[], |(_, bytes)| bytes)
     }
 
-    /// Snapshots are ready when no record is on its way.
+    /// Snapshots are ready when no record is in flight.
     fn poll<T>(&self, what: T) -> Result<Stored<T>, &'static str> {
         match self.ended {
             None => Ok(Stored::Later),

@@ -32,23 +32,24 @@ pub(super) const HAS_ONE_SEED: usize = 62;
 #[doc(alias = "Request")]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Wish {
-    /// A client wants its command to take effect. The first four bytes are its number.
+    /// A client submits a command, whose first four bytes are its number.
     Execute(Vec<u8>),
-    /// An operator changes the membership, once all founders have a vote.
+    /// An operator changes the membership, once all seed nodes are voters.
     Change(Change),
-    /// A member with a bare loop is told its group.
+    /// A node with a hand-written loop is told its cluster id.
     Join(GroupId),
     /// Replaces the disk with an empty one, if the cluster can tolerate that. A bootstrap node must
     /// have applied something first.
     LoseDisk,
 }
 
-/// What members tell.
+/// The observations that nodes report to the checker.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Fact {
-    /// At this place this client's command was applied, and what came of it: the answer, and the checksum of the state.
+    /// A command was applied: its position, its client, and its result with the checksum of the
+    /// state.
     Applied(u32, u32, String),
-    /// A client was answered: `Done` says the place of its command.
+    /// A client was answered. `Done` has the position of its command.
     Answered(u32, Outcome<u32>),
     /// A member has stopped, or does not start, and its disk has not failed.
     Stopped(String),
@@ -178,7 +179,7 @@ impl<S: Asked, P: Drivable> Loop<S, P> {
 }
 
 impl<S: Asked, P: Drivable> Driven<S, P> {
-    /// The machine, once the member knows its group.
+    /// The protocol's state machine, once the node knows its cluster.
     pub fn raft(&self) -> Option<&P> {
         match self.runs.as_ref()? {
             Loop::Driver(node) => node.raft(),

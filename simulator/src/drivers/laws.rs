@@ -21,7 +21,8 @@ pub struct Laws {
     group: Option<GroupId>,
     /// Whose command the group has applied at each place, and what came of it.
     applied: Vec<(u32, String)>,
-    /// How many clients there were, which member owes an answer to whom, and what the others were told.
+    /// How many clients there were, which member owes an answer to whom, and what the others were
+    /// told.
     asked: u32,
     unanswered: BTreeMap<u32, usize>,
     told: BTreeMap<u32, Outcome<u32>>,
@@ -250,7 +251,8 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
         if change.is_some() || self.is_serving() {
             return change;
         }
-        // One of the founders loses its disk now and then, in half of the histories as soon as anything was done.
+        // One of the founders loses its disk now and then, in half of the histories as soon as
+        // anything was done.
         let may_lose = !group.is_calm() && !group.plan.contains(HAS_HAZARD);
         if let Some((first, _)) = self.applied.first().filter(|_| may_lose) {
             let is_early = !self.has_lost_disk && first % 2 == 0;
@@ -274,7 +276,8 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
         (0..CLIENTS).map(done).collect()
     }
 
-    /// While a link is cut nothing has to come: `simulator topologies` says what the machine promises then.
+    /// While a link is cut nothing has to come: `simulator topologies` says what the machine
+    /// promises then.
     fn is_well(&self, group: &Group<'_, Driven<S, P>>) -> bool {
         let is_linked = |from| (0..group.len()).all(|to| group.is_linked(from, to));
         let has_faulty = (0..group.len()).any(|me| group.is_faulty(me));

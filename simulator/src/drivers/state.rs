@@ -11,9 +11,9 @@ use raft_driver::{Sink, Source, State, save};
 use super::driven::{Fact, client};
 use crate::contract::Applied;
 
-/// A state, and what clients ask of it.
+/// A state machine with a generator of client commands.
 pub trait Asked: State<Answer: Debug> + Clone + Debug {
-    /// Draws a command such as clients send: each kind, and some that concern the same thing.
+    /// Generates a typical command. Cover every kind, and let some touch the same data.
     fn command(chance: &mut Random) -> Vec<u8>;
 }
 

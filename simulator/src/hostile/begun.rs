@@ -14,7 +14,7 @@ use super::subject::{ELECTION_MAX, Subject};
 /// The maximum number of pending reads.
 const READS: usize = 12;
 
-/// Reads and handovers that have not ended.
+/// The pending reads and leadership transfers.
 #[derive(Clone, Default, Debug)]
 pub struct Begun {
     reads: Vec<(ReadTicket, Instant), READS>,
@@ -25,7 +25,7 @@ pub struct Begun {
 }
 
 impl Begun {
-    /// The subject is not what it was: what it had begun is forgotten with it.
+    /// Forgets all pending operations, because the node has been replaced.
     pub fn forget(&mut self) {
         self.reads.clear();
         self.handover = None;
@@ -59,7 +59,7 @@ impl Subject {
         Ok(false)
     }
 
-    /// Tells the subject to hand over; says whether it was refused.
+    /// Starts a leadership transfer. Returns whether it was rejected.
     pub fn begin_handover(&mut self, to: quorum::NodeId) -> bool {
         let over_by = self.over_by();
         let is_refused = self.raft.transfer(self.now, to).is_err();
@@ -70,8 +70,7 @@ impl Subject {
         is_refused
     }
 
-    /// Fetches the reads that have ended. `forgets` is a seeded fault: one is fetched and not
-    /// remembered.
+    /// Collects the completed reads. `forgets` injects a fault: one is collected but not recorded.
     pub fn end_reads(&mut self, forgets: bool) -> Result<(), Broken> {
         while let Some(outcome) = self.raft.poll_read() {
             // The next one may go on now.
@@ -105,7 +104,7 @@ impl Subject {
         })
     }
 
-    /// Time has come to this: what began too long ago is over, and fetched.
+    /// Checks that no read or transfer is overdue.
     pub fn look_for_overdue(&mut self) -> Result<(), Broken> {
         let (now, end) = (self.now, Instant::from_micros(u64::MAX));
         let is_overdue = |over_by: &Instant| *over_by <= now && *over_by < end;

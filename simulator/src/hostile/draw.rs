@@ -42,7 +42,7 @@ pub struct Draw {
 }
 
 impl Draw {
-    /// The numbers of a step of a seed. Of 256 numbers `tame` are exactly what they are near to.
+    /// The generator for one step of a seed. `tame` values out of 256 are exactly the correct one.
     pub fn new(seed: u64, step: u64, tame: u8) -> Self {
         let mut mixer = Jitter::new(seed ^ step.wrapping_mul(0xd6e8_feb8_6659_fd93));
         Draw {
@@ -59,7 +59,7 @@ impl Draw {
         self.random.next_u64()
     }
 
-    /// A byte; eight of them for the price of one number.
+    /// A random byte. One draw yields eight of them.
     #[inline]
     pub fn byte(&mut self) -> u32 {
         if self.left == 0 {
@@ -77,13 +77,13 @@ impl Draw {
         (self.byte() * bound) >> 8
     }
 
-    /// A place in `0..bound`; `bound` is 1 to 256.
+    /// An index in `0..bound`; `bound` is 1 to 256.
     #[inline]
     pub fn place(&mut self, bound: usize) -> usize {
         (self.byte() as usize * bound) >> 8
     }
 
-    /// Yes in one of `count` cases.
+    /// True with probability 1 / `count`.
     #[inline]
     pub fn one_in(&mut self, count: u32) -> bool {
         self.below(count) == 0
@@ -101,7 +101,7 @@ impl Draw {
         choices[self.place(choices.len())]
     }
 
-    /// A number that is `near`, or near it, or small, or at a border, or anything.
+    /// A number that equals `near`, is close to it, is small, is a boundary value, or is arbitrary.
     #[inline]
     pub fn number(&mut self, near: u64) -> u64 {
         if self.is_tame() {

@@ -25,13 +25,13 @@ pub enum Sabotage {
     ReportsEarly,
     /// A restart lacks the latest record.
     LosesRecord,
-    /// The machine is put back to what it was at the beginning.
+    /// The node is rolled back to its initial state.
     GoesBack,
     /// A message of another group reaches the machine as one of its own.
     LearnsOfOthers,
-    /// What is remembered of a committed entry is not what is there.
+    /// The recorded copy of a committed entry is altered.
     Rewrites,
-    /// Who looks at an append does not see its entries.
+    /// The checker overlooks the entries of an append.
     OverlooksEntries,
     /// Completed reads still count as pending.
     ForgetsEnds,
@@ -39,27 +39,27 @@ pub enum Sabotage {
     LeavesReads,
 }
 
-/// How an episode is run, beside its seed.
+/// The options of an episode, other than its seed.
 #[derive(Clone, Debug, Default)]
 pub struct Manner {
-    /// The rules are not looked at: what remains is the cost of inventing and of the machine.
+    /// Disables the checks, to measure the cost of the generator and the node alone.
     pub is_bare: bool,
     /// The steps to take; all if there is no list.
     pub keep: Option<Vec<u32>>,
-    /// Put every input into words.
+    /// Records a description of every input.
     pub is_told: bool,
-    /// What is broken on purpose.
+    /// The injected harness fault.
     pub sabotage: Sabotage,
 }
 
-/// What was counted.
+/// Statistics of the episodes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
     /// Calls of `handle_message`.
     pub messages: u64,
     /// All inputs.
     pub inputs: u64,
-    /// Messages of the subject.
+    /// Messages sent by the node under test.
     pub outputs: u64,
     /// Reads that ended.
     pub reads: u64,
@@ -76,23 +76,23 @@ pub struct Failure {
     pub broken: Broken,
 }
 
-/// Reusable memory and the openings; one for each thread.
+/// The episode runner, with the start states and reusable buffers. Use one per thread.
 pub struct Stage {
     openings: Vec<Opening>,
     parts: Parts,
     pub(super) committed: Vec<u64>,
-    /// The inputs in words, if they are told.
+    /// The descriptions of the inputs, if they are recorded.
     pub lines: Vec<String>,
     /// What was counted, over all episodes.
     pub tally: Tally,
 }
 
 impl Stage {
-    /// Ready to run.
+    /// Builds the start states.
     ///
     /// # Errors
     ///
-    /// What an honest history broke while the openings were made.
+    /// A violation while the start states were built from correct messages.
     pub fn new() -> Result<Self, Broken> {
         Ok(Stage {
             openings: super::opening::all()?,
@@ -103,7 +103,7 @@ impl Stage {
         })
     }
 
-    /// How an episode begins, in words.
+    /// Describes an episode's start state.
     pub fn describe(&self, seed: u64) -> String {
         let plan = Plan::draw(seed, self.openings.len());
         format!("{}, {plan:?}", self.openings[plan.opening].name)

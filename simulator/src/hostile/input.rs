@@ -17,14 +17,14 @@ use raft_core::Standing;
 /// The kinds of message, in the order of [`Temper::kinds`].
 const KINDS: usize = 7;
 
-/// What an episode is like: drawn once for each.
+/// The input mix, which is drawn once per episode.
 #[derive(Clone, Copy, Debug)]
 pub struct Temper {
     /// How many fields out of 256 are what a correct peer would send.
     pub tame: u8,
     /// How many messages out of 256 carry the receiver's term.
     pub term: u8,
-    /// How often each kind of message comes, by place.
+    /// The distribution of message types.
     pub kinds: [u8; 16],
     /// One step in this many is not a message.
     pub others: u32,
@@ -33,7 +33,7 @@ pub struct Temper {
 }
 
 impl Temper {
-    /// The temper of a seed.
+    /// Draws an input mix.
     pub fn draw(draw: &mut Draw) -> Self {
         let favourite = draw.below(KINDS as u32 + 2) as u8;
         let mut kinds = [0; 16];
@@ -78,10 +78,10 @@ impl Default for Parts {
 /// The data of any piece.
 static DATA: [u8; 256] = [0x5a; 256];
 
-/// A message, and who is said to send it.
+/// A message and its claimed sender.
 #[derive(Clone, Copy)]
 pub struct Sent<'p> {
-    /// The transport's word for the sender.
+    /// The sender according to the transport.
     pub from: NodeId,
     /// The message.
     pub message: Message<'p>,
@@ -93,7 +93,7 @@ impl fmt::Display for Sent<'_> {
     }
 }
 
-/// Any message at all, preferably about what concerns the receiver.
+/// Generates an arbitrary message, biased towards the receiver's state.
 #[inline]
 pub fn message<'p>(
     draw: &mut Draw,

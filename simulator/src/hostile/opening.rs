@@ -13,20 +13,20 @@ use super::past::{GROUP, Past, configuration, entry, identity};
 use super::rules::{Broken, Rule, check};
 use super::subject::{Machine, Record, Subject, WINDOW, config};
 
-/// A named beginning.
+/// A named start state.
 #[derive(Clone)]
 pub struct Opening {
-    /// What it is.
+    /// Its name.
     pub name: &'static str,
     /// The machine in this state.
     pub subject: Subject,
 }
 
-/// All of them.
+/// Builds all start states.
 ///
 /// # Errors
 ///
-/// What an honest history broke.
+/// A violation while they were built from correct messages.
 pub fn all() -> Result<Vec<Opening>, Broken> {
     let mut openings = Vec::new();
     let mut add = |name, made: Result<Subject, Broken>| -> Result<(), Broken> {

@@ -103,7 +103,7 @@ pub fn entry(out: &mut Vec<u8>, term: u32, kind: u32, payload: &[u8]) {
     out.extend_from_slice(payload);
 }
 
-/// Appends a proper configuration of first lives.
+/// Appends a valid configuration of first incarnations.
 pub fn configuration(out: &mut Vec<u8>, stickiness_micros: u64, seats: &[(u64, Standing)]) {
     out.push(1);
     varint(out, stickiness_micros, 1);
@@ -120,7 +120,8 @@ pub fn configuration(out: &mut Vec<u8>, stickiness_micros: u64, seats: &[(u64, S
     }
 }
 
-/// Appends any configuration: often proper, with absurd standings, lives, counts and lengths.
+/// Appends an arbitrary configuration: often valid, otherwise with absurd roles, incarnations,
+/// counts or lengths.
 pub fn any_configuration(out: &mut Vec<u8>, draw: &mut Draw) {
     if draw.one_in(64) {
         out.extend((0..draw.below(40)).map(|_| draw.byte() as u8));
@@ -160,7 +161,7 @@ pub fn any_configuration(out: &mut Vec<u8>, draw: &mut Draw) {
     }
 }
 
-/// A number in groups of seven bits, the lowest first, in at least `len` bytes.
+/// Appends a LEB128 varint of at least `len` bytes.
 pub fn varint(out: &mut Vec<u8>, mut value: u64, len: usize) {
     for place in 1.. {
         let byte = (value & 0x7f) as u8;

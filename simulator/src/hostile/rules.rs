@@ -9,7 +9,7 @@ use core::fmt;
 use quorum::NodeId;
 use raft_core::{Body, Fault, HardState, Identity, LogIndex, Role, Transmit};
 
-/// The rules.
+/// The local invariants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Rule {
     /// No input panics or overflows.
@@ -23,23 +23,23 @@ pub enum Rule {
     Monotone,
     /// One vote in a term.
     OneVote,
-    /// What was committed stays as it was.
+    /// Committed entries never change.
     CommittedStays,
-    /// A leader's word on the commit counts only as far as its message goes.
+    /// A leader's commit index is adopted only as far as its message verifies the log.
     Covered,
-    /// What is said rests on what is stored.
+    /// Every message is backed by durable state.
     Promises,
-    /// What one input makes the machine say is bounded.
+    /// The number of messages that one input causes is bounded.
     BoundedOutput,
-    /// Other groups change nothing; answers of strangers are not counted.
+    /// Messages from other clusters change nothing, and responses from non-members are not counted.
     Strangers,
     /// A refused command changes nothing.
     NoChangeOnError,
-    /// After a timeout the machine wants to be woken later than now.
+    /// After a timeout, the next deadline is in the future.
     NoSpin,
-    /// A restart from what was stored has it all.
+    /// A restart recovers everything that was stored.
     Remembers,
-    /// Each read ends once, and in time; so does a handover.
+    /// Each read and leadership transfer completes exactly once, and in time.
     Ends,
 }
 
@@ -67,9 +67,9 @@ impl fmt::Display for Rule {
 /// A rule that was broken.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Broken {
-    /// Which one.
+    /// The rule.
     pub rule: Rule,
-    /// How.
+    /// A description of the violation.
     pub what: String,
 }
 
@@ -93,14 +93,14 @@ fn broken(rule: Rule, what: String) -> Broken {
     Broken { rule, what }
 }
 
-/// What one sees of a machine from outside.
+/// A node's publicly visible state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct View {
     /// Term and vote.
     pub hard: HardState,
     /// What it knows to be committed.
     pub commit: LogIndex,
-    /// What it handed over.
+    /// The delivered index.
     pub delivered: LogIndex,
     /// What is compacted.
     pub base: LogIndex,
@@ -138,8 +138,9 @@ pub fn step(before: &View, after: &View) -> Result<(), Broken> {
     })
 }
 
-/// A message raised the commit no further than it covers, `[Ongaro14 §3.5]`: what lies beyond may
-/// still be another leader's. Acknowledgements raise that of a leader, which counts copies.
+/// Checks that a message raised the commit index no further than it verifies the log,
+/// `[Ongaro14 §3.5]`. Later entries may come from another leader. Acknowledgements are exempt,
+/// since a leader commits by counting replicas.
 pub fn covered(before: LogIndex, after: LogIndex, body: &Body<'_>) -> Result<(), Broken> {
     let bound = match body {
         Body::Append(append) => {
@@ -163,10 +164,10 @@ pub fn covered(before: LogIndex, after: LogIndex, body: &Body<'_>) -> Result<(),
     })
 }
 
-/// What a machine has stored when it speaks.
+/// A node's durable state when it sends a message.
 #[derive(Clone, Copy, Debug)]
 pub struct Stored {
-    /// Who it is.
+    /// Its identity.
     pub identity: Identity,
     /// The stored term and vote.
     pub hard: HardState,
@@ -174,11 +175,11 @@ pub struct Stored {
     pub durable: LogIndex,
     /// The length of its snapshot.
     pub snapshot: u64,
-    /// What it is.
+    /// Its role.
     pub role: Role,
 }
 
-/// A message promises nothing that could be forgotten.
+/// Checks that a message depends only on durable state.
 #[inline]
 pub fn said(stored: &Stored, transmit: &Transmit<'_>) -> Result<(), Broken> {
     let message = &transmit.message;
@@ -215,7 +216,7 @@ pub fn said(stored: &Stored, transmit: &Transmit<'_>) -> Result<(), Broken> {
     })
 }
 
-/// A machine that came back from everything that was reported as stored.
+/// Checks that a restarted node has everything that was reported as stored.
 pub fn remembers(promised: HardState, durable: LogIndex, after: &View) -> Result<(), Broken> {
     let hard = after.hard;
     let keeps_vote =

@@ -6,16 +6,16 @@
 
 use super::episode::{Failure, Manner, Stage};
 
-/// A failure with the steps that are enough for it.
+/// A failure, with a reduced list of steps that reproduces it.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
     /// The episode.
     pub seed: u64,
     /// The steps to take.
     pub keep: Vec<u32>,
-    /// What they break.
+    /// The resulting failure.
     pub failure: Failure,
-    /// Where it begins, and the inputs in words.
+    /// Descriptions of the start state and the inputs.
     pub lines: Vec<String>,
 }
 

@@ -45,27 +45,27 @@ pub struct Taken {
     begins_anew: bool,
 }
 
-/// What the subject said last, so that answers to it can be made.
+/// Fields of the node's latest messages, from which plausible responses are generated.
 #[derive(Clone, Copy, Debug)]
 pub struct Heard {
-    /// Of the latest append.
+    /// The round of the latest append.
     pub round: Round,
-    /// Of the latest pre-vote.
+    /// The attempt number of the latest pre-vote.
     pub attempt: u32,
     /// The latest index before which entries were offered.
     pub prev: LogIndex,
-    /// The latest snapshot spoken of, and how much of it is stored.
+    /// The latest snapshot that was mentioned.
     pub snapshot: Snapshot,
-    /// See above.
+    /// How many bytes of that snapshot are stored.
     pub stored: u64,
 }
 
 /// A stored record.
 #[derive(Clone, Debug)]
 pub struct Record {
-    /// What is there of it.
+    /// The bytes that reached storage.
     pub bytes: Vec<u8>,
-    /// It is the prefix of what was to be written.
+    /// Whether only a prefix was written.
     pub is_torn: bool,
 }
 
@@ -86,11 +86,11 @@ pub struct Subject {
     pub raft: Machine,
     /// Its clock.
     pub now: Instant,
-    /// What it said last.
+    /// Fields of its latest messages.
     pub heard: Heard,
     /// The write in flight.
     pub taken: Option<Taken>,
-    /// Pieces to be stored later.
+    /// Receipts of snapshot chunks that are still to be stored.
     pub receipts: [Option<Receipt>; RECEIPTS],
     /// Term and vote of the last write that was reported.
     pub promised: HardState,
@@ -98,15 +98,15 @@ pub struct Subject {
     pub view: View,
     /// The stored records, if they are kept. The last may belong to the write in flight.
     pub journal: Option<Vec<Record>>,
-    /// Whether everything that it wanted to say has been fetched.
+    /// Whether all its pending messages have been taken.
     pub is_drained: bool,
     /// Frames are encoded and read back.
     pub is_watched: bool,
-    /// The rules are looked at; without, one measures what the harness itself costs.
+    /// Whether the rules are checked. Disable this to measure the harness's own cost.
     pub is_judged: bool,
-    /// Messages that the subject said.
+    /// The number of messages that it has sent.
     pub outputs: u64,
-    /// Reads and handovers that have not ended.
+    /// The pending reads and leadership transfers.
     pub begun: Begun,
 }
 
@@ -154,7 +154,7 @@ impl Subject {
         }
     }
 
-    /// What one sees of it now.
+    /// Its current publicly visible state.
     #[inline]
     pub fn look(&self) -> View {
         let raft = &self.raft;
@@ -242,37 +242,39 @@ impl Subject {
         check(done.is_ok(), Rule::NoFault, || format!("{done:?}"))
     }
 
-    /// Keeps a receipt, in the place of another if there is none left.
+    /// Keeps a receipt, replacing another if there is no room.
     #[inline]
     pub fn keep(&mut self, receipt: Receipt, place: usize) {
         self.receipts[place % RECEIPTS] = Some(receipt);
     }
 
-    /// The piece of a receipt is stored.
+    /// Reports a receipt's chunk as stored.
     pub fn store(&mut self, receipt: Receipt) -> Result<(), Broken> {
         let done = self.raft.handle_stored(self.now, receipt);
         self.is_drained = false;
         check(done.is_ok(), Rule::NoFault, || format!("{done:?}"))
     }
 
-    /// The most messages that one input can cause when nothing was due before: an answer to who
-    /// spoke, and either one acknowledgement, or a request to each member, or to the one who
-    /// spoke all entries one by one and to each a word about the commit, which is also the next
-    /// round of reads, and the index to read at if it had asked for one.
+    /// The maximum number of messages that one input can cause if none was pending.
+    ///
+    /// That is a response to the sender, plus one of: an acknowledgement; a request to each member;
+    /// or all entries one by one to the sender, a commit notice to each member (which is also the
+    /// next read round), and a read index if the sender asked for one.
     #[inline]
     pub fn answers_max(&self) -> u64 {
         let entries = self.view.last.since(self.view.base);
         entries + 2 + 2 * MEMBERS as u64
     }
 
-    /// The most messages that can be due at once: all of that, to everybody, and to strangers.
+    /// The maximum number of pending messages: all of those for every member, plus responses to
+    /// non-members.
     #[inline]
     pub fn due_max(&self) -> u64 {
         let entries = self.view.last.since(self.view.base);
         (MEMBERS as u64) * (entries + 4) + 4
     }
 
-    /// Fetches everything that it wants to say, which is at most `max` messages.
+    /// Takes all pending messages, and checks that there are at most `max`.
     #[inline]
     pub fn transmit(&mut self, max: u64, ready: Ready<'_>) -> Result<(), Broken> {
         let stored = Stored {
@@ -366,8 +368,8 @@ impl Subject {
         Ok(())
     }
 
-    /// Comes back from these records; `Err` is what `replay` or `restore` says, and then nothing
-    /// changed. A torn record that tells nothing is passed over.
+    /// Restarts from these records, skipping a torn one that holds nothing. If `replay` or
+    /// `restore` fails, its error is returned and nothing changes.
     pub fn restart(
         &mut self,
         mut records: Vec<Record>,

@@ -31,13 +31,13 @@ const LOCAL: [Oracle; 10] = [
     Oracle::BoundedOutput,
 ];
 
-/// These alone.
+/// The oracles that must still hold with a Byzantine member.
 pub fn bench() -> Bench {
     let others = Oracle::ALL.into_iter().filter(|it| !LOCAL.contains(it));
     others.fold(Bench::ALL, Bench::without)
 }
 
-/// The host that lies, and what it remembers.
+/// The Byzantine host, and the frames and values that it remembers.
 #[derive(Clone, Debug)]
 pub struct Traitor {
     host: usize,
@@ -55,7 +55,7 @@ pub struct Traitor {
 }
 
 impl Traitor {
-    /// The traitor of a world of `hosts` hosts.
+    /// Chooses the Byzantine host among `hosts` hosts.
     pub fn new(seed: u64, hosts: usize) -> Self {
         let mut draw = Draw::new(seed, u64::MAX, 0);
         Traitor {
@@ -76,12 +76,13 @@ impl Traitor {
         self.host
     }
 
-    /// How many frames it has bent.
+    /// The number of frames that it has mutated.
     pub fn bent(&self) -> u64 {
         self.bent
     }
 
-    /// A frame of `from` leaves: what is said instead, if the traitor says it.
+    /// Returns the frame to send instead of `frame`, which differs only if `from` is the Byzantine
+    /// host.
     pub fn bend<'f>(&'f mut self, from: usize, frame: &'f [u8]) -> &'f [u8] {
         if from != self.host {
             return frame;

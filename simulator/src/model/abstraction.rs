@@ -10,12 +10,12 @@ use crate::world::chain::{hash_bytes, mix};
 
 pub use raft_core::Role;
 
-/// Names an entry; later terms are greater, then later indexes: `[Ongaro14 §3.6.1]`, up to date.
+/// An entry id, ordered by term and then index: the "up to date" order of `[Ongaro14 §3.6.1]`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Id {
     /// The term of the leader that made it.
     pub term: u64,
-    /// Where it stands.
+    /// Its index.
     pub index: u64,
 }
 
@@ -28,19 +28,19 @@ impl From<EntryId> for Id {
     }
 }
 
-/// An entry: its term, and a hash of what it says.
+/// An entry: its term, its kind and a hash of its payload.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Entry {
     /// The term of the leader that made it.
     pub term: u64,
-    /// What it is for.
+    /// Its kind.
     pub kind: EntryKind,
     /// A hash of its payload.
     pub payload: u64,
 }
 
 impl Entry {
-    /// What a machine's or a message's entry means.
+    /// The abstraction of a real entry.
     pub fn of(entry: &raft_core::Entry<'_>) -> Self {
         Entry {
             term: u64::from(entry.id.term.value()),
@@ -69,7 +69,7 @@ impl Entry {
     }
 }
 
-/// A log: what a snapshot stands for, and the entries after it.
+/// A log: the snapshot's base, and the entries after it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Log {
     /// The last entry that the snapshot covers.
@@ -78,7 +78,7 @@ pub struct Log {
     pub base_configuration: Option<Configuration>,
     /// The entries after it.
     pub entries: Arc<Vec<Entry>>,
-    /// What the entries that are configurations say, by index.
+    /// The decoded configuration entries, by index.
     pub configurations: Arc<BTreeMap<u64, Configuration>>,
 }
 
@@ -114,8 +114,8 @@ impl Log {
         self.entry(index).map(|entry| entry.term)
     }
 
-    /// The latest configuration at or before `index`, and where it stands; nothing if that is
-    /// before the base and not known.
+    /// The latest configuration at or before `index`, with its own index. `None` if it is before
+    /// the base and unknown.
     pub fn configuration_at(&self, index: u64) -> Option<(u64, &Configuration)> {
         let entry = self.configurations.range(..=index).next_back();
         match entry {
@@ -136,18 +136,18 @@ pub struct Durable {
     pub index: u64,
 }
 
-/// A node, as the papers know it.
+/// A node's state in the terms of the papers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Abstract {
-    /// Its name.
+    /// Its identity.
     pub me: Identity,
     /// currentTerm.
     pub term: u64,
     /// votedFor.
     pub vote: Option<Identity>,
-    /// What it is.
+    /// Its role.
     pub role: Role,
-    /// Who leads this term, as far as it knows.
+    /// The leader of this term, if known.
     pub leader: Option<quorum::NodeId>,
     /// log\[\].
     pub log: Log,
@@ -157,23 +157,23 @@ pub struct Abstract {
     pub delivered: u64,
     /// The configuration in force.
     pub configuration: Configuration,
-    /// Where its entry stands.
+    /// The index of that configuration's entry.
     pub configuration_index: u64,
-    /// On a candidate: who gave it a vote, or a pre-vote.
+    /// On a candidate: the nodes that granted it a vote or pre-vote.
     pub grants: BTreeSet<Identity>,
     /// On a leader: matchIndex\[\].
     pub matched: BTreeMap<Identity, u64>,
-    /// On a follower: up to where its log is the leader's.
+    /// On a follower: the index up to which its log is known to match the leader's.
     pub verified: Option<u64>,
-    /// It is silent by agreement.
+    /// Whether it is quiescent.
     pub is_quiet: bool,
     /// What survives a crash.
     pub durable: Durable,
 }
 
 impl Abstract {
-    /// What a machine's state means. From `previous`, the state before, the entries are taken over
-    /// that index and term identify; without it everything is read.
+    /// The abstraction of a node's state. Entries with the same index and term are reused from
+    /// `previous`; without it, the whole log is read.
     pub fn of<B, const N: usize>(raft: &Raft<B, N>, previous: Option<&Abstract>) -> Self
     where
         B: AsRef<[u8]> + AsMut<[u8]>,

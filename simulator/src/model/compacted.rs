@@ -6,7 +6,7 @@ use raft_core::EntryKind;
 
 use super::{Abstract, Entry};
 
-/// Entries that somebody has compacted. They were committed, so they are the same everywhere.
+/// The entries that any node has compacted. They were committed, so they are the same everywhere.
 #[derive(Clone, Debug, Default)]
 pub struct Compacted {
     entries: BTreeMap<u64, Entry>,

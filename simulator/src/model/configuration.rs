@@ -8,18 +8,18 @@ use raft_core::{EntryKind, Identity, Incarnation, Seat, Standing};
 
 use super::{Input, Step, must};
 
-/// Who belongs to the group, and as what.
+/// The members of a cluster and their roles.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Configuration(Arc<BTreeMap<Identity, Standing>>);
 
 impl Configuration {
-    /// These seats.
+    /// The configuration with these members.
     pub fn of(seats: impl Iterator<Item = Seat>) -> Self {
         let seats = seats.map(|seat| (seat.identity, seat.standing));
         Configuration(Arc::new(seats.collect()))
     }
 
-    /// The same, and if they are those of `other`, without a copy of it.
+    /// The same, but shares the storage of `other` if they are equal.
     pub fn of_like<I: Iterator<Item = Seat>>(seats: impl Fn() -> I, other: &Configuration) -> Self {
         let now = seats().map(|seat| (seat.identity, seat.standing));
         let before = other
@@ -33,7 +33,7 @@ impl Configuration {
         }
     }
 
-    /// What the payload of a configuration entry says, by docs/WIRE.md; nothing if it is none.
+    /// Decodes a configuration entry as docs/WIRE.md specifies, or returns `None` if it is invalid.
     pub fn decode(payload: &[u8]) -> Option<Self> {
         let bytes = &mut payload.iter();
         let _version = bytes.next()?;
@@ -59,7 +59,7 @@ impl Configuration {
         Some(Configuration(Arc::new(seats)))
     }
 
-    /// Everybody in it.
+    /// All members.
     pub fn members(&self) -> impl Iterator<Item = Identity> {
         self.0.keys().copied()
     }
@@ -111,8 +111,8 @@ impl Configuration {
         !self.is_quorum(|member| self.is_witness(member))
     }
 
-    /// Whether a majority of the voters is among those for whom `agrees` holds: of both sets, while
-    /// there are two.
+    /// Whether `agrees` holds for a majority of the voters, or of both sets in a joint
+    /// configuration.
     pub fn is_quorum(&self, agrees: impl Fn(Identity) -> bool) -> bool {
         let majority = |is_in: fn(Standing) -> bool| {
             let (mut voters, mut count) = (0, 0);

@@ -76,7 +76,7 @@ impl History {
     ///
     /// # Errors
     ///
-    /// It leads a term that another leads, or a leader's log changed.
+    /// Another node leads the same term, or a leader's log was rewritten.
     pub fn note(&mut self, state: &Abstract) -> Result<(), String> {
         if state.role != Role::Leader {
             return Ok(());
@@ -117,7 +117,7 @@ impl History {
     ///
     /// # Errors
     ///
-    /// What was sent before contradicts it.
+    /// The message contradicts an earlier one.
     pub fn send(
         &mut self,
         state: &Abstract,
@@ -201,7 +201,7 @@ impl History {
     ///
     /// # Errors
     ///
-    /// Nobody sent it.
+    /// The message was never sent.
     pub fn receive(
         &mut self,
         state: &Abstract,
@@ -241,7 +241,7 @@ impl History {
         Ok(())
     }
 
-    /// A node lost everything it ever knew.
+    /// Forgets a node that was wiped.
     pub fn forget(&mut self, node: NodeId) {
         self.pre_votes.retain(|(me, _, _)| me.node != node);
     }

@@ -28,12 +28,12 @@ pub(super) fn hollow_entries(hollow: &Hollow<'_>) -> Vec<Entry> {
     entries.collect()
 }
 
-/// Whether the papers allow a node in this state to send this message. The leader of the papers
-/// has its whole log: `compacted` is what any node has dropped of it.
+/// Checks that the papers allow a node in this state to send this message. The paper's leader has
+/// its whole log, so `compacted` supplies the entries that were dropped.
 ///
 /// # Errors
 ///
-/// The rule that does not, with the section that it comes from.
+/// The violated rule, with its section in the papers.
 pub fn check_sent(
     state: &Abstract,
     compacted: &Compacted,

@@ -43,16 +43,16 @@ pub use history::History;
 pub use message::check_sent;
 pub use storage::check_restart;
 
-/// What a node was given.
+/// An input of a node.
 #[derive(Clone, Copy, Debug)]
 pub enum Input<'a> {
-    /// Nothing at all: nothing may have changed.
+    /// No input, so nothing may change.
     Nothing,
     /// A message of the node with this name.
     Message(NodeId, Message<'a>),
     /// Time has passed.
     Timeout,
-    /// It was told to stand for election.
+    /// The node was told to campaign.
     Campaign,
     /// Commands were proposed.
     Propose,
@@ -64,11 +64,11 @@ pub enum Input<'a> {
     Persisted(Written),
     /// A write is reported as failed.
     PersistFailed,
-    /// A piece of this snapshot is reported as stored.
+    /// A chunk of this snapshot was stored.
     Stored(Snapshot),
     /// A peer is reported as unreachable.
     Unreachable,
-    /// What is committed was handed over.
+    /// Committed entries were delivered.
     Deliver,
 }
 
@@ -85,7 +85,7 @@ pub struct Written {
 ///
 /// # Errors
 ///
-/// The rule that does not, with the section that it comes from.
+/// The violated rule, with its section in the papers.
 pub fn check_step(before: &Abstract, input: &Input<'_>, after: &Abstract) -> Result<(), String> {
     let step = Step {
         before,

@@ -11,35 +11,34 @@ use super::name::Oracle;
 pub struct Bench(u64);
 
 impl Bench {
-    /// All of them.
+    /// All oracles.
     pub const ALL: Bench = Bench(u64::MAX);
 
-    /// This one alone.
+    /// Only this oracle.
     pub const fn only(oracle: Oracle) -> Self {
         Bench(1 << oracle as u32)
     }
 
-    /// All of these but one.
+    /// This set without `oracle`.
     #[must_use]
     pub const fn without(self, oracle: Oracle) -> Self {
         Bench(self.0 & !(1 << oracle as u32))
     }
 
-    /// Whether this one judges.
+    /// Whether `oracle` is enabled.
     pub const fn has(self, oracle: Oracle) -> bool {
         self.0 & (1 << oracle as u32) != 0
     }
 }
 
-/// Something that must never happen has happened. No larger than a pointer, because whatever a
-/// world does returns one or none.
+/// A violated invariant. It is boxed because almost every simulator function can return one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation(Box<Finding>);
 
 /// What an oracle found.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Finding {
-    /// Who noticed.
+    /// The oracle that detected it.
     pub oracle: Oracle,
     /// The two facts that contradict each other.
     pub what: String,
@@ -68,7 +67,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// How often each oracle looked at something that could have been wrong.
+/// How many non-trivial checks each oracle has made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judged([u64; Oracle::ALL.len()]);
 
@@ -79,19 +78,19 @@ impl Default for Judged {
 }
 
 impl Judged {
-    /// How often this one did.
+    /// The count for one oracle.
     pub fn count(&self, oracle: Oracle) -> u64 {
         self.0[oracle as usize]
     }
 
-    /// Adds those of another history.
+    /// Adds the counts of another run.
     pub fn merge(&mut self, other: &Judged) {
         for (sum, more) in self.0.iter_mut().zip(other.0) {
             *sum += more;
         }
     }
 
-    /// Those that never judged.
+    /// The oracles that made no check.
     pub fn idle(&self) -> impl Iterator<Item = Oracle> + '_ {
         let all = Oracle::ALL.into_iter();
         all.filter(|oracle| self.count(*oracle) == 0)
@@ -116,7 +115,7 @@ pub struct Court {
 }
 
 impl Court {
-    /// A court that has not judged yet.
+    /// Starts with all counts at zero.
     pub fn new(bench: Bench) -> Self {
         Court {
             bench,
@@ -124,18 +123,17 @@ impl Court {
         }
     }
 
-    /// Who judges.
+    /// The enabled oracles.
     pub fn bench(&self) -> Bench {
         self.bench
     }
 
-    /// How often each did.
+    /// The number of checks per oracle.
     pub fn judged(&self) -> &Judged {
         &self.judged
     }
 
-    /// Counts that an oracle looked, and makes a violation of what it found, if it is on the
-    /// bench.
+    /// Counts a check, and turns a failed one into a violation if the oracle is enabled.
     #[inline]
     pub fn judge(&mut self, oracle: Oracle, found: Result<(), String>) -> Result<(), Violation> {
         self.judged.0[oracle as usize] += 1;

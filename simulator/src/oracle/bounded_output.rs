@@ -7,7 +7,7 @@ use super::words::words;
 use crate::world::host::Machine;
 
 /// Frames to one receiver beside those with entries: a question, an answer of each kind, a
-/// heartbeat, a piece of a snapshot.
+/// heartbeat, a snapshot chunk.
 const BESIDE: u64 = 6;
 /// Receivers that are no members.
 const STRANGERS: u64 = 3;

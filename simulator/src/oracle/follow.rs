@@ -19,7 +19,7 @@ use crate::world::stats::{Count, Stats};
 const WHOLE_EVERY: u8 = 63;
 
 impl Oracles {
-    /// Something was handed to a machine, or taken from it: looks what changed.
+    /// Checks what changed in a node after an input or output.
     pub fn observe(
         &mut self,
         host: usize,
@@ -129,7 +129,7 @@ impl Oracles {
         Ok(())
     }
 
-    /// A machine handed over what it had; that changes nothing else of it.
+    /// A node delivered its committed entries, which changes nothing else.
     pub fn on_delivered(&mut self, number: usize, host: &Host) -> Result<(), Violation> {
         let view = &mut self.shadows[number].view;
         let delivered = host.raft.as_ref().map(|raft| raft.delivered());

@@ -43,7 +43,7 @@ impl Oracles {
         self.start_reference(host, hosts)
     }
 
-    /// A host lost everything it ever knew, and its name with it.
+    /// A host lost all its state, including its identity.
     pub fn on_wipe(&mut self, host: usize) {
         // A witness stays a witness: it is added again in the same role, and a frame for its
         // previous incarnation may arrive first.
@@ -54,7 +54,7 @@ impl Oracles {
         self.forget_reference(host);
     }
 
-    /// The disk of a host holds something else now.
+    /// The contents of a host's disk changed.
     pub fn on_disk(&mut self, host: usize, hosts: &[Host]) -> Result<(), Violation> {
         let found = self.quorum_log.on_disk(host, &hosts[host], &self.ledger);
         self.court.judge(Oracle::QuorumLog, found)?;
@@ -62,7 +62,7 @@ impl Oracles {
         self.court.judge(Oracle::MatchIndex, found)
     }
 
-    /// A machine was told that its disk is done with something.
+    /// A node was told that a disk operation has completed.
     pub fn on_own_disk(&mut self, host: usize, hosts: &[Host]) -> Result<(), Violation> {
         self.hung_disk.on_done(host);
         self.count_matched(host, host, hosts)
@@ -126,7 +126,7 @@ impl Oracles {
         Ok(())
     }
 
-    /// A host was given a snapshot, or has stored a piece of it.
+    /// A host received a snapshot, or stored a chunk of it.
     pub fn on_told(&mut self, host: usize, snapshot: &Snapshot) {
         self.commit_rule.on_told(host, snapshot.last.index);
     }
@@ -136,7 +136,7 @@ impl Oracles {
         self.witnesses |= 1 << host;
     }
 
-    /// A host was told to stand for election.
+    /// A host was told to campaign.
     pub fn on_campaign(&mut self, host: usize) {
         self.patience.on_campaign(host);
     }
@@ -162,8 +162,8 @@ impl Oracles {
         }
     }
 
-    /// Whether the next message is given to a copy of the machine as well; its clock was set back
-    /// or not.
+    /// Whether to pass the next message to a copy of the node too. `is_back` says whether its clock
+    /// was set back.
     pub fn wants_twin(&mut self, is_back: bool) -> bool {
         self.purity.is_time(is_back)
     }
@@ -198,7 +198,7 @@ impl Oracles {
         self.court.judge(Oracle::Snapshot, found)
     }
 
-    /// The pieces of a snapshot came together, and are not what their name says.
+    /// A reassembled snapshot does not match its metadata.
     pub fn on_damaged(&mut self, host: usize, name: &Snapshot) -> Result<(), Violation> {
         let found = Err(snapshot::damaged(host, name));
         self.court.judge(Oracle::Snapshot, found)
@@ -322,8 +322,8 @@ impl Oracles {
         self.court.judge(Oracle::Linearizability, found)
     }
 
-    /// The history is over: what clients saw of it is looked at as a whole, unless it is too much.
-    /// Says whether it was.
+    /// Checks the whole client history at the end of a run, unless it is too large. Returns whether
+    /// it was checked.
     pub fn on_end(&mut self) -> Result<bool, Violation> {
         let found = linearizability::check_history(self.clients.history());
         let is_decided = found.is_some();

@@ -91,7 +91,7 @@ struct Stretch {
     goal: LogIndex,
 }
 
-/// Watches the recovery.
+/// The liveness checker of the recovery phase.
 #[derive(Clone, Copy, Debug)]
 pub struct Liveness {
     since: Moment,
@@ -105,14 +105,14 @@ pub struct Liveness {
     was_stable: bool,
 }
 
-/// What the recovery has come to.
+/// The state of the recovery.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Recovery {
-    /// It goes on.
+    /// Still in progress.
     Open,
-    /// All is well, and was for long enough.
+    /// The cluster has recovered and stayed stable for long enough.
     Well,
-    /// It took too long; what was missing, and who says so.
+    /// The bound was exceeded: the oracle, and what was missing.
     Failed(Oracle, String),
 }
 
@@ -129,7 +129,7 @@ impl Liveness {
         }
     }
 
-    /// A leader took a command.
+    /// A leader accepted a proposal.
     pub fn on_proposed(&mut self, now: Moment, id: EntryId) {
         let first = &mut self.proposed[id.term.value() as usize % TERMS];
         if first.term != id.term {
@@ -143,7 +143,7 @@ impl Liveness {
         }
     }
 
-    /// Looks how far the group is.
+    /// Checks how far the cluster has recovered.
     pub fn look(&mut self, now: Moment, hosts: &[Host]) -> Recovery {
         let lack = match self.stretch {
             None => self.look_for_well(now, hosts),

@@ -21,7 +21,7 @@ pub(super) struct MatchIndex {
 }
 
 impl MatchIndex {
-    /// Looks at what `leader` counts for `member`; says whether there was anything to look at.
+    /// Looks at what `leader` counts for `member`. Returns whether there was anything to look at.
     pub(super) fn on_counted(
         &mut self,
         leader: usize,

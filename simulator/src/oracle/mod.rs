@@ -209,18 +209,18 @@ impl Oracles {
         self.clients.reset();
     }
 
-    /// Bytes that a copy copies, beside itself.
+    /// The heap bytes that copying it copies.
     pub fn bytes(&self) -> usize {
         let logs: usize = self.shadows.iter().map(|shadow| shadow.log.bytes()).sum();
         logs + self.ledger.bytes() + self.log_matching.bytes()
     }
 
-    /// Who judges, and how often each did.
+    /// The enabled oracles and their counts.
     pub fn court(&self) -> &Court {
         &self.court
     }
 
-    /// Judges what was found elsewhere.
+    /// Records the result of a check that was made elsewhere.
     pub fn judge(&mut self, oracle: Oracle, found: Result<(), String>) -> Result<(), Violation> {
         self.court.judge(oracle, found)
     }
@@ -230,7 +230,7 @@ impl Oracles {
         &self.shadows[host].log
     }
 
-    /// The last index that anybody committed.
+    /// The highest index that any node has committed.
     pub fn committed(&self) -> LogIndex {
         self.ledger.last()
     }

@@ -26,7 +26,7 @@ macro_rules! oracles {
                 match self { $(Oracle::$variant => concat!($($says),+).trim_ascii_start(),)* }
             }
 
-            /// Faults of the harness, each of which it notices when it judges alone.
+            /// The injected faults that this oracle detects on its own.
             pub const fn seeded(self) -> &'static [Sabotage] {
                 match self { $(Oracle::$variant => &[$(Sabotage::$fault),+],)* }
             }

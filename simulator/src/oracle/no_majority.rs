@@ -10,7 +10,7 @@ use super::words::words;
 use crate::world::clock::Moment;
 use crate::world::host::Host;
 
-/// Hosts that are apart.
+/// The checker for the final phase, in which all hosts are isolated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NoMajority {
     since: Moment,
@@ -23,7 +23,7 @@ pub struct NoMajority {
 const TERMS_MORE: u32 = 1;
 
 impl NoMajority {
-    /// Whether every configuration in force asks for more than one host.
+    /// Whether every active configuration needs more than one host for a quorum.
     pub fn applies(hosts: &[Host]) -> bool {
         let mut rafts = hosts.iter().filter_map(|host| host.raft.as_ref());
         rafts.all(|raft| {
@@ -46,8 +46,8 @@ impl NoMajority {
         }
     }
 
-    /// Looks at them, whose settling takes `grace` and who are watched as long again; says how it
-    /// ended, once it has.
+    /// Checks the hosts, which get `grace` to settle and are then watched for as long again.
+    /// Returns the result once that is over.
     pub fn look(
         &mut self,
         now: Moment,

@@ -34,15 +34,15 @@ fn written(durable: &Durable) -> Written {
 }
 
 impl Oracles {
-    /// From the start on, holds every step against the model.
+    /// Enables the reference model for the whole run.
     pub fn hold_against_reference(&mut self) {
         if self.court.bench().has(Oracle::Reference) {
             self.reference = Some(Box::default());
         }
     }
 
-    /// Holds a step of a host against the model, before anybody else looks at it. Nothing in worlds
-    /// that are not asked to.
+    /// Checks a host's step against the model, before the other oracles do. Does nothing unless the
+    /// model is enabled.
     #[inline]
     pub fn on_step<'i>(
         &mut self,
@@ -92,7 +92,7 @@ impl Oracles {
     ///
     /// # Errors
     ///
-    /// As [`on_frame`](Oracles::on_frame), of what a sender may say to anybody.
+    /// Like [`on_frame`](Oracles::on_frame), but checks only what does not depend on the receiver.
     pub fn on_overheard(
         &mut self,
         from: usize,

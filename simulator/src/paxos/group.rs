@@ -25,8 +25,9 @@ const GRID: u32 = 0;
 /// The first member has two votes.
 const WEIGHTED: u32 = 15;
 
-/// The members of an epoch, in the bits of a number, so that values can tell of them: the lowest four say how many promise (and as
-/// many accept as it takes), or [`GRID`] or [`WEIGHTED`]; then come those who decide, then those who are only told.
+/// The members of an epoch, in the bits of a number, so that values can tell of them: the lowest
+/// four say how many promise (and as many accept as it takes), or [`GRID`] or [`WEIGHTED`]; then
+/// come those who decide, then those who are only told.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub(super) struct Group(pub(super) u32);
 
@@ -43,7 +44,8 @@ impl Group {
         Group(((1 << count) - 1) * 16 + count / 2 + 1)
     }
 
-    /// Another group, by a number that says which. It has some member of this one: somebody must tell the others of it.
+    /// Another group, by a number that says which. It has some member of this one: somebody must
+    /// tell the others of it.
     pub(super) fn next(self, which: u64) -> Self {
         let chance = &mut Random::new(which, Stream::Workload);
         let mut voters = self.voters();

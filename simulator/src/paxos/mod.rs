@@ -33,13 +33,13 @@ use self::registers::Registers;
 #[doc(alias = "Request")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Wish {
-    /// A client wants something.
+    /// A client request.
     Client(Request),
-    /// This member shall lead.
+    /// Asks this member to lead.
     Lead,
-    /// It shall lead no more.
+    /// Asks it to step down.
     Resign,
-    /// Others shall be members: this number says which.
+    /// Changes the membership to the one that this number selects.
     Regroup(u64),
 }
 
@@ -141,34 +141,35 @@ impl AsRef<Habits> for Plan {
     }
 }
 
-/// A kind of member, and how it is tried.
+/// A Paxos variant and its simulation.
 #[derive(Clone, Copy, Debug)]
 pub struct Protocol {
-    /// One word.
+    /// Its name, as one word.
     pub name: &'static str,
     /// Runs the simulation for a seed.
     pub run: fn(u64, Options) -> History<Wish>,
-    /// Tells it in words.
+    /// Runs a seed and reports its trace.
     pub tell: fn(u64, Options, fn(&str)),
-    /// What its members are judged by.
+    /// Its invariants.
     pub laws: fn() -> Vec<Law>,
-    /// Does what a word of `prove` says.
+    /// Runs a subcommand of `prove`.
     pub work: fn(&Word) -> Result<String, String>,
     cases: fn() -> &'static [&'static str],
 }
 
-/// All of them: a machine of `paxos_core::register` for each key; `paxos_core::multi` with a small map behind it; and the same with
-/// commands that count only together with those before them.
+/// The variants: one `paxos_core::register` per key; `paxos_core::multi` with a small map; and the
+/// same with commands chained to their predecessors.
 ///
-/// Not a constant: each crate that named one would compile all these functions again.
+/// This is a static because each crate that used a constant would compile all these functions
+/// again.
 pub static PROTOCOLS: [Protocol; 3] = [
     protocol::<Registers, _>("register"),
     protocol::<Log<Alone>, _>("log"),
     protocol::<Log<Chain>, _>("chain"),
 ];
 
-/// What can be broken on purpose: a command that is decided twice takes effect twice, a read is answered without asking whether
-/// anybody else leads, the first member passes over some commands.
+/// The faults that can be injected. For example, a command that is decided twice is applied twice,
+/// a read skips the leadership check, or the first member skips some commands.
 pub const FAULTS: [Fault; 9] = [
     Fault::None,
     Fault::LosesWrites,
@@ -198,7 +199,7 @@ where
 }
 
 impl Protocol {
-    /// What can happen and did not, and what must not and did.
+    /// The expected events that never happened, and the forbidden ones that did.
     pub fn amiss(&self, court: &Court) -> Vec<&'static str> {
         let has_happened = |case: &str| {
             let mut met = court.met().iter();

@@ -32,10 +32,11 @@
 //! # Lines
 //!
 //! Options come first: `seed`, `hosts`, `window`, `frame`, `compact`, `padding`,
-//! `election-timeout`, `heartbeat`, `persist-timeout`, `clock-rate`, `lease`, `shared`, `in-flight`,
-//! `uncommitted`, `archive`, `hold-compaction`, `quiet`, `never-quiet`, `lags`, `size`, `sabotage`, `rot`,
-//! `mutant`; `members n1 n2` says who is in the group before the first line, with n1 as leader; `auto network disk` lets every frame
-//! arrive and every write end at once, `auto network 1->2` and `auto disk n1` only some.
+//! `election-timeout`, `heartbeat`, `persist-timeout`, `clock-rate`, `lease`, `shared`,
+//! `in-flight`, `uncommitted`, `archive`, `hold-compaction`, `quiet`, `never-quiet`, `lags`,
+//! `size`, `sabotage`, `rot`, `mutant`; `members n1 n2` says who is in the group before the first
+//! line, with n1 as leader; `auto network disk` lets every frame arrive and every write end at
+//! once, `auto network 1->2` and `auto disk n1` only some.
 //!
 //! Decisions follow. A leading time in milliseconds means "not before". Without one, a decision
 //! happens at once, except that `wake n1` first advances time to n1's deadline. `calm` ends the
@@ -70,26 +71,26 @@ pub use text::ParseError;
 /// One line of a scenario.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Step {
-    /// It happens not before this moment.
+    /// The earliest time for this step.
     pub at: Option<Moment>,
-    /// What.
+    /// The decision.
     pub decision: Decision,
 }
 
 /// The expected outcome of a scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Expected {
-    /// Nothing contradicts anything.
+    /// No oracle fires.
     #[default]
     Sound,
-    /// This oracle finds a contradiction.
+    /// This oracle fires.
     Violation(Oracle),
 }
 
 /// The options of a scenario's cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Knobs {
-    /// From it the machines' seeds and the clocks are drawn.
+    /// The seed from which the nodes' seeds and clocks are drawn.
     pub seed: u64,
     /// How many hosts there are.
     pub hosts: usize,
@@ -99,40 +100,40 @@ pub struct Knobs {
     pub frame: usize,
     /// Applied entries after which a host compacts its log.
     pub compact: u64,
-    /// Bytes of a snapshot beside what it must hold.
+    /// The padding of a snapshot, in bytes.
     pub padding: u64,
-    /// The shortest time for which a follower waits for a leader; the longest is twice that.
+    /// The minimum election timeout. The maximum is twice that.
     pub election_timeout: clocks::Duration,
-    /// A leader's heartbeat.
+    /// The heartbeat interval.
     pub heartbeat: clocks::Duration,
-    /// When a host gives its disk up.
+    /// The timeout of a disk write.
     pub persist_timeout: clocks::Duration,
     /// How fast or slow a clock may run, in millionths.
     pub clock_rate: i64,
     /// Enables leases, with this maximum clock drift in parts per million.
     pub lease: Option<u32>,
-    /// One frame reaches everybody: leaders speak to all who are level at once.
+    /// Whether hosts share a broadcast channel, on which one frame serves all caught-up followers.
     pub is_shared: bool,
-    /// After how long an idle group may be quiet, if it may.
+    /// The idle time before quiescence, if that is enabled.
     pub quiet: Option<clocks::Duration>,
-    /// The hosts that never are, one bit each.
+    /// The bit set of hosts that never quiesce.
     pub never_quiet: u64,
-    /// How many steps of priority each host is below the highest.
+    /// Each host's election priority, in steps below the highest.
     pub lags: [u8; HOSTS_MAX],
     /// Flow control limits, and the entries kept for lagging members.
     pub flow: Flow,
-    /// What each host has of its own, where they differ.
+    /// The per-host limits, if hosts differ.
     pub sizes: Option<[Size; HOSTS_MAX]>,
-    /// What is broken on purpose.
+    /// The injected harness fault.
     pub sabotage: Sabotage,
-    /// After how many borrows memory rots, if that is what is broken.
+    /// The number of borrows after which memory is corrupted, if that fault is injected.
     pub rot: u32,
-    /// The members before the first line, one bit each; if none, n1 has founded a group of its
-    /// own and the others wait.
+    /// The bit set of initial members. If it is empty, n1 has bootstrapped alone and the others
+    /// wait to be added.
     pub members: u64,
     /// Per sender, the receivers that every frame reaches at once.
     pub links: [u64; HOSTS_MAX],
-    /// The disks that do everything at once.
+    /// The bit set of hosts whose writes complete instantly.
     pub disks: u64,
 }
 
@@ -140,15 +141,15 @@ pub struct Knobs {
 #[doc(alias("Trace", "Counterexample"))]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Scenario {
-    /// What it is about, line by line.
+    /// The lines of the description.
     pub about: Vec<String>,
-    /// The seeded bug for whose sake it was found, if any. The sound code must pass it soundly.
+    /// The mutant that this scenario was found for, if any. The unmutated code must pass it.
     pub mutant: Option<String>,
-    /// The options of its world.
+    /// The cluster's options.
     pub knobs: Knobs,
-    /// What happens.
+    /// The steps.
     pub steps: Vec<Step>,
-    /// How it ends.
+    /// The expected outcome.
     pub expected: Expected,
     /// The diagram that was recorded.
     pub outcome: String,
@@ -184,7 +185,7 @@ impl Default for Knobs {
 }
 
 impl Knobs {
-    /// The options of a seed's world that matter once its decisions are known.
+    /// The options of a seeded run that still matter once its decisions are fixed.
     pub fn of(seed: u64, swarm: &Swarm, sabotage: Sabotage) -> Self {
         Knobs {
             seed,
@@ -253,21 +254,21 @@ impl Scenario {
         self.steps.len()
     }
 
-    /// Whether it ends as it says, when everybody judges.
+    /// Runs the scenario with all oracles, and checks that it has the expected outcome.
     ///
     /// # Errors
     ///
-    /// What came instead.
+    /// A description of the actual outcome.
     pub fn check(&self) -> Result<(), String> {
         let played = self.play_with(Bench::ALL, Verbosity::Silent);
         self.judge(played.violation.as_ref())
     }
 
-    /// Whether this is how it says that it ends.
+    /// Checks that `found` is the expected outcome.
     ///
     /// # Errors
     ///
-    /// What came instead.
+    /// A description of the actual outcome.
     pub fn judge(&self, found: Option<&Violation>) -> Result<(), String> {
         match (self.expected, found) {
             (Expected::Sound, None) => Ok(()),

@@ -23,22 +23,22 @@ const SETTLE_MAX: usize = 20_000;
 /// The result of running a scenario.
 #[derive(Clone, Debug)]
 pub struct Played {
-    /// Which lines meant something; those after a violation do not.
+    /// For each line, whether it was executed. Those after a violation are not.
     pub happened: Vec<bool>,
     /// Which line was the last.
     pub last: usize,
-    /// What went wrong.
+    /// The violation, if any.
     pub violation: Option<Violation>,
     /// The world at the end, with its trace.
     pub world: World,
-    /// How much of what was kept happened before the first line.
+    /// The number of trace events before the first line.
     pub begins: usize,
-    /// For each line the earlier ones on which it rests directly.
+    /// For each line, the earlier lines that it directly depends on.
     pub causes: Vec<Vec<usize>>,
 }
 
 impl Scenario {
-    /// Runs it, every oracle on the bench, and keeps all that happens.
+    /// Runs the scenario with all oracles, and keeps the full trace.
     pub fn play(&self) -> Played {
         self.play_with(Bench::ALL, Verbosity::Keep)
     }
@@ -151,7 +151,7 @@ impl Teller {
         Ok(())
     }
 
-    /// Carries out one line; says whether it meant anything.
+    /// Carries out one line. Returns whether it meant anything.
     fn tell(&mut self, place: usize, step: &Step) -> Result<bool, Violation> {
         if let Some(pool) = &mut self.world.pool {
             pool.step = place;
@@ -343,7 +343,7 @@ impl Teller {
         self.arrive(frame)
     }
 
-    /// A frame arrives; says whether anybody was there.
+    /// A frame arrives. Returns whether anybody was there.
     fn arrive(&mut self, place: u32) -> Result<bool, Violation> {
         let world = &mut self.world;
         let Some(mut frame) = world.pool.as_mut().and_then(|pool| pool.take(place)) else {

@@ -48,7 +48,7 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// A frame leaves; says whether it can arrive.
+    /// A frame leaves. Returns whether it can arrive.
     pub(crate) fn push(
         &mut self,
         (from, to): (usize, usize),

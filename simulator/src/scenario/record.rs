@@ -7,25 +7,25 @@ use crate::world::happening::What;
 use crate::world::trace::Verbosity;
 use crate::world::{Options, Progress, World};
 
-/// A history that was written down.
+/// A recorded run.
 #[derive(Clone, Debug)]
 pub struct Recorded {
     /// As a scenario.
     pub scenario: Scenario,
-    /// What went wrong.
+    /// The violation, if any.
     pub violation: Option<Violation>,
     /// The hash of the history.
     pub hash: u128,
 }
 
-/// Writes down the decisions of a seed.
+/// Records the decisions of a seeded run.
 ///
 /// If the cluster fails to recover, a `calm` line marks the end of the fault phase, where the
 /// liveness checks begin.
 ///
 /// # Errors
 ///
-/// What goes wrong before anything is decided.
+/// A violation during setup, before the first decision.
 pub fn record(seed: u64, options: Options) -> Result<Recorded, Violation> {
     let options = Options {
         verbosity: Verbosity::Decisions,

@@ -20,18 +20,18 @@ use crate::world::trace::Verbosity;
 /// Where a host crashes in a scenario, what survives on its disk, and what follows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Restart {
-    /// Before which line; at most as many as there are.
+    /// The index of the line before which the host crashes, at most the number of lines.
     pub before: usize,
     /// Which host, from zero.
     pub host: usize,
-    /// What is left of a write that was not reported.
+    /// What survives of an unacknowledged write.
     pub left: Left,
     /// Whether the rest of the scenario follows. Otherwise the recovery phase begins.
     pub goes_on: bool,
 }
 
 impl Scenario {
-    /// The same history with nothing left to happen by itself.
+    /// An equivalent scenario in which every automatic event is an explicit line.
     #[must_use]
     pub fn written_out(&self) -> Self {
         let played = self.play();
@@ -90,11 +90,11 @@ impl Scenario {
         }
     }
 
-    /// Whether it ends as it says, every oracle on the bench; in a world whose buffers may be used.
+    /// Checks the expected outcome with all oracles, reusing the buffers of `world`.
     ///
     /// # Errors
     ///
-    /// What came instead.
+    /// A description of the actual outcome.
     pub fn check_in(&self, world: &mut World) -> Result<Vec<bool>, String> {
         let blank = core::mem::replace(world, World::hollow());
         let played = self.play_in(blank, Bench::ALL, Verbosity::Silent);

@@ -15,7 +15,7 @@ use crate::scenario::{Expected, Scenario, Step, record};
 use crate::world::Options;
 use crate::world::decision::Decision;
 
-/// How much may be tried.
+/// The budget for shrinking.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Effort {
     /// Lines played, at most.
@@ -37,7 +37,7 @@ pub struct Shrunk {
     pub events: usize,
     /// The decisions that the seed had made when it failed.
     pub events_before: usize,
-    /// Who fires.
+    /// The oracle that fires.
     pub oracle: Oracle,
     /// How many candidates were played.
     pub replays: u64,

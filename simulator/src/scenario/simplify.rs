@@ -140,7 +140,7 @@ pub(super) fn names(minimiser: &mut Minimiser) {
     }
 }
 
-/// Leaves open, for all frames at once, which of several of one kind is meant; says whether that
+/// Leaves open, for all frames at once, which of several of one kind is meant. Returns whether that
 /// is so now.
 pub(super) fn all_names(minimiser: &mut Minimiser) -> bool {
     let is_open = |scenario: &Scenario| {

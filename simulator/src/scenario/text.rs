@@ -14,9 +14,9 @@ use words::{Words, moment};
 /// A line that is not valid in a scenario.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ParseError {
-    /// Which one, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// Why.
+    /// The reason.
     pub what: String,
 }
 

@@ -64,7 +64,7 @@ pub use wanderer::{Habit, Wanderer};
 use super::explore::{End, Limits, Report, explore};
 use super::lasso::lasso;
 
-/// What a search caught, and at what cost.
+/// A violation found by the model checker, and the cost of finding it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Caught {
     /// The invariant that does not hold.
@@ -77,14 +77,14 @@ pub struct Caught {
     pub time: Duration,
 }
 
-/// How much a hunt may spend.
+/// The budget of an exploration.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
-    /// States to meet.
+    /// The maximum number of states.
     pub states_max: u64,
-    /// Time to take.
+    /// The time limit.
     pub time_max: Option<Duration>,
-    /// Memory of the table of met states, in bytes.
+    /// The size of the table of visited states, in bytes.
     pub memory_bytes: u64,
 }
 
@@ -98,8 +98,8 @@ impl Default for Budget {
     }
 }
 
-/// Explores a profile until something is caught, it is closed, or the budget is spent. Gives
-/// what was caught, and the report of the exploration.
+/// Explores a profile until it finds a violation, runs out of states or exhausts the budget.
+/// Returns any violation and the report.
 pub fn hunt_report(
     profile: &Profile,
     sabotage: Sabotage,
@@ -129,7 +129,7 @@ pub fn hunt_report(
     (caught, report)
 }
 
-/// Explores a profile within a budget; gives what was caught.
+/// Explores a profile within a budget, and returns any violation.
 pub fn hunt(profile: &Profile, budget: &Budget) -> Option<Caught> {
     hunt_report(profile, Sabotage::None, budget).0
 }

@@ -10,7 +10,7 @@ use crate::world::sabotage::Sabotage;
 use crate::world::stats::Count;
 
 impl Stage {
-    /// What `from` sends reaches `to` again.
+    /// Restores the link from `from` to `to`.
     pub fn mend(&mut self, from: usize, to: usize) {
         let hosts = self.world.hosts.len();
         let links = (0..hosts).flat_map(|from| (0..hosts).map(move |to| (from, to)));
@@ -23,7 +23,7 @@ impl Stage {
         }
     }
 
-    /// A host stands still for a while and does not know it: a long collection of garbage, a laptop that sleeps.
+    /// Pauses a host without its knowledge, like a long garbage collection or a suspended laptop.
     pub fn pause(&mut self, host: usize, time: Duration) {
         self.world.hosts[host].paused_until = self.now().plus(time);
     }
@@ -33,17 +33,17 @@ impl Stage {
         self.world.step_clock(host, micros);
     }
 
-    /// From now on this is broken, on purpose.
+    /// Injects a harness fault from now on.
     pub fn sabotage(&mut self, sabotage: Sabotage) {
         self.world.sabotage = sabotage;
     }
 
-    /// A client asks a host for what is committed. The number names the question for [`asked`](Stage::asked); there is none if the
-    /// host is down.
+    /// Starts a linearizable read at a host. Returns its number for [`asked`](Stage::asked), or
+    /// `None` if the host is down.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn read(&mut self, host: usize) -> Result<Option<u64>, Violation> {
         if self.machine(host).is_none() {
             return Ok(None);
@@ -56,11 +56,11 @@ impl Stage {
         asked.map(|()| Some(self.reads))
     }
 
-    /// A host makes a snapshot of what it has applied and drops those entries. Says whether it did.
+    /// Snapshots a host's applied state and compacts its log. Returns whether it did.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn compact(&mut self, host: usize) -> Result<bool, Violation> {
         let Some(before) = self.machine(host).map(|raft| raft.base()) else {
             return Ok(false);
@@ -74,27 +74,27 @@ impl Stage {
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn transfer(&mut self, leader: usize, to: usize) -> Result<bool, Violation> {
         let before = self.stats().count(Count::Transfer);
         self.world.transfer_at(leader, to)?;
         Ok(self.stats().count(Count::Transfer) > before)
     }
 
-    /// The leader is told to remove a host from the group. Says whether it begins to.
+    /// Asks the leader to remove a host. Returns whether the change started.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn remove(&mut self, host: usize) -> Result<bool, Violation> {
         self.change(Change::Remove(node(host)))
     }
 
-    /// The leader is told to let a host into the group, with a vote. Says whether it begins to.
+    /// Asks the leader to add a host as a voter. Returns whether the change started.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn admit(&mut self, host: usize) -> Result<bool, Violation> {
         match self.world.hosts[host].identity {
             Some(identity) => self.change(Change::AddVoter(identity)),

@@ -16,11 +16,11 @@ use crate::world::trace::Verbosity;
 pub struct Flight {
     /// When it left.
     pub sent: Moment,
-    /// When it arrives; never, if it met a cut.
+    /// When it arrives, or `None` if its link is cut.
     pub arrives: Option<Moment>,
     /// Its sender, its receiver, and what it carries.
     pub name: FrameName,
-    /// Whether it says no.
+    /// Whether it is a rejection.
     pub is_refusal: bool,
 }
 
@@ -62,8 +62,8 @@ impl Stage {
 
     /// Notes the frames that were sent at this moment. Nothing, unless somebody watches.
     ///
-    /// The trace has the names of all that were sent, and the queue those that will arrive. What stands in the one and not
-    /// in the other is lost.
+    /// The trace has the names of all that were sent, and the queue those that will arrive. What
+    /// stands in the one and not in the other is lost.
     pub(super) fn look_at_frames(&mut self) {
         let Stage { world, watch, .. } = self;
         let names = world.trace.names().map_or(&[][..], |names| names.all());
@@ -126,7 +126,7 @@ impl Stage {
         self.world.hosts[host].disk.last()
     }
 
-    /// Until when a host stands still.
+    /// The end of a host's pause.
     pub fn paused_until(&self, host: usize) -> Moment {
         self.world.hosts[host].paused_until
     }
@@ -136,7 +136,8 @@ impl Stage {
         self.world.network.reaches(from, to)
     }
 
-    /// Whether a host is a member of the group: as its leader sees it, or the latest configuration that anybody has.
+    /// Whether a host is a member according to the leader, or else to the latest configuration on
+    /// any host.
     pub fn is_member(&self, host: usize) -> bool {
         let leader = self.leader().and_then(|leader| self.machine(leader));
         let machines = (0..self.world.hosts.len()).filter_map(|host| self.machine(host));
@@ -150,7 +151,7 @@ impl Stage {
         self.world.oracles.clients.asked(number)
     }
 
-    /// How often all oracles together have judged.
+    /// The total number of oracle checks.
     pub fn judged(&self) -> u64 {
         let judged = self.world.judged();
         Oracle::ALL.iter().map(|oracle| judged.count(*oracle)).sum()

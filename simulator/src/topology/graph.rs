@@ -5,7 +5,7 @@ use core::fmt;
 /// The most nodes of a graph: 20 directed links, 1,048,576 graphs.
 pub const NODES_MAX: usize = 5;
 
-/// Which node's messages reach which other: one bit for each ordered pair.
+/// A directed link graph, with one bit for each ordered pair of nodes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Graph {
     nodes: usize,
@@ -13,8 +13,8 @@ pub struct Graph {
 }
 
 impl Graph {
-    /// The graph on `nodes` nodes (1 to [`NODES_MAX`]) that `links` counts: bit
-    /// `from * (nodes - 1) + place`, where `place` passes over `from` itself.
+    /// The graph on `nodes` nodes (1 to [`NODES_MAX`]) with the bit set `links`. A link is bit
+    /// `from * (nodes - 1) + index`, where `index` counts the receivers and skips `from`.
     pub const fn new(nodes: usize, links: u32) -> Self {
         Graph { nodes, links }
     }
@@ -41,13 +41,13 @@ impl Graph {
         Graph::of(nodes, links).with(Graph::of(nodes, &back))
     }
 
-    /// The links of both.
+    /// The union of both graphs.
     #[must_use]
     pub const fn with(self, other: Graph) -> Self {
         Graph::new(self.nodes, self.links | other.links)
     }
 
-    /// `centre` hears and reaches everybody; nobody else does.
+    /// A star: two-way links between `centre` and every other node, and no others.
     pub fn star(nodes: usize, centre: usize) -> Self {
         let others = (0..nodes).filter(|other| *other != centre);
         Graph::mutual(
@@ -71,7 +71,7 @@ impl Graph {
         from != to && self.links & bit(self.nodes, from, to) != 0
     }
 
-    /// The nodes that `node` both hears and reaches, itself counted, as bits.
+    /// The bit set of nodes with a two-way link to `node`, including itself.
     pub fn partners(self, node: usize) -> u32 {
         let mutual = |other: &usize| {
             *other == node || self.reaches(node, *other) && self.reaches(*other, node)
@@ -81,18 +81,18 @@ impl Graph {
             .fold(0, |all, other| all | 1 << other)
     }
 
-    /// How many nodes are more than half of them.
+    /// The size of a majority.
     pub const fn majority(self) -> usize {
         self.nodes / 2 + 1
     }
 
-    /// Whether `node` hears and reaches a majority, itself counted: only such a node can win an
-    /// election, and only such a node can commit.
+    /// Whether `node` has two-way links to a majority, including itself. Only such a node can win
+    /// an election or commit.
     pub fn is_centre(self, node: usize) -> bool {
         self.partners(node).count_ones() as usize >= self.majority()
     }
 
-    /// What the graph promises.
+    /// The liveness that the graph allows.
     pub fn kind(self) -> Kind {
         let everyone = 1_u32 << self.nodes;
         let is_full = |set: u32| {
@@ -147,7 +147,7 @@ const fn bit(nodes: usize, from: usize, to: usize) -> u32 {
     1 << (from * (nodes - 1) + place)
 }
 
-/// What a graph promises about a group that runs on it.
+/// The liveness that a link graph allows.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Kind {
     /// Some majority is connected among itself in both directions: the group must be live.
@@ -163,12 +163,12 @@ impl Kind {
     pub const ALL: [Kind; 3] = [Kind::FullMajority, Kind::Centre, Kind::NoCentre];
 }
 
-/// Graphs that are the same but for the names of the nodes.
+/// An isomorphism class of graphs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Class {
-    /// The one of them with the lowest number.
+    /// The representative: the graph with the lowest number.
     pub graph: Graph,
-    /// How many there are.
+    /// The number of graphs in the class.
     pub size: u64,
 }
 

@@ -31,7 +31,7 @@ struct Frame {
     bytes: [u8; FRAME_BYTES],
 }
 
-/// What a group has done beyond what its nodes say of themselves.
+/// A cluster on a link graph.
 #[derive(Clone, Debug)]
 pub struct Group {
     now: Instant,
@@ -118,7 +118,8 @@ impl Group {
         let Some(leader) = leader else {
             return group;
         };
-        // On four nodes and more only the centre of a star can win; on fewer it has to try its luck.
+        // On four nodes and more only the centre of a star can win; on fewer it has to try its
+        // luck.
         for _ in 0..64 {
             group.set_graph(Graph::star(count, leader));
             group.run(ELECTION_TIMEOUT.saturating_mul(5));
@@ -152,19 +153,19 @@ impl Group {
             .retain(|frame| graph.reaches(frame.from, frame.to));
     }
 
-    /// Breaks the harness on purpose.
+    /// Injects a harness fault.
     pub fn set_fault(&mut self, fault: Fault) {
         self.fault = fault;
     }
 
-    /// The nodes that believe to lead.
+    /// The nodes that believe they are leader.
     pub fn leaders(&self) -> impl Iterator<Item = usize> {
         let all = self.nodes.iter().enumerate();
         all.filter(|(_, machine)| machine.is_leader())
             .map(|(node, _)| node)
     }
 
-    /// The node that leads and has committed in its term, with that term: of the latest term.
+    /// The term and index of the latest leader that has committed in its own term.
     pub fn established(&self) -> Option<(u32, usize)> {
         let all = self.nodes.iter().enumerate();
         all.filter(|(_, machine)| machine.is_established())
@@ -188,7 +189,7 @@ impl Group {
         terms.max().unwrap_or(0)
     }
 
-    /// The index of the last command that some node handed over as committed.
+    /// The index of the last command that any node has delivered.
     pub fn progress(&self) -> u64 {
         self.committed.last().map_or(0, |(index, _)| *index)
     }
@@ -208,7 +209,7 @@ impl Group {
         }
     }
 
-    /// Lets time pass; returns how many inputs the machines had.
+    /// Runs for `time`, and returns the number of inputs that the nodes handled.
     pub fn run(&mut self, time: Duration) -> u64 {
         let end = self.now.saturating_add(time);
         let mut inputs = 0;
@@ -302,7 +303,7 @@ impl Group {
         self.broken.get_or_insert(what);
     }
 
-    /// What each node is, in words.
+    /// Describes each node's state.
     pub fn describe(&self) -> String {
         let one = |machine: &Machine| {
             let role = match machine.role() {

@@ -11,7 +11,7 @@ const TIMEOUTS_MAX: u64 = 10;
 /// How often the group is looked at and given a command, within an election timeout.
 const LOOKS: u64 = 4;
 
-/// How a group does once it had its ten election timeouts.
+/// How a cluster behaves after ten election timeouts on a graph.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Outcome {
     /// One node stays leader, and commands commit in every election timeout.
@@ -31,9 +31,9 @@ pub struct Run {
     pub first_commit: Option<u64>,
     /// By how much the latest term grew while the group was watched.
     pub terms: u32,
-    /// Inputs of machines.
+    /// The number of inputs that the nodes handled.
     pub inputs: u64,
-    /// What should not be so.
+    /// The violation, if any.
     pub finding: Option<String>,
 }
 
@@ -93,17 +93,17 @@ impl Starts {
 /// All runs on one graph.
 #[derive(Clone, Debug)]
 pub struct Verdict {
-    /// The graph, and how many are the same but for names.
+    /// The graph's isomorphism class.
     pub class: Class,
-    /// What it promises.
+    /// The liveness that it allows.
     pub kind: Kind,
-    /// Under each node as the first leader, and at last under none.
+    /// One run with each node as the initial leader, followed by one without a leader.
     pub runs: Vec<Run>,
-    /// After some time on another graph: counts for what must hold, not for the summary.
+    /// A run after some time on another graph. It is checked, but is not part of the summary.
     pub after: Run,
 }
 
-/// What a graph did from all its starts.
+/// A graph's outcome over all initial states.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Summary {
     /// Stable from every start.
@@ -127,7 +127,7 @@ impl Summary {
 }
 
 impl Verdict {
-    /// All starts together.
+    /// The outcome over all initial states.
     pub fn summary(&self) -> Summary {
         let count = |outcome| {
             let all = self.runs.iter();
@@ -142,7 +142,7 @@ impl Verdict {
         }
     }
 
-    /// What should not be so, from which start.
+    /// The violations, each with its initial state.
     pub fn findings(&self) -> impl Iterator<Item = String> {
         let nodes = self.class.graph.nodes();
         let all = self.runs.iter().chain([&self.after]).enumerate();

@@ -6,24 +6,24 @@ use std::collections::BTreeMap;
 use crate::topology::graph::{Graph, Kind};
 use crate::topology::judge::{Outcome, Run, Starts, Summary, Verdict};
 
-/// What was seen on many graphs.
+/// Aggregated results for many graphs.
 #[derive(Clone, Debug, Default)]
 pub struct Table {
     /// Classes and graphs for each size, kind and summary.
     counts: BTreeMap<(usize, Kind, Summary), (u64, u64)>,
     /// Runs.
     pub runs: u64,
-    /// Inputs of machines.
+    /// The number of inputs that the nodes handled.
     pub inputs: u64,
     /// Classes that were run.
     pub classes: u64,
     /// Graphs that they stand for.
     pub graphs: u64,
-    /// The slowest first commit where one was owed, in milliseconds.
+    /// The slowest first commit among runs that had to commit, in milliseconds.
     pub slowest: u64,
     /// The most terms that passed while a group was watched.
     pub terms: u32,
-    /// What should not be so.
+    /// The violations.
     pub findings: Vec<String>,
 }
 
@@ -97,7 +97,7 @@ pub struct Example {
     pub graph: Graph,
 }
 
-/// Graphs that were seen in the field, or that one would think of.
+/// Graphs that were seen in production, or are obvious cases.
 pub fn examples() -> Vec<Example> {
     let example = |name, graph| Example { name, graph };
     let all_but = |nodes: usize, cut: &[(usize, usize)]| {

@@ -3,23 +3,23 @@
 
 use raft_core::{Ack, Body, Identity, LogIndex, Message, PreVoteReply, Round};
 
-/// What is broken on purpose.
+/// The injected harness fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Fault {
     /// Nothing.
     #[default]
     None,
-    /// Every append is answered at once by a forged acknowledgement that verifies nothing, as if
-    /// there were no check of a leader's quorum: who cannot hear stays in office.
+    /// Every append gets an immediate forged acknowledgement that verifies nothing. This defeats
+    /// check-quorum, so a leader that cannot receive never steps down.
     ForgesAcks,
-    /// Pre-votes never arrive: nobody can stand.
+    /// Pre-votes are lost, so no node can campaign.
     LosesPreVotes,
-    /// Refused pre-votes arrive as granted, as if there were no pre-vote: who is cut off disturbs.
+    /// Rejected pre-votes arrive as granted, so an isolated node disrupts the cluster.
     ForgesPreVotes,
 }
 
 impl Fault {
-    /// All of them, with their names on the command line.
+    /// All values, with their command-line names.
     pub const ALL: [(&'static str, Fault); 4] = [
         ("none", Fault::None),
         ("forges-acks", Fault::ForgesAcks),

@@ -10,8 +10,8 @@ pub const REGISTERS: usize = 4;
 
 /// What a command does.
 ///
-/// A command begins with its number, and the number says all: each writes itself into one of the
-/// registers, or reads one.
+/// A command starts with its number, which determines what it does: it either writes that number to
+/// a register or reads a register.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Command {
     /// Which command it is.
@@ -39,7 +39,7 @@ impl Command {
     }
 }
 
-/// What the application says to a command.
+/// The result of a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Answer {
     /// The command.
@@ -49,7 +49,7 @@ pub struct Answer {
     pub value: u64,
 }
 
-/// A state machine of the smallest kind that can show a lost, doubled or swapped command.
+/// A minimal state machine that reveals lost, duplicated and reordered commands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct App {
     /// The last entry whose effect it contains.
@@ -64,7 +64,7 @@ pub struct App {
 const SNAPSHOT_BYTES: usize = 16 + 8 * REGISTERS;
 
 impl App {
-    /// Applies a command; there is no answer to one that is too short to say anything.
+    /// Applies a command. Returns `None` if the payload is too short.
     pub fn apply(&mut self, index: LogIndex, payload: &[u8]) -> Option<Answer> {
         self.state = mix(mix(self.state, index.value()), hash_bytes(payload));
         self.applied = index;
@@ -79,7 +79,7 @@ impl App {
         })
     }
 
-    /// Writes its state as bytes, the same on every host; everything up to `index` is in it.
+    /// Encodes the state up to `index` as a snapshot, identically on every host.
     pub fn write_snapshot(&self, index: LogIndex, padding: u64, bytes: &mut Vec<u8>) {
         bytes.clear();
         bytes.extend_from_slice(&index.value().to_le_bytes());
@@ -91,7 +91,8 @@ impl App {
         bytes.resize(bytes.len() + padding as usize, self.state as u8);
     }
 
-    /// The state in a snapshot of what is up to `last`: a liar may call a later one so.
+    /// Loads a snapshot that must cover the log up to `last`. A Byzantine host may mislabel a later
+    /// one.
     pub fn load_at(bytes: &[u8], last: LogIndex) -> Option<App> {
         let app = App::load(bytes)?;
         Some(App {

@@ -76,7 +76,7 @@ impl Link {
     }
 }
 
-/// A log: what stands before it, and its entries.
+/// A log as a hash chain: a base and the entries after it.
 #[derive(Debug, Default)]
 pub struct Chain {
     base: EntryId,
@@ -91,7 +91,7 @@ copies_in_place!(Chain {
 });
 
 impl Chain {
-    /// The place before the first link.
+    /// The entry before the first link.
     pub fn base(&self) -> EntryId {
         self.base
     }
@@ -127,7 +127,7 @@ impl Chain {
         self.links.reserve(LINKS_MAX);
     }
 
-    /// Becomes what `other` says after `index`, or all that it says if it begins later.
+    /// Copies the part of `other` after `index`, or all of it if it starts later.
     pub fn copy_after(&mut self, other: &Chain, index: LogIndex) {
         let skip = index.since(other.base.index).min(other.links.len() as u64);
         let from = other.base.index.plus(skip);
@@ -163,7 +163,7 @@ impl Chain {
         self.links.push_back(link);
     }
 
-    /// Bytes that a copy of it copies, beside itself.
+    /// The heap bytes that copying it copies.
     pub fn bytes(&self) -> usize {
         self.links.len() * size_of::<Link>()
     }

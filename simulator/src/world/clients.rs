@@ -25,7 +25,7 @@ use crate::world::swarm::HOSTS_MAX;
 pub enum Outcome {
     /// Not known.
     Unknown,
-    /// It was told that nothing came of it, and nothing will.
+    /// The client was told that the command will never take effect.
     Failed,
     /// It was answered.
     Answered(Answered),
@@ -36,29 +36,29 @@ pub enum Outcome {
 pub struct Answered {
     /// The entry that holds the command, or the last one of the state that was read.
     pub at: LogIndex,
-    /// Whether the command itself stands there.
+    /// Whether the command has its own entry at that index.
     pub is_logged: bool,
     /// The register's value.
     pub value: u64,
-    /// When.
+    /// The response time.
     pub end: Moment,
 }
 
-/// What a client asked for.
+/// A client operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Asked {
-    /// When.
+    /// The invocation time.
     pub call: Moment,
-    /// The last entry of which anybody had an answer by then.
+    /// The highest index that any client had a response for by then.
     pub floor: LogIndex,
-    /// What came of it.
+    /// The outcome.
     pub outcome: Outcome,
 }
 
 /// A read that a host has begun.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Reading {
-    /// What its machine calls it.
+    /// The node's ticket for it.
     pub ticket: ReadTicket,
     /// The number of the command.
     pub number: u64,
@@ -105,7 +105,7 @@ impl Clients {
         self.answered = LogIndex::ZERO;
     }
 
-    /// A client is about to ask; says the number of its command.
+    /// Starts a client operation, and returns its command's number.
     pub fn ask(&mut self, now: Moment) -> u64 {
         self.asked.push(Asked {
             call: now,
@@ -115,8 +115,7 @@ impl Clients {
         self.asked.len() as u64
     }
 
-    /// A client is about to read: the number of the next command that does. The numbers between
-    /// are of clients that change their mind.
+    /// Starts a read, and returns its number. Numbers that would denote writes are skipped.
     pub fn ask_to_read(&mut self, now: Moment) -> u64 {
         loop {
             let number = self.ask(now);
@@ -132,7 +131,7 @@ impl Clients {
         self.reading[host].push_back(reading);
     }
 
-    /// The read of this ticket has ended at the host; says its number.
+    /// A read completed at the host. Returns its number.
     pub fn on_read(&mut self, host: usize, ticket: ReadTicket) -> Option<u64> {
         let reading = &mut self.reading[host];
         let place = reading.iter().position(|other| other.ticket == ticket)?;
@@ -179,7 +178,7 @@ impl Clients {
         self.reading[host].clear();
     }
 
-    /// The host applied the entry `id`; says whom it answers.
+    /// The host applied the entry `id`. Returns which client, if any, gets a response.
     pub fn on_applied(
         &mut self,
         host: usize,
@@ -204,7 +203,7 @@ impl Clients {
         None
     }
 
-    /// A snapshot took the place of entries up to `index`: what became of those is not known.
+    /// A snapshot replaced the entries up to `index`, so their outcomes are unknown.
     pub fn on_snapshot(&mut self, host: usize, index: LogIndex) {
         let waiting = &mut self.waiting[host];
         while waiting.front().is_some_and(|(id, _)| id.index <= index) {

@@ -13,36 +13,36 @@ use raft_core::{Body, LogIndex, Message};
 /// The message type of a frame, as a scenario names it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum FrameKind {
-    /// Asks whether an election could be won.
+    /// A pre-vote request.
     PreVote,
-    /// The answer.
+    /// A pre-vote response.
     PreVoteReply,
-    /// Asks for a vote.
+    /// A `RequestVote`.
     Vote,
-    /// The answer.
+    /// A vote response.
     VoteReply,
-    /// Entries, or a heartbeat.
+    /// An `AppendEntries`, which may be a heartbeat.
     Append,
-    /// The answer.
+    /// An append response.
     Ack,
-    /// A piece of a snapshot.
+    /// A snapshot chunk.
     Chunk,
-    /// Asks for an index to read at.
+    /// A `ReadIndex` request.
     ReadRequest,
-    /// The answer.
+    /// A `ReadIndex` response.
     ReadReply,
-    /// Tells another to stand for election.
+    /// Tells a node to campaign, in a leadership transfer.
     TimeoutNow,
-    /// Asks a follower to be silent.
+    /// Asks a follower to quiesce.
     Quiet,
-    /// The answer, or that somebody is awake.
+    /// The response to that, or notice that a node is awake.
     QuietReply,
     /// Entries without payload, or a heartbeat, to a witness.
     Hollow,
 }
 
 impl FrameKind {
-    /// All of them, with their words.
+    /// All values, with their keywords.
     pub const ALL: [(&'static str, FrameKind); 13] = [
         ("pre-vote", FrameKind::PreVote),
         ("pre-vote-reply", FrameKind::PreVoteReply),
@@ -59,21 +59,21 @@ impl FrameKind {
         ("hollow", FrameKind::Hollow),
     ];
 
-    /// Its word.
+    /// Its keyword in a scenario.
     pub fn word(self) -> &'static str {
         let mut all = FrameKind::ALL.into_iter();
         all.find(|(_, kind)| *kind == self)
             .map_or("frame", |(word, _)| word)
     }
 
-    /// The kind with this word.
+    /// The kind with this keyword.
     pub fn by_word(word: &str) -> Option<FrameKind> {
         let mut all = FrameKind::ALL.into_iter();
         all.find(|(other, _)| *other == word).map(|(_, kind)| kind)
     }
 }
 
-/// What tells a frame from others, whatever else was sent: who says what to whom.
+/// Identifies a frame by its content, independently of what else was sent.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct FrameName {
     /// What it carries.
@@ -84,10 +84,10 @@ pub struct FrameName {
     pub to: u8,
     /// Its term.
     pub term: u32,
-    /// Append: the index before its entries, and their number. Acknowledgement: up to where.
-    /// Piece: the index of the snapshot, and where the piece starts. Others: nothing.
+    /// For an append, the preceding index and the entry count. For an acknowledgement, its index.
+    /// For a chunk, the snapshot's index and the offset. Otherwise unused.
     pub detail: (u64, u64),
-    /// One more for each frame of which all the rest is the same, from 1.
+    /// Distinguishes otherwise identical frames, counting from 1.
     pub number: u32,
 }
 
@@ -144,9 +144,9 @@ pub struct Pattern {
     pub term: Option<u32>,
     /// As in [`FrameName::detail`].
     pub detail: Option<(u64, u64)>,
-    /// As in [`FrameName::number`]; left open it is one that has not arrived yet.
+    /// As in [`FrameName::number`]. If unset, it matches a frame that has not arrived yet.
     pub number: Option<u32>,
-    /// Left open it is the newest of these, else the oldest.
+    /// If `number` is unset, whether to select the newest match rather than the oldest.
     pub is_newest: bool,
 }
 
@@ -165,7 +165,7 @@ impl From<FrameName> for Pattern {
 }
 
 impl Pattern {
-    /// Whether a frame with this name is meant.
+    /// Whether the pattern matches this frame.
     pub fn fits(&self, name: &FrameName) -> bool {
         self.kind == name.kind
             && self.from == name.from
@@ -183,7 +183,7 @@ impl Pattern {
         )
     }
 
-    /// The one name that fits, if nothing is left open.
+    /// The only matching name, if all fields are set.
     pub fn name(&self) -> Option<FrameName> {
         Some(FrameName {
             kind: self.kind,
@@ -219,7 +219,7 @@ impl fmt::Display for Pattern {
     }
 }
 
-/// What a crash leaves of what the disk was doing.
+/// What survives of a disk's pending operations after a crash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Left {
     /// The number of operations that completed without being acknowledged.
@@ -231,11 +231,11 @@ pub struct Left {
 /// A change of the membership, by host.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Alteration {
-    /// Lets a host in as a voter.
+    /// Adds a host as a voter.
     Voter(u8),
-    /// Lets a host in as a learner.
+    /// Adds a host as a learner.
     Learner(u8),
-    /// Lets a host in as a witness.
+    /// Adds a host as a witness.
     Witness(u8),
     /// Makes a learner a voter.
     Promote(u8),
@@ -248,16 +248,16 @@ pub enum Alteration {
 /// How a host remains faulty during the recovery phase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Illness {
-    /// It hears nobody.
+    /// It receives nothing.
     Deaf,
-    /// It hears nobody and is not heard.
+    /// It can neither receive nor send.
     Cut,
     /// It is down.
     Down,
 }
 
 impl Illness {
-    /// All of them, with their words.
+    /// All values, with their keywords.
     pub const ALL: [(&'static str, Illness); 3] = [
         ("deaf", Illness::Deaf),
         ("cut", Illness::Cut),
@@ -265,12 +265,12 @@ impl Illness {
     ];
 }
 
-/// One choice. Hosts are counted from zero here, and from one in words.
+/// One decision of the simulator. Hosts are numbered from zero here, and from one in text.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Decision {
     /// A frame arrives, for the first time or again.
     Deliver(Pattern),
-    /// A host looks at its clock; without a time of its own, when it wants to.
+    /// A host wakes, at its own deadline unless the step has a time.
     Wake(u8),
     /// A disk is done with its oldest operation.
     Store(u8),
@@ -296,25 +296,25 @@ pub enum Decision {
     Reconfigure(u8, Vec<Alteration>),
     /// A transport tells a host that it does not reach another.
     Unreachable(u8, u8),
-    /// The links of a host to these hosts take nothing for now, one bit each.
+    /// A host's links to this bit set of hosts apply backpressure.
     Busy(u8, u64),
     /// The links of a host take frames again.
     Free(u8),
     /// A clock is set forward or back by this many microseconds.
     Clock(u8, i64),
-    /// A clock stands still.
+    /// A clock stops.
     StopClock(u8),
-    /// It goes on, from there or as if it had not stood still.
+    /// A stopped clock resumes, either from where it stopped or by catching up.
     StartClock(u8, bool),
     /// Sets a clock's drift, in microseconds per second.
     Rate(u8, i64),
     /// A bit of a stored record flips on the disk of a host that is down.
     Rot(u8),
-    /// A host stays unwell from now on.
+    /// A host stays faulty from now on.
     Freeze(u8, Illness),
-    /// A seeded fault: the memory of a host is kept for later.
+    /// Injected fault: saves a host's memory image.
     Image(u8),
-    /// A seeded fault: that host goes back to the memory that was kept.
+    /// Injected fault: rolls that host back to the saved image.
     Rewind,
     /// Partitions the hosts into these bit sets. A host that is in no set reaches all hosts.
     Partition(Vec<u64>),
@@ -322,13 +322,13 @@ pub enum Decision {
     Cut(u8, u8),
     /// Every link works again.
     Heal,
-    /// The next frame that fits is lost.
+    /// The next matching frame is lost.
     Lose(Pattern),
-    /// The next frame that fits waits until it is delivered by name.
+    /// The next matching frame is held until a line delivers it.
     Hold(Pattern),
-    /// What a host writes waits, even if its disk does everything at once otherwise.
+    /// Holds a host's writes, even if its disk is automatic.
     Stall(u8),
-    /// That is over.
+    /// Ends a `Stall`.
     Flow(u8),
     /// Advances time by this many microseconds, waking each host at its deadlines.
     Run(u64),

@@ -25,10 +25,10 @@ use record::Journal;
 pub use cut::Remains;
 pub use record::{Durable, Record};
 
-/// Bytes of a snapshot and what they are called.
+/// A snapshot's metadata and contents.
 #[derive(Debug, Default)]
 pub struct StoredSnapshot {
-    /// Its name.
+    /// Its metadata.
     pub name: Snapshot,
     /// Its bytes.
     pub bytes: Vec<u8>,
@@ -65,7 +65,7 @@ enum Operation {
     Record,
     /// Store a snapshot that this host made.
     Snapshot,
-    /// Store a piece of a snapshot.
+    /// Store a snapshot chunk.
     Part,
 }
 
@@ -76,9 +76,9 @@ pub enum Outcome {
     Stored(Option<Ticket>),
     /// A record was not stored, as far as the driver knows.
     Failed(Option<Ticket>),
-    /// A piece of this snapshot is stored.
+    /// A chunk of this snapshot is stored.
     Piece(Snapshot, Receipt),
-    /// The last piece came, and the whole is not what its name says.
+    /// The last chunk arrived, and the snapshot does not match its metadata.
     Damaged(Snapshot),
     /// Nothing to report.
     Silent,
@@ -204,7 +204,7 @@ impl Disk {
         self.journal.is_empty()
     }
 
-    /// The snapshot with this name, stored or on its way.
+    /// The snapshot with this name, stored or in flight.
     pub fn snapshot(&self, name: &Snapshot) -> Option<&[u8]> {
         let mut all = self.snapshots.iter().chain(self.made.iter());
         let found = all.find(|snapshot| snapshot.name == *name)?;
@@ -218,8 +218,8 @@ impl Disk {
         Some(&snapshot.bytes)
     }
 
-    /// The most that was ever stored of the snapshot at this index since the start. It may have
-    /// given way to a later one since; saying that it was stored is true all the same.
+    /// The most bytes of the snapshot at this index that were ever stored since the start. An
+    /// acknowledgement of them stays truthful even if a later snapshot has replaced it.
     pub fn stored_bytes(&self, last: LogIndex) -> u64 {
         let received = self.received.iter().filter(|(index, _)| *index == last);
         let stored = self.snapshots.iter();
@@ -242,7 +242,7 @@ impl Disk {
         self.checkpoint
     }
 
-    /// Whether this piece of a snapshot is being stored.
+    /// Whether this snapshot chunk is being stored.
     pub fn is_storing(&self, piece: &Piece<'_>) -> bool {
         let mut parts = self.parts.iter();
         parts.any(|part| part.data.name == piece.snapshot() && part.offset == piece.offset())
@@ -288,7 +288,7 @@ impl Disk {
         self.start(now, Operation::Snapshot, time)
     }
 
-    /// Starts to store a piece of a snapshot.
+    /// Starts to store a snapshot chunk.
     pub fn start_piece(&mut self, now: Moment, time: clocks::Duration, piece: Piece<'_>) -> Moment {
         let part = self.parts.add();
         part.offset = piece.offset();
@@ -304,7 +304,7 @@ impl Disk {
         self.idle_from = self.idle_from.max(now.plus(time));
     }
 
-    /// How many bytes the oldest operation leaves, if it can fail.
+    /// Draws how many bytes the oldest operation leaves if it fails. `None` if it cannot fail.
     pub fn draw_failure(&self, random: &mut Random) -> Option<u32> {
         if self.operations.front() != Some(&Operation::Record) {
             return None;
@@ -404,22 +404,22 @@ impl Disk {
         self.journal.is_sound()
     }
 
-    /// A bit of a stored record flips; says whether there is one.
+    /// A bit of a stored record flips. Returns whether there is one.
     pub fn rot(&mut self, random: &mut Random) -> bool {
         self.journal.rot(random)
     }
 
-    /// Removes the records at these places: torn, and of no use.
+    /// Removes the useless torn records at these indexes.
     pub fn drop_records(&mut self, places: &[usize]) {
         self.journal.remove(places);
     }
 
-    /// A disk that forgets its latest record, as a disk must never do: a seeded fault.
+    /// Injected fault: the disk loses its latest record.
     pub fn forget_latest(&mut self) {
         self.journal.forget_latest();
     }
 
-    /// What it holds means this: for a disk that forgot something.
+    /// Overrides the durable state that the oracles see, after the disk has lost something.
     pub fn believe(&mut self, hard: HardState, log: Chain) {
         self.durable = Durable { hard, log };
     }
@@ -429,7 +429,7 @@ impl Disk {
         self.durable.log.last()
     }
 
-    /// Bytes that a copy of it copies, beside itself.
+    /// The heap bytes that copying it copies.
     pub fn bytes(&self) -> usize {
         let snapshots: usize = self.snapshots.iter().map(|s| s.bytes.len()).sum();
         self.journal.bytes() + snapshots + self.durable.log.bytes()

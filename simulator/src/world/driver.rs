@@ -104,7 +104,7 @@ impl World {
         self.oracles.on_delivered(number, &self.hosts[number])
     }
 
-    /// Hands over what is next; says whether there was anything.
+    /// Hands over what is next. Returns whether there was anything.
     #[inline(never)]
     fn apply_one(&mut self, number: usize) -> Result<bool, Violation> {
         let host = &mut self.hosts[number];
@@ -152,7 +152,7 @@ impl World {
         Ok(true)
     }
 
-    /// Compacts the log if it has grown long; says whether it did.
+    /// Compacts the log if it has grown long. Returns whether it did.
     fn compact(&mut self, number: usize) -> Result<bool, Violation> {
         let host = &mut self.hosts[number];
         let Some(raft) = host.raft.as_mut() else {

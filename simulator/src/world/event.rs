@@ -310,7 +310,7 @@ impl World {
         self.came_up(host, restored.map_err(|error| error.to_string()))
     }
 
-    /// A seeded fault: what a host came back with is all that it ever stored.
+    /// An injected fault: what a host came back with is all that it ever stored.
     fn accept_loss(&mut self, host: usize) {
         let Host { raft, disk, .. } = &mut self.hosts[host];
         if let Some(raft) = raft {

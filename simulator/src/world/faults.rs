@@ -322,7 +322,7 @@ impl World {
         self.refuse_rotten(number)
     }
 
-    /// A seeded fault: a host goes back to an earlier image of its memory.
+    /// An injected fault: a host goes back to an earlier image of its memory.
     fn rewind(&mut self) -> Result<(), Violation> {
         if self.sabotage != Sabotage::Rewinds {
             return Ok(());

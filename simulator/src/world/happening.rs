@@ -9,21 +9,21 @@ use crate::world::clock::Moment;
 use crate::world::decision::{Decision, FrameName};
 use crate::world::host::Host;
 
-/// Something that happened at a host.
+/// An event at a host.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Happening {
     /// When, in true time.
     pub at: Moment,
-    /// Where.
+    /// The host.
     pub host: usize,
-    /// What.
+    /// The event.
     pub what: What,
 }
 
-/// What can happen. Frames are named by their place in the order in which they were sent.
+/// The kinds of event. Frames are numbered in the order in which they were sent.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum What {
-    /// A choice of the world, with what follows from it behind it.
+    /// A decision of the simulator. Its effects follow it in the log.
     Decided(Decision),
     /// A frame left for another host.
     Sent(usize, u32, String),
@@ -35,7 +35,7 @@ pub enum What {
     Writes(LogIndex),
     /// A disk did something.
     Disk(String),
-    /// A machine came up in this term, with a log from here to there.
+    /// A node started in this term, with this log base and last entry.
     Started(Term, EntryId, EntryId),
     /// A machine has another role.
     Role(Role, Term),
@@ -148,7 +148,7 @@ pub struct Names {
 }
 
 impl Names {
-    /// Gives a frame its number among those that are called the same; returns its place.
+    /// Numbers a frame among those with the same name, and returns its index.
     pub fn add(&mut self, mut name: FrameName) -> u32 {
         name.number = 0;
         let count = self.known.entry(name).or_insert(0);

@@ -34,31 +34,31 @@ pub struct Host {
     pub clock: HostClock,
     /// The latest time passed to the node in this incarnation.
     pub told: Instant,
-    /// How long its machine waits for what.
+    /// Its node's timeouts.
     pub waits: Waits,
     /// Its application.
     pub app: App,
-    /// Which life of a node it is; another one after a wipe.
+    /// Its node's incarnation, which changes after a wipe.
     pub identity: Option<Identity>,
-    /// Tells its starts apart.
+    /// Counts its starts.
     pub start: u32,
-    /// It stands still until then.
+    /// The end of its current pause.
     pub paused_until: Moment,
-    /// When it is going to look at its clock.
+    /// When it will wake next.
     pub wake_at: Option<Moment>,
-    /// The deadline of the machine for which that is.
+    /// The node's deadline for which that wake-up was scheduled.
     pub armed_for: Option<Instant>,
-    /// It stays in its bad state whatever happens.
+    /// Whether it stays faulty for the rest of the run.
     pub is_frozen: bool,
-    /// Its disk lost something for good; it may come back as another node, once it is out.
+    /// Whether its disk is corrupt. Once removed, it may rejoin as a new node.
     pub is_rotten: bool,
     /// Its window is short of room.
     pub needs_room: bool,
-    /// When its driver last sent a piece of its snapshot.
+    /// When its driver last sent a snapshot chunk.
     pub sent_piece: Moment,
     /// When its driver last compacted.
     pub compacted: Moment,
-    /// What its driver keeps of the log, to lend it.
+    /// The old entries that its driver keeps for lagging members.
     pub archive: Archive,
     /// Its own randomness, from which each start is seeded.
     pub random: Random,
@@ -94,7 +94,7 @@ copies_in_place!(Host {
     useless
 });
 
-/// How long a machine waits for what.
+/// A node's timeouts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Waits {
     /// Its shortest election timeout, which is that of all in its group.
@@ -259,7 +259,7 @@ impl Host {
         self.rots_after = Some(borrows);
     }
 
-    /// Founds the group.
+    /// Bootstraps the cluster.
     pub fn found(&mut self, now: Moment) -> Result<(), RestoreError> {
         let (seed, now) = (self.random.next_u64(), self.clock.show(now));
         let raft = Machine::found(self.config.clone(), self.memory(), seed, now)?;
@@ -284,7 +284,7 @@ impl Host {
         self.forget_wake();
     }
 
-    /// What its clock shows, for its machine to be told.
+    /// Reads the host's clock, to pass the time to its node.
     #[inline]
     pub fn tell(&mut self, now: Moment) -> Instant {
         let local = self.clock.show(now);
@@ -292,7 +292,7 @@ impl Host {
         local
     }
 
-    /// Will look at its deadline anew.
+    /// Cancels the scheduled wake-up, so that the deadline is read again.
     pub fn forget_wake(&mut self) {
         (self.wake_at, self.armed_for) = (None, None);
     }
@@ -306,7 +306,7 @@ impl Host {
         self.disk.crash(now, left, stats);
     }
 
-    /// Loses what was not stored, but for what remains.
+    /// Cuts power. Of the pending writes, only `remains` survives.
     pub fn cut(&mut self, now: Moment, remains: Remains) {
         self.raft = None;
         self.forget_wake();
@@ -315,7 +315,7 @@ impl Host {
         self.disk.cut(now, remains);
     }
 
-    /// Loses everything, and the machine with it.
+    /// Erases the disk and stops the node.
     pub fn wipe(&mut self) {
         self.raft = None;
         self.forget_wake();
@@ -327,7 +327,7 @@ impl Host {
         }
     }
 
-    /// Comes back with what was stored.
+    /// Restarts from the disk.
     pub fn restore(&mut self, now: Moment, stats: &mut Stats) -> Result<(), RestoreError> {
         let mut recovered = Recovered::<_, HOSTS_MAX>::new(self.memory())?;
         self.useless.clear();
@@ -364,7 +364,7 @@ impl Host {
         }
     }
 
-    /// Bytes that a copy of it copies.
+    /// The number of bytes that copying it copies.
     pub fn bytes(&self) -> usize {
         size_of::<Self>() + self.disk.bytes() + self.archive.bytes()
     }

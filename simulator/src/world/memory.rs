@@ -5,7 +5,7 @@
 /// The longest window of any host.
 pub const WINDOW_BYTES_MAX: usize = 4096;
 
-/// Bytes that may rot.
+/// A buffer that an injected fault can corrupt.
 #[derive(Clone, Debug)]
 pub struct Memory {
     bytes: [u8; WINDOW_BYTES_MAX],

@@ -16,7 +16,7 @@ use crate::world::swarm::{FRAME_BYTES_MAX, HOSTS_MAX, Swarm};
 /// Frames for which a world has room before it runs: more than are ever on their way at once.
 const FRAMES: usize = 1024;
 
-/// A frame on its way.
+/// The id of a frame in flight.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FrameId(u32);
 
@@ -65,7 +65,7 @@ pub struct Arrival {
     pub from: usize,
     /// The host that it goes to.
     pub to: usize,
-    /// Its place among all frames, if they have names.
+    /// Its index among all frames, if frames are named.
     pub name: u32,
     /// Whether its checksum says that these are the bytes that were sent.
     pub is_whole: bool,
@@ -143,7 +143,7 @@ impl Network {
         }
     }
 
-    /// The same without anything on its way; buffers stay.
+    /// The same without anything in flight; buffers stay.
     pub fn reset(&mut self, random: Random) {
         self.slab.clear();
         self.free.clear();
@@ -164,17 +164,17 @@ impl Network {
         self.recorded.reserve_with(RECORDED, Frame::default);
     }
 
-    /// From now on its chance is this.
+    /// Replaces the random generator.
     pub fn reseed(&mut self, random: Random) {
         self.random = random;
     }
 
-    /// Loses everything that is on its way.
+    /// Loses everything that is in flight.
     pub fn lose_all(&mut self) {
         self.generation += 1;
     }
 
-    /// From now on nothing is lost and nothing takes too long.
+    /// Enters the recovery phase: no more losses or excessive delays.
     pub fn calm(&mut self) {
         self.is_calm = true;
         self.heal();
@@ -211,7 +211,7 @@ impl Network {
         self.cut[from] & (1 << to) == 0
     }
 
-    /// The hosts to which the links of `from` take nothing at the moment.
+    /// The bit set of hosts whose links from `from` currently apply backpressure.
     pub fn busy(&self, from: usize) -> u64 {
         self.busy[from]
     }
@@ -221,7 +221,7 @@ impl Network {
         self.busy[from] = 0;
     }
 
-    /// The links of `from` to these hosts take nothing for now.
+    /// Applies backpressure on the links from `from` to these hosts.
     pub fn block_links(&mut self, from: usize, peers: u64) {
         self.busy[from] |= peers;
     }
@@ -240,7 +240,7 @@ impl Network {
         FrameId(id)
     }
 
-    /// Damages a frame that is on its way, now and then.
+    /// Damages a frame that is in flight, now and then.
     #[inline]
     fn wear(&mut self, id: FrameId, swarm: &Swarm, stats: &mut Stats) {
         if !self.is_calm && self.random.chance(swarm.corruption) {
@@ -280,7 +280,7 @@ impl Network {
         self.recorded[place].name = name;
     }
 
-    /// Sends a frame of some time ago once more, if there is one.
+    /// Replays an old frame, if there is one.
     pub fn replay(&mut self, now: Moment, swarm: &Swarm, queue: &mut Queue, stats: &mut Stats) {
         if self.recorded.is_empty() {
             return;
@@ -315,7 +315,7 @@ impl Network {
         self.random.duration(min, max)
     }
 
-    /// Sends a frame; says whether it will arrive.
+    /// Sends a frame. Returns whether it will arrive.
     pub fn send(
         &mut self,
         now: Moment,
@@ -370,8 +370,8 @@ impl Network {
         self.slab[id.0 as usize].bytes.clear();
     }
 
-    /// Takes a frame that arrives. Its bytes change places with `bytes`. Nothing if it was lost
-    /// with everything that was on its way.
+    /// Takes an arriving frame, and swaps its contents into `bytes`. Returns `None` if it was
+    /// dropped along with all frames in flight.
     pub fn take(&mut self, id: FrameId, bytes: &mut Vec<u8>) -> Option<Arrival> {
         self.free.push(id.0);
         let frame = &mut self.slab[id.0 as usize];
@@ -397,7 +397,7 @@ impl Network {
         self.slab[id.0 as usize].to
     }
 
-    /// Bytes that a copy of it copies.
+    /// The number of bytes that copying it copies.
     pub fn bytes(&self) -> usize {
         let frames: usize = self.slab.iter().map(|frame| frame.bytes.len()).sum();
         size_of::<Self>() + frames + size_of_val(&self.slab[..]) + size_of_val(&self.free[..])

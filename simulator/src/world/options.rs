@@ -5,22 +5,22 @@ use crate::world::sabotage::Sabotage;
 use crate::world::swarm::Swarm;
 use crate::world::trace::Verbosity;
 
-/// How a history is run, beside its seed.
+/// The options of a run, other than its seed.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// The oracles that judge.
+    /// The enabled oracles.
     pub bench: Bench,
-    /// What is broken on purpose.
+    /// The injected harness fault.
     pub sabotage: Sabotage,
-    /// How much is put into words.
+    /// How much is traced.
     pub verbosity: Verbosity,
-    /// How many seeds are held against the reference model.
+    /// The share of seeds that are checked against the reference model.
     pub reference: Share,
-    /// In how many groups hosts differ in what they can hold and in how patient they are.
+    /// The share of clusters whose hosts differ in capacities and timeouts.
     pub differing: Differing,
 }
 
-/// Of what is too slow for every seed.
+/// The share of seeds that get a check which is too slow for all.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Share {
     /// One seed in 32.
@@ -42,7 +42,7 @@ impl Share {
     }
 }
 
-/// Groups in which no host is like the other.
+/// The share of clusters whose hosts all differ.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Differing {
     /// One in four.
@@ -53,7 +53,7 @@ pub enum Differing {
 }
 
 impl Options {
-    /// What kind of world a seed makes.
+    /// The cluster options for a seed.
     pub fn swarm(&self, seed: u64) -> Swarm {
         Swarm::draw_with(seed, self.differing)
     }

@@ -7,14 +7,14 @@
 use crate::world::clock::Moment;
 use crate::world::network::FrameId;
 
-/// Something that is due.
+/// A scheduled event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Due {
     /// A frame arrives.
     Deliver(FrameId),
-    /// A host looks at its clock.
+    /// A host's timer fires.
     Wake(usize),
-    /// A host's disk is done with its oldest operation; of which start of the host.
+    /// A host's oldest disk operation completes. The number identifies the host's start.
     DiskDone(usize, u32),
     /// A host that was down comes back.
     Restart(usize),
@@ -28,13 +28,13 @@ pub enum Due {
     Heal,
     /// A host's links and clock work again.
     Relieve(usize),
-    /// Somebody proposes commands.
+    /// A client proposes commands.
     Propose,
-    /// Somebody changes the membership.
+    /// An operator changes the membership.
     Reconfigure,
     /// The faults stop.
     Calm,
-    /// Look whether the group is well again.
+    /// Checks whether the cluster has recovered.
     Look,
 }
 
@@ -89,7 +89,7 @@ type Entry = (u64, u32);
 
 const NUMBER_BITS: u32 = 24;
 
-/// The event queue. It holds 12 days and, in one moment, the order of 16 million schedulings.
+/// The event queue. It spans 12 days, and orders up to 16 million events at the same instant.
 #[derive(Debug, Default)]
 pub struct Queue {
     /// What is due first stands last.
@@ -100,7 +100,7 @@ pub struct Queue {
 crate::world::reuse::copies_in_place!(Queue { entries, scheduled });
 
 impl Queue {
-    /// Forgets everything; room for as many as any world has had at once stays.
+    /// Empties the queue, and keeps enough capacity for any run seen so far.
     pub fn reset(&mut self) {
         self.entries.clear();
         self.entries.reserve(1024);

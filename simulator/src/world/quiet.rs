@@ -13,12 +13,12 @@ use crate::world::random::Random;
 use crate::world::stats::Count;
 use crate::world::swarm::Swarm;
 
-/// Whether and when a group may be quiet.
+/// The quiescence settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Quiet {
-    /// After how long, if at all.
+    /// The idle time before quiescence, if that is enabled.
     pub after: Option<Duration>,
-    /// The hosts that never are, one bit each.
+    /// The bit set of hosts that never quiesce.
     pub never: u64,
     /// Whether all hosts are woken when the fault phase ends. A scenario does that explicitly.
     pub is_roused: bool,
@@ -55,7 +55,7 @@ impl Swarm {
         self
     }
 
-    /// How long somebody waits at most before it stands for election.
+    /// The longest time that any host waits before it campaigns.
     pub fn longest_wait(&self) -> Duration {
         let waits = self.lags.iter().enumerate().map(|(host, lag)| {
             let (min, max) = self.size(host).election_timeout;

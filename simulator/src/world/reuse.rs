@@ -22,8 +22,8 @@ macro_rules! copies_in_place {
 
 pub(crate) use copies_in_place;
 
-/// A list that keeps the buffers of what it lets go: they stand behind its end. Nothing is moved
-/// where one thing comes and goes.
+/// A list that keeps removed items beyond its end, to reuse their buffers. Adding and removing a
+/// single item moves nothing.
 #[derive(Debug)]
 pub struct Shelf<T> {
     places: Vec<T>,
@@ -47,7 +47,7 @@ impl<T> Shelf<T> {
         }
     }
 
-    /// Puts one more at the end. It still holds what it once held: fill all of it.
+    /// Appends a recycled item. It has stale contents, so overwrite all of it.
     #[inline]
     pub fn add(&mut self) -> &mut T
     where
@@ -60,7 +60,7 @@ impl<T> Shelf<T> {
         &mut self.places[self.len - 1]
     }
 
-    /// Takes the first away. It can be read until something is added.
+    /// Removes the first item, which stays readable until the next addition.
     #[inline]
     pub fn take_first(&mut self) -> Option<&mut T> {
         self.len = self.len.checked_sub(1)?;
@@ -82,7 +82,7 @@ impl<T> Shelf<T> {
         self.len = kept;
     }
 
-    /// Lets the last go, or adds some that still hold what they once held, until there are `len`.
+    /// Truncates the list to `len`, or extends it with recycled items that have stale contents.
     pub fn set_len(&mut self, len: usize)
     where
         T: Default,
@@ -91,7 +91,7 @@ impl<T> Shelf<T> {
         self.len = len;
     }
 
-    /// Lets all go.
+    /// Removes all items.
     pub fn clear(&mut self) {
         self.len = 0;
     }

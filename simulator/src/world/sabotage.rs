@@ -20,7 +20,7 @@ macro_rules! faults {
         }
 
         impl Sabotage {
-            /// All of them, with their names on the command line.
+            /// All values, with their command-line names.
             pub const ALL: [(&'static str, Sabotage); 1 + [$($name),*].len()] =
                 [("none", Sabotage::None), $(($name, Sabotage::$variant),)*];
 
@@ -117,7 +117,7 @@ impl Sabotage {
             .map(|(_, sabotage)| sabotage)
     }
 
-    /// Changes a frame that arrives; says whether it arrives at all.
+    /// Tampers with an arriving frame. Returns whether it is still delivered.
     #[inline]
     pub fn tamper(self, bytes: &mut Vec<u8>) -> bool {
         self == Sabotage::None || self.change(bytes)
@@ -165,7 +165,7 @@ impl Sabotage {
         true
     }
 
-    /// What a machine that reads the clock itself takes for the time.
+    /// The time as seen by a node that reads the clock itself.
     pub fn misread(self, now: Instant) -> Instant {
         let later = clocks::Duration::from_millis(1);
         match self {
@@ -174,7 +174,7 @@ impl Sabotage {
         }
     }
 
-    /// What a machine that is woken is told.
+    /// The time that is passed to a node when it wakes.
     #[inline]
     pub fn hurry(self, now: Instant) -> Instant {
         match self {
@@ -183,7 +183,7 @@ impl Sabotage {
         }
     }
 
-    /// The state of which a snapshot is made.
+    /// The state to snapshot, corrupted if this fault does that.
     pub fn spoil(self, app: App) -> App {
         match self {
             Sabotage::SpoilsSnapshots => App {

@@ -122,7 +122,7 @@ impl World {
         Ok(true)
     }
 
-    /// Puts the frame that was encoded last on its way. The inner error numbers one that is lost.
+    /// Puts the frame that was encoded last in flight. The inner error numbers one that is lost.
     pub(crate) fn put_frame(
         &mut self,
         number: usize,
@@ -194,7 +194,7 @@ impl World {
         self.drain(number)
     }
 
-    /// A seeded fault: a frame that never arrived is answered.
+    /// An injected fault: a frame that never arrived is answered.
     #[cold]
     fn echo(&mut self, number: usize, from: usize, body: Body<'_>) -> Result<(), Violation> {
         let identity = self.hosts[from].identity;

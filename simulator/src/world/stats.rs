@@ -146,7 +146,7 @@ counts! {
     Clog = "links clogged one host after the other";
     /// A frame of long ago arrived once more.
     Replay = "old frames replayed";
-    /// A frame was damaged on its way.
+    /// A frame was damaged in flight.
     FrameDamaged = "frames damaged on their way";
     /// A stored record rotted, and the host could not come back as itself.
     Rot = "hosts lost to a rotten record";
@@ -219,12 +219,12 @@ impl Stats {
         })
     }
 
-    /// The least often that a kind of fault met a phase.
+    /// The lowest count of any combination of fault and phase.
     pub fn rarest_cell(&self) -> u64 {
         self.cells.iter().flatten().copied().min().unwrap_or(0)
     }
 
-    /// What never happened.
+    /// The counters that are zero.
     pub fn missing(&self) -> impl Iterator<Item = &'static str> + '_ {
         let all = COUNTS.iter().zip(self.counts);
         all.filter(|(_, count)| *count == 0).map(|(name, _)| *name)

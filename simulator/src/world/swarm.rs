@@ -30,18 +30,17 @@ pub const HOSTS_MAX: usize = 7;
 /// The longest frame of any world, in bytes.
 pub const FRAME_BYTES_MAX: usize = 2048;
 
-/// What kind of world a seed makes. Rates are in thousandths unless they say otherwise.
+/// The options of a seeded run. Rates are in thousandths unless stated otherwise.
 ///
-/// Every time is drawn relative to the shortest election timeout, which is drawn first: groups
-/// with timeouts of seconds meet as many faults in one timeout as the fast ones, and all bounds
-/// stretch with it.
+/// All durations are drawn relative to the minimum election timeout, which is drawn first. Slow and
+/// fast clusters therefore see the same number of faults per timeout, and all bounds scale with it.
 ///
-/// The default is a world in which nothing ever happens by itself.
+/// The default has no faults and no workload.
 #[derive(Clone, Debug, Default)]
 pub struct Swarm {
-    /// From when to when a follower waits for a leader.
+    /// The range of election timeouts.
     pub election_timeout: (Duration, Duration),
-    /// Machines, members or not.
+    /// The number of hosts, whether members or not.
     pub hosts: usize,
     /// How many hosts are initial members, including the bootstrap node.
     pub founders: usize,
@@ -86,11 +85,11 @@ pub struct Swarm {
     pub clock_rate_ppm: i64,
     /// Enables leases, with this maximum clock drift in parts per million.
     pub lease_drift_ppm: Option<u32>,
-    /// All hosts hear what one sends: a leader speaks to all who are level at once.
+    /// Whether hosts share a broadcast channel, on which one frame serves all caught-up followers.
     pub is_shared: bool,
-    /// Whether the group may be quiet.
+    /// The quiescence settings.
     pub quiet: Quiet,
-    /// How many steps of priority each host is below the highest.
+    /// Each host's election priority, in steps below the highest.
     pub lags: [u8; HOSTS_MAX],
     /// The mean time between proposals.
     pub propose_interval: Duration,
@@ -104,15 +103,15 @@ pub struct Swarm {
     pub has_wipes: bool,
     /// Applied entries after which a host compacts its log.
     pub compact_after: u64,
-    /// Bytes of a snapshot beside what it must hold.
+    /// The padding of a snapshot, in bytes.
     pub snapshot_padding: u64,
     /// Bytes of each host's log window.
     pub window_bytes: usize,
     /// Bytes of a frame, at most.
     pub frame_bytes: usize,
-    /// A leader's heartbeat.
+    /// The heartbeat interval.
     pub heartbeat: Duration,
-    /// When a host gives its disk up.
+    /// The timeout of a disk write.
     pub persist_timeout: Duration,
     /// Whether the group must recover with a minority in its worst state.
     pub has_frozen_minority: bool,
@@ -126,7 +125,7 @@ pub struct Swarm {
     pub witnesses: u64,
     /// Whether reads go to a host that believes it is leader.
     pub reads_at_leaders: bool,
-    /// What each host has, where they differ.
+    /// The per-host limits, if hosts differ.
     pub sizes: Option<[Size; HOSTS_MAX]>,
     /// Reads are asked of hosts that follow a leader.
     pub reads_at_followers: bool,
@@ -186,7 +185,7 @@ pub struct Weights {
     pub clock_step: u64,
     /// A disk stalls.
     pub disk_stall: u64,
-    /// A clock stands still for a while, then goes on from there or catches up.
+    /// A clock stops for a while, and then resumes or catches up.
     pub clock_stop: u64,
     /// The host that acknowledged last crashes.
     pub crash_acker: u64,
@@ -198,7 +197,7 @@ pub struct Weights {
     pub clog: u64,
     /// A frame of long ago arrives once more.
     pub replay: u64,
-    /// A stored record rots.
+    /// A stored record is corrupted.
     pub rot: u64,
     /// A clock runs faster or slower than before.
     pub clock_drift: u64,
@@ -347,8 +346,8 @@ impl Swarm {
         swarm.flow = Flow::draw(random);
         let mut swarm = swarm.with_quiet_and_lags(random);
         swarm.witnesses = draw_witnesses(random);
-        // What a witness knows may be with those alone who are frozen: then the group rightly stands
-        // still until they are back.
+        // What a witness knows may be with those alone who are frozen: then the group rightly
+        // stands still until they are back.
         swarm.has_frozen_minority &= swarm.witnesses == 0;
         let swarm = match random.chance(relay_trial::PERMILLE) {
             true => swarm.relay_trial(random),

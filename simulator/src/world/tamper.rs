@@ -17,7 +17,7 @@ pub enum Tampered {
     Changed(Vec<u8>),
 }
 
-/// What a seeded fault makes of this frame, which carries this message.
+/// Applies an injected fault to a frame, given its decoded message.
 pub fn tamper(sabotage: Sabotage, message: &Message<'_>, bytes: &[u8]) -> Tampered {
     let changed = |body| change(&Message { body, ..*message }, bytes.len());
     match (sabotage, &message.body) {
@@ -104,7 +104,7 @@ fn change(message: &Message<'_>, len: usize) -> Tampered {
     Tampered::Changed(frame)
 }
 
-/// The answer that never came to a frame that met a partition, for the faults that make one up.
+/// A forged response to a frame that a partition dropped, for the faults that forge one.
 pub fn echo(sabotage: Sabotage, message: &Message<'_>) -> Option<Body<'static>> {
     match (sabotage, &message.body) {
         (Sabotage::EchoesAppends, Body::Append(append)) => Some(Body::Ack(Ack {

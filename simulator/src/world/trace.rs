@@ -11,7 +11,7 @@ use crate::world::decision::{Decision, FrameName};
 use crate::world::happening::{Facts, Happening, Names, What};
 use crate::world::swarm::HOSTS_MAX;
 
-/// How much of a history is put into words.
+/// How much of a run is traced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Verbosity {
     /// Nothing.
@@ -23,7 +23,7 @@ pub enum Verbosity {
     Print,
     /// Everything, kept as values; see [`Trace::happenings`].
     Keep,
-    /// The choices of the world alone, kept as values.
+    /// Only the simulator's decisions, kept as values.
     Decisions,
 }
 
@@ -61,7 +61,7 @@ impl Trace {
         self.names.get_or_insert_default();
     }
 
-    /// A frame leaves: its place among all frames, if they have names.
+    /// Names a sent frame, if naming is enabled, and returns its index.
     #[inline]
     pub fn name(&mut self, from: usize, to: usize, message: &Message<'_>) -> u32 {
         match &mut self.names {
@@ -88,13 +88,13 @@ impl Trace {
         (u128::from(self.hash[1]) << 64) | u128::from(self.hash[0])
     }
 
-    /// Puts an event into words, if somebody wants to read them.
+    /// Records an event as text. The closure runs only if tracing needs it.
     #[inline]
     pub fn say(&mut self, now: Moment, host: usize, words: impl FnOnce() -> String) {
         self.note(now, host, || What::Words(words()));
     }
 
-    /// Something happened; made only if somebody wants to know.
+    /// Records an event. The closure runs only if tracing needs it.
     #[inline]
     pub fn note(&mut self, now: Moment, host: usize, what: impl FnOnce() -> What) {
         if !matches!(self.verbosity, Verbosity::Silent | Verbosity::Decisions) {
@@ -102,7 +102,7 @@ impl Trace {
         }
     }
 
-    /// The world chooses; made only if somebody wants to know.
+    /// Records a decision. The closure runs only if tracing needs it.
     #[inline]
     pub fn decide(&mut self, now: Moment, host: usize, decision: impl FnOnce() -> Decision) {
         // Before that, machines are set up, and nothing is left to choice.
@@ -111,7 +111,7 @@ impl Trace {
         }
     }
 
-    /// A frame arrives, which is a choice of the world.
+    /// Records the delivery of a frame, which is a decision.
     #[inline]
     pub fn deliver(&mut self, now: Moment, host: usize, frame: u32) {
         let Some(name) = self.names.as_ref().and_then(|names| names.name(frame)) else {
@@ -121,7 +121,7 @@ impl Trace {
         self.decide(now, host, || Decision::Deliver(pattern));
     }
 
-    /// A frame is lost, and what follows from that depends on it.
+    /// Records the loss of a frame, on which later events depend.
     pub fn lose(&mut self, now: Moment, host: usize, frame: u32) {
         let Some(name) = self.names.as_ref().and_then(|names| names.name(frame)) else {
             return;
@@ -130,7 +130,7 @@ impl Trace {
         self.decide(now, host, || Decision::Lose(pattern));
     }
 
-    /// Looks at a host, and keeps what has changed.
+    /// Records any change in a host's visible state.
     #[inline]
     pub fn look(&mut self, now: Moment, number: usize, facts: impl FnOnce() -> Option<Facts>) {
         if self.verbosity != Verbosity::Keep {

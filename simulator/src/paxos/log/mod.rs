@@ -33,7 +33,8 @@ type Outbox<M> = Out<Told<M>>;
 const STATE: u8 = 0;
 const JOURNAL: u8 = 1;
 
-/// The first byte of a packet says what it is. Behind it comes the epoch and a frame of the log, nothing, or a state.
+/// The first byte of a packet says what it is. Behind it comes the epoch and a frame of the log,
+/// nothing, or a state.
 const FRAME: u8 = 0;
 const ASK: u8 = 1;
 const COPY: u8 = 2;
@@ -279,7 +280,8 @@ impl<M: Mode> Log<M> {
         read.map(Wait::Led).map_err(|_| Answer::Elsewhere)
     }
 
-    /// Proposes what a client wants. Says whether it will come to something, unless another member takes over.
+    /// Proposes what a client wants. Says whether it will come to something, unless another member
+    /// takes over.
     fn propose(&mut self, request: Request) -> bool {
         let Some(seat) = &mut self.seat else {
             return false;

@@ -17,7 +17,8 @@ pub(super) type Node<V> = Multi<V, Quorums, Quorums, HOSTS, WINDOW>;
 /// A command of a client, or who goes on in the next epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub(in crate::paxos) enum Command {
-    /// It takes effect once, however often it is decided. Behind it stands what its leader found under the key.
+    /// It takes effect once, however often it is decided. Behind it stands what its leader found
+    /// under the key.
     Client(Request, u32),
     Members(Group),
 }

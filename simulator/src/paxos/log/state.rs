@@ -58,8 +58,8 @@ impl State {
             && (&self.values, &self.done) == (&other.values, &other.done)
     }
 
-    /// Does what the next slot says. Says what is remarkable about it, or what is wrong. `is_careless` does a command again that was
-    /// decided again.
+    /// Does what the next slot says. Says what is remarkable about it, or what is wrong.
+    /// `is_careless` does a command again that was decided again.
     pub(super) fn apply<M: Mode>(
         &mut self,
         chosen: &Chosen<'_, M::Value>,

@@ -36,8 +36,8 @@ pub(super) struct Cell {
     /// None where others keep it.
     pub(super) node: Option<Register<Word, Quorums, Quorums>>,
     pub(super) page: Page,
-    /// What is being written: the machine's memory, and after it a page with which it is forgotten or enters another epoch. Nothing
-    /// else can be written meanwhile.
+    /// What is being written: the machine's memory, and after it a page with which it is forgotten
+    /// or enters another epoch. Nothing else can be written meanwhile.
     ticket: Option<Ticket>,
     pub(super) next: Option<Page>,
     pub(super) waiting: VecDeque<Wish>,
@@ -220,7 +220,8 @@ impl Cell {
         later.is_some()
     }
 
-    /// The machine is gone with what it was doing. What it may have written has happened or not; the rest is done anew.
+    /// The machine is gone with what it was doing. What it may have written has happened or not;
+    /// the rest is done anew.
     fn interrupt(&mut self, out: &mut Outbox) {
         match self.current.take() {
             Some((Wish::Client(request), turns)) if turns > 0 && request.want != Want::Read => {
@@ -231,7 +232,8 @@ impl Cell {
         }
     }
 
-    /// This state has ended an epoch: the next one begins when that is stored, unless it has begun here already.
+    /// This state has ended an epoch: the next one begins when that is stored, unless it has begun
+    /// here already.
     pub(super) fn turn_to(&mut self, last: &State<Word>, out: &mut Outbox) {
         match (self.page.memory.0.enter(last), self.next) {
             (Ok(memory), None) => {

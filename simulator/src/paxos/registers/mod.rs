@@ -20,7 +20,8 @@ use super::{Fact, Plan, Wish, hazards};
 
 type Outbox = Out<Fact<u32>>;
 
-/// The file of what is left of the registers that were forgotten. The others have their key for a number.
+/// The file of what is left of the registers that were forgotten. The others have their key for a
+/// number.
 const FLOOR: u8 = u8::MAX;
 
 /// What members send each other about a register.

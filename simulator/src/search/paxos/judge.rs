@@ -84,7 +84,8 @@ pub(super) enum Fact {
     Breaks(&'static str),
     /// A request of a register begins.
     Began,
-    /// It ends: with the digit of the change, whether it was tried or not, and the list of all changes.
+    /// It ends: with the digit of the change, whether it was tried or not, and the list of all
+    /// changes.
     Ended(End, Value, Value),
 }
 
@@ -212,7 +213,8 @@ impl Past {
         let is_twice = digits(list).any(|digit| count(digit) > 1);
         court.must(ONCE, !is_twice, words);
         if end == End::Deleted {
-            // What was there when somebody began to delete it must not be there for those who begin now.
+            // What was there when somebody began to delete it must not be there for those who begin
+            // now.
             digits(known.list).for_each(|digit| self.latest.deleted |= 1 << digit);
             return;
         }

@@ -15,8 +15,8 @@ use super::node::{JOURNAL, KEPT, Want};
 use super::votes::Value;
 use super::worlds::World;
 
-/// Members live now, and their elections later: only the application makes somebody a leader. A longer distance
-/// would make them correct their clocks.
+/// Members live now, and their elections later: only the application makes somebody a leader. A
+/// longer distance would make them correct their clocks.
 const NOW: Instant = Instant::ZERO;
 const LATER: Instant = NOW.saturating_add(Latest::FAR);
 
@@ -208,8 +208,8 @@ impl Journal {
         facts.splice(0..0, stored);
     }
 
-    /// Whether it holds what the frame says: everything before the slot that it names, and some of those after it. What was voted
-    /// for in an earlier ballot has to be chosen.
+    /// Whether it holds what the frame says: everything before the slot that it names, and some of
+    /// those after it. What was voted for in an earlier ballot has to be chosen.
     fn holds(&self, frame: &[u8], ballot: Ballot, facts: &mut Vec<Fact>) -> bool {
         let word = |at| {
             let word = frame.get(at..).and_then(|bytes| u64::take(bytes).ok());

@@ -15,7 +15,8 @@ use super::votes::Value;
 use super::worlds::{World, worlds};
 use super::{NODES, register};
 
-/// Where acceptors keep what they must not forget, and where logs keep their records and what the application has reached.
+/// Where acceptors keep what they must not forget, and where logs keep their records and what the
+/// application has reached.
 pub(super) const MEMORY: u8 = 0;
 pub(super) const JOURNAL: u8 = 1;
 pub(super) const KEPT: u8 = 2;
@@ -56,7 +57,8 @@ pub(super) struct Node {
 
 #[derive(Clone)]
 enum Machine {
-    /// It has heard of something, or wants something. Before, it would only ask whether there is a choice, and multiply the states.
+    /// It has heard of something, or wants something. Before, it would only ask whether there is a
+    /// choice, and multiply the states.
     Synod(Box<Synod<u8, Threshold, Threshold>>, bool),
     Witness(Box<Witness<Threshold, Threshold>>),
     Register(Box<User>),
@@ -334,7 +336,8 @@ fn packet<V: Canonical>(transmit: Transmit<V>) -> (Member, Vec<u8>) {
     (transmit.to, bytes(&transmit.message))
 }
 
-/// What follows from what an acceptor holds and sends; none if its disk cannot be read. A witness has no code for a value.
+/// What follows from what an acceptor holds and sends; none if its disk cannot be read. A witness
+/// has no code for a value.
 fn testify<V: Canonical + Copy + PartialEq>(
     disk: &Disk,
     sent: &[(usize, Vec<u8>)],

@@ -31,7 +31,8 @@ pub(super) fn code(state: &State) -> Value {
 #[derive(Clone, Hash)]
 pub(super) struct User {
     pub(super) register: Register,
-    /// What the application is about, the digit of its change, and whether it has had a turn before.
+    /// What the application is about, the digit of its change, and whether it has had a turn
+    /// before.
     wish: Option<(Want, Value, bool)>,
     config: Config<Threshold, Threshold>,
     fault: &'static str,

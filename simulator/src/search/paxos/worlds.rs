@@ -16,7 +16,7 @@ use super::node::{Node, Want, Wish};
 use super::votes::Value;
 use crate::search::explore::{Caught, Limits, Report, explore};
 
-/// A world.
+/// A bounded configuration to explore.
 #[derive(Clone, Copy, Debug)]
 pub struct World {
     /// Its name, which begins with that of the machine.
@@ -61,7 +61,8 @@ const WORLD: World = World {
     only: None,
 };
 
-/// The worlds of a scale: 1 closes in seconds each, 2 in minutes.
+/// The configurations for a scale. Each takes seconds to explore fully at scale 1, and minutes at
+/// 2.
 pub fn worlds(scale: u8) -> Vec<World> {
     let mut worlds = SMALL.to_vec();
     if scale > 1 {
@@ -169,11 +170,12 @@ impl World {
         explore(&mut small, limits)
     }
 
-    /// Lets it happen once more, step by step, to say how the rule is broken. Only if limits told it to keep parents.
+    /// Replays a counterexample step by step to explain the violation. The limits must have kept
+    /// parent states.
     ///
     /// # Errors
     ///
-    /// A history of another world.
+    /// The counterexample belongs to another configuration.
     pub fn replay(&self, caught: &Caught) -> Result<Option<Breach>, String> {
         let story = self.bounds().story(caught)?;
         let mut world = story.begin::<Node, Past>((NODES, *self))?;
@@ -185,7 +187,7 @@ impl World {
     }
 }
 
-/// What the judge of all worlds judges by.
+/// The invariants checked in all configurations.
 pub fn laws() -> Vec<Law> {
     Past::laws()
 }
@@ -193,16 +195,16 @@ pub fn laws() -> Vec<Law> {
 /// A configuration in which an invariant detects an injected fault on its own.
 #[derive(Clone, Copy, Debug)]
 pub struct Seeded {
-    /// In which world.
+    /// The configuration's name.
     pub world: &'static str,
-    /// By which rule.
+    /// The invariant's name.
     pub rule: &'static str,
     /// The fault, if it differs from the invariant's default one.
     fault: Option<Fault>,
 }
 
 impl Seeded {
-    /// The world with the fault, or none if there is no such world.
+    /// The configuration with the fault injected, if it exists.
     pub fn world(&self) -> Option<World> {
         let world = *SMALL.iter().find(|world| world.name == self.world)?;
         let law = laws().into_iter().find(|law| law.name == self.rule)?;

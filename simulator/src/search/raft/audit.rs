@@ -130,7 +130,8 @@ impl Both {
 /// Of states that become one, all have the same ways on; what is taken for dead does nothing and
 /// stays dead; and the same situations are met with the reductions as without.
 ///
-/// Returns how many states there are without the reductions, and how many with them. The world must be small enough to close.
+/// Returns how many states there are without the reductions, and how many with them. The world must
+/// be small enough to close.
 ///
 /// # Panics
 ///

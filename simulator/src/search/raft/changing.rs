@@ -7,18 +7,18 @@ use super::profile::Menu;
 use super::step::{Acting, Nodes};
 use crate::model;
 
-/// One change. Joiners and members are named by their places.
+/// A membership change. Nodes are identified by index.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Move {
-    /// The first joiner comes in and the last member goes; either alone if there is no other.
+    /// Adds the first joiner and removes the last member, or does only the one that is possible.
     Exchange,
-    /// This node comes in, without a vote.
+    /// Adds this node as a learner.
     Teach(u8),
-    /// This node comes in.
+    /// Adds this node as a voter.
     LetIn(u8),
-    /// This learner gets a vote.
+    /// Promotes this learner.
     Promote(u8),
-    /// This node goes.
+    /// Removes this node.
     Dismiss(u8),
 }
 

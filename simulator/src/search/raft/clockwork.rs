@@ -111,8 +111,8 @@ impl RaftSpace {
         view.is_due && (self.nodes.profile.asks_again() || !view.is_asking)
     }
 
-    /// Whether a node that does not lead has something to do now. A timer that is moved later may be
-    /// early, and then there is nothing.
+    /// Whether a node that does not lead has something to do now. A timer that is moved later may
+    /// be early, and then there is nothing.
     fn is_late(&mut self, id: u32) -> bool {
         let view = self.nodes.locals.view(id);
         if view.is_leader || !self.looks(view) {

@@ -41,7 +41,7 @@ const STEPS_MAX: u32 = 3000;
 
 type Kind = [Class; MEMBERS];
 
-/// All forms of a closed profile, and which of them were visited.
+/// All abstract states of a fully explored profile, and which of them were visited.
 pub struct Coverage {
     profile: Profile,
     grain: Grain,
@@ -53,8 +53,8 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// Explores a profile for its forms. `None` if it is of a kind that random worlds are not held
-    /// to: with joiners, changes, compactions, an ending or slow disks.
+    /// Enumerates a profile's abstract states. Returns `None` if random runs cannot match the
+    /// profile: it has joiners, membership changes, compactions, an ending or slow disks.
     pub fn of(profile: Profile, grain: Grain, limits: &Limits) -> Option<(Coverage, Report)> {
         let is_plain = profile.members == MEMBERS
             && profile.joiners == 0
@@ -128,7 +128,7 @@ impl Coverage {
         })
     }
 
-    /// How many forms there are.
+    /// The number of abstract states.
     pub fn forms(&self) -> u64 {
         self.forms.len() as u64
     }
@@ -150,13 +150,12 @@ impl Coverage {
         self.others.len() as u64
     }
 
-    /// Visited forms in ten thousand.
+    /// The visited share, in parts per ten thousand.
     pub fn per_myriad(&self) -> u64 {
         self.visited() * 10_000 / self.forms().max(1)
     }
 
-    /// The kinds of forms that were missed, each with the number of all and of missed forms, most
-    /// missed ones first.
+    /// The kinds of missed states, each with its total and missed counts, most missed first.
     pub fn missed(&self) -> Vec<(String, u64, u64)> {
         let mut kinds: BTreeMap<Kind, (u64, u64)> = BTreeMap::new();
         for (print, kind) in &self.forms {
@@ -172,12 +171,12 @@ impl Coverage {
         kinds.into_iter().map(words).collect()
     }
 
-    /// Lets the world of a seed run until it leaves the bounds, and marks what it visits. Says how
-    /// many steps it took.
+    /// Runs a seed until it leaves the bounds, and marks the states that it visits. Returns the
+    /// number of steps.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn visit(&mut self, wanderer: &mut Wanderer, seed: u64) -> Result<u64, Violation> {
         let mut random = Random::new(seed, Stream::Workload);
         wanderer.begin(&self.profile, seed, &mut random);
@@ -187,8 +186,8 @@ impl Coverage {
         for step in 0..STEPS_MAX {
             let world = &mut wanderer.world;
             if self.grain == Grain::Situations && random.chance(100) {
-                // A driver may look at its clock whenever it wants; a machine notices then that it need
-                // not stick to its leader any more.
+                // A driver may look at its clock whenever it wants; a machine notices then that it
+                // need not stick to its leader any more.
                 let host = random.index(MEMBERS);
                 if world.hosts[host].paused_until <= world.now {
                     world.wake_now(host)?;

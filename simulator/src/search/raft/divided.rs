@@ -20,7 +20,8 @@ impl RaftSpace {
         self.elect(2, !LEFT_BEHIND);
     }
 
-    /// The node at a place waits until it stands, and leads; only frames among `connected` places arrive.
+    /// The node at a place waits until it stands, and leads; only frames among `connected` places
+    /// arrive.
     fn elect(&mut self, place: usize, connected: u8) {
         let mut frames = VecDeque::from(self.happen(place, Input::Wait));
         while let Some(id) = frames.pop_front() {

@@ -24,7 +24,7 @@ pub(super) enum Kind {
     Vote,
     VoteReply,
     TimeoutNow,
-    /// Entries, or a piece of a snapshot.
+    /// Entries, or a snapshot chunk.
     Entries,
     Ack,
     ReadRequest,

@@ -49,8 +49,8 @@ pub(super) struct Past {
     pub(super) fast: Option<u8>,
     /// Entry by entry, what was committed first: its prefix, and in which term.
     pub(super) committed: Vec<(u32, u32)>,
-    /// For each read of a node that has not ended, as they came: up to where everything was committed
-    /// when it began.
+    /// For each read of a node that has not ended, as they came: up to where everything was
+    /// committed when it began.
     pub(super) reads: [Vec<u32>; NODES_MAX],
 }
 

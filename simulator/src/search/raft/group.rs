@@ -56,7 +56,7 @@ pub struct State {
     pub(super) frames: [u32; FRAMES_MAX],
 }
 
-/// Something happens to a node.
+/// A transition: an input at one node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Action {
     pub(super) place: u8,
@@ -86,7 +86,7 @@ pub struct RaftSpace {
 }
 
 impl RaftSpace {
-    /// The world of a profile. The seed is that of the fingerprints.
+    /// The state space of a profile. `seed` seeds the fingerprints.
     pub fn new(profile: Profile, sabotage: Sabotage, seed: u64) -> Self {
         let seed = mix(seed);
         let is_last_apart = profile.changes > 0 && profile.menu == Menu::Exchange;
@@ -131,7 +131,7 @@ impl RaftSpace {
         space
     }
 
-    /// Different states of single nodes, different frames, and different steps of single nodes.
+    /// The numbers of distinct node states, frames and node steps.
     pub fn sizes(&self) -> (usize, usize, usize) {
         (
             self.nodes.locals.len(),

@@ -1,53 +1,55 @@
 //! Profiles: the bounds of each exploration, chosen to expose particular behaviour.
 
-/// How a world ends, if it does.
+/// The liveness property that a profile checks, if any.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ending {
-    /// It does not.
+    /// None.
     None,
     /// Faults may stop at any moment. From then on no node crashes, every frame arrives before
     /// anything else happens, and time passes for all nodes. A leader must eventually emerge.
     Calm,
-    /// At any moment at which a leader and a follower of it make a majority they may stay in
-    /// touch: time stands still for them, because they always hear from each other in time,
-    /// while it goes on for the other node, whose frames come and go. The leader must stay.
+    /// Whenever a leader and a follower form a majority, they may stay connected from then on.
+    /// Their timers never expire, while the third node's do and its frames may be lost. The leader
+    /// must stay.
     Majority,
 }
 
 /// Which changes of the membership are tried.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Menu {
-    /// A newcomer for the last member, in one.
+    /// Replacing the last member with a new one in a single change.
     Exchange,
-    /// Each alone: a newcomer, with a vote or without, a vote for it, somebody goes.
+    /// Single changes: adding a voter or a learner, promoting it, and removing a node.
     Each,
 }
 
 /// How time passes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Time {
-    /// For each node alone, to its next deadline or past all: nothing is said of how long.
+    /// Independently for each node, to its next deadline or past all of them. Durations are not
+    /// modelled.
     Abstract,
     /// With leases, and discrete clocks that are 20 % slow or fast. A non-leader with a deadline
     /// wakes at that deadline.
     Clocks,
-    /// The same, but anybody may look late.
+    /// Like `Clocks`, but any node may wake late.
     LateClocks,
 }
 
-/// A world to explore. Terms and entries are counted from the beginning, where a formed group
-/// has just been restarted.
+/// The bounds of an exploration. Terms and entries are relative to the initial state, a formed
+/// cluster that has just restarted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Profile {
     /// Its name.
     pub name: &'static str,
-    /// What it is there to see.
+    /// The behaviour that it targets.
     pub purpose: &'static str,
     /// Members at the beginning.
     pub members: usize,
     /// The number of nodes waiting to be added.
     pub joiners: usize,
-    /// Whether it begins with two leaders: one that leads the second member alone, and one that the others follow.
+    /// Whether it begins with two leaders: one that leads the second member alone, and one that the
+    /// others follow.
     pub is_divided: bool,
     /// Elections: no step goes beyond this many terms.
     pub terms: u32,
@@ -59,11 +61,11 @@ pub struct Profile {
     pub menu: Menu,
     /// Compactions.
     pub compactions: u8,
-    /// In how many pieces a snapshot travels.
+    /// The number of chunks in a snapshot.
     pub pieces: u8,
     /// Crashes, each followed by a restart.
     pub crashes: u8,
-    /// Rounds of contact that a leader opens in a term; the first is its election.
+    /// The heartbeat rounds that a leader may start in a term, including the one at its election.
     pub rounds: u8,
     /// The maximum number of frames in flight. Beyond it, the network drops any of them.
     pub frames: usize,
@@ -74,42 +76,41 @@ pub struct Profile {
     /// Whether election messages arrive immediately or never, and do not count as in flight. This
     /// leaves fewer interleavings, so higher terms can be reached.
     pub swift_elections: bool,
-    /// Whether the time in which nodes stick to a leader is over as soon as it begins.
+    /// Whether leader stickiness expires immediately.
     pub impatient: bool,
     /// Whether writes take time: what is not stored yet can be lost in any part.
     pub slow_disks: bool,
     /// The number of reads, at any node that knows a leader.
     pub reads: u8,
-    /// Times that a leader is told to hand over.
+    /// The number of leadership transfers.
     pub transfers: u8,
-    /// Times that a voter is told to stand.
+    /// The number of forced campaigns.
     pub campaigns: u8,
-    /// Whether a leader makes contact again, and who asks for votes asks again. Otherwise rounds are
-    /// opened for reads alone.
+    /// Whether heartbeats and vote requests are repeated. Otherwise only reads start new rounds.
     pub heartbeats: bool,
     /// How time passes.
     pub time: Time,
-    /// Units of time that pass on clocks that run step by step.
+    /// The units of time that pass on discrete clocks.
     pub units: u8,
-    /// How it ends.
+    /// The liveness property to check.
     pub ending: Ending,
-    /// Writes that fail, of those that take time.
+    /// The number of failed writes, with slow disks.
     pub failures: u8,
-    /// What is left out of the states because nobody can notice it.
+    /// The state-space reductions.
     pub reduction: Reduction,
-    /// Whether groups that are renamings of each other count once. Fairness speaks of nodes by name,
-    /// so that no promise about it can be checked then.
+    /// Whether states that are permutations of each other count once. Liveness cannot be checked
+    /// then, because fairness refers to particular nodes.
     pub is_symmetric: bool,
 }
 
-/// What is left out of the states.
+/// Which state-space reductions apply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reduction {
     /// Nothing.
     None,
-    /// What nobody can notice any more.
+    /// Those that erase only unobservable details.
     Sound,
-    /// A seeded fault: votes, always.
+    /// Injected fault: votes are always erased.
     Rash,
 }
 
@@ -145,7 +146,7 @@ const BASE: Profile = Profile {
     is_symmetric: true,
 };
 
-/// The profiles, for a scale: 1 closes in seconds to minutes, 2 and above are for campaigns.
+/// The profiles for a scale. Scale 1 takes seconds to minutes, and higher ones are for soak tests.
 pub fn profiles(scale: u8) -> Vec<Profile> {
     let is_large = scale >= 2;
     let pick = |small, large| if is_large { large } else { small };
@@ -360,7 +361,7 @@ impl Profile {
         self.rounds > 1 && self.heartbeats
     }
 
-    /// The same world with one bound changed: its name as [`bounds`](Profile::bounds) writes it.
+    /// The same profile with one bound changed, named as in [`bounds`](Profile::bounds).
     pub fn with(mut self, bound: &str, value: u8) -> Option<Profile> {
         match bound {
             "members" => self.members = usize::from(value),

@@ -55,7 +55,7 @@ impl Acting<'_> {
         self.stepped(&model::Input::Nothing);
     }
 
-    /// Fetches the outcomes of reads; says whether there was one.
+    /// Fetches the outcomes of reads. Returns whether there was one.
     pub(super) fn end_reads(&mut self) -> bool {
         let mut any = false;
         while let Some(outcome) = self.local.machine.poll_read() {

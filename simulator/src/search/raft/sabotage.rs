@@ -19,15 +19,15 @@ pub enum Sabotage {
     WritesReportedEarly,
     /// Requests for votes claim a log of the highest term.
     RequestsRaised,
-    /// Pre-votes are never granted: nobody is ever elected.
+    /// Pre-votes are never granted, so no leader is elected.
     PreVotesRefused,
     /// Pre-votes are always granted, so an isolated node disrupts the others.
     PreVotesGranted,
-    /// A leader answers a question for an index to read at with the one before.
+    /// A leader answers a `ReadIndex` request with an index that is one too low.
     ReadsStale,
     /// Slow clocks are twice as slow as was declared.
     ClocksSlower,
-    /// Requests for votes say that the leader wants them.
+    /// Vote requests falsely claim a leadership transfer.
     SuccessorsUnnamed,
     /// A node whose pre-vote is rejected campaigns at once. This is safe, but wrong.
     RefusalsStir,

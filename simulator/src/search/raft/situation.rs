@@ -25,7 +25,7 @@ use super::names::{Lens, Renaming, place_of, print_of};
 use super::shape::{self, Beginning, Prints};
 use crate::search::space::{fold, mix};
 
-/// What is told apart.
+/// The granularity at which states are distinguished.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Grain {
     /// Node states and frames in flight, as far as the protocol can observe them.
@@ -35,7 +35,7 @@ pub enum Grain {
 }
 
 impl Grain {
-    /// What it tells apart.
+    /// The granularity's name.
     pub const fn name(self) -> &'static str {
         match self {
             Grain::Situations => "situations",
@@ -242,8 +242,8 @@ impl Viewpoint<'_> {
 }
 
 impl FrameForm {
-    /// Whether it does nothing when it arrives, now and for ever, unless a node forgets what it said:
-    /// as in [`reduce`](super::reduce).
+    /// Whether it does nothing when it arrives, now and for ever, unless a node forgets what it
+    /// said: as in [`reduce`](super::reduce).
     pub(super) fn is_dead(&self, nodes: &[&NodeForm]) -> bool {
         let Some(to) = nodes.get(self.to) else {
             return true;

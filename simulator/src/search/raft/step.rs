@@ -21,7 +21,7 @@ use super::sabotage::Sabotage;
 use crate::model;
 use crate::search::table::Table;
 
-/// What happens to a node.
+/// An input of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Input {
     /// A frame arrives.
@@ -30,38 +30,38 @@ pub enum Input {
     Lose(u32),
     /// All election frames in flight are lost.
     LoseAll,
-    /// The ending begins; with this leader and this follower, if it is about a majority.
+    /// The liveness phase begins, with this leader and follower if it concerns a majority.
     End(u8, u8),
     /// It has waited so long that every deadline has passed.
     Wait,
-    /// The time in which it helps nobody to replace a leader has passed.
+    /// Leader stickiness expires.
     Calm,
-    /// Its next deadline has passed: a heartbeat, or asking again.
+    /// The next deadline passes, for a heartbeat or a retry.
     Beat,
     /// A command is proposed.
     Propose,
     /// The membership is changed.
     Reconfigure(Move),
-    /// The clocks at these places are fast, as bits.
+    /// Makes the clocks in this bit set fast.
     Wind(u8),
     /// A unit of time passes, on a clock that is fast or not.
     Pass(bool),
-    /// It looks at the clock: a deadline has passed.
+    /// The node wakes after a deadline.
     Look,
-    /// It is told to stand for election.
+    /// The node is told to campaign.
     Campaign,
     /// The log is compacted as far as it may be.
     Compact,
     /// It is asked to read.
     Read,
-    /// It is told to hand over to the node at this place.
+    /// The node is told to transfer leadership to the node with this index.
     Transfer(u8),
     /// The node crashes and restarts. The disk keeps the record in flight up to this cut, or not at
     /// all.
     Crash(Option<u8>),
     /// The write is done.
     Stored,
-    /// The write failed, and the disk kept of it as with a crash.
+    /// The write fails, and the disk keeps as much as in a crash.
     Failed(Option<u8>),
 }
 

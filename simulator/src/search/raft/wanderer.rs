@@ -23,7 +23,7 @@ const STALE: u32 = 150;
 /// A forked run ends if it reaches no new state for this many steps.
 const FORK_STALE: u32 = 20;
 
-/// A world that begins where the profile begins.
+/// A random simulation that starts from a profile's initial state.
 pub struct Wanderer {
     settled: World,
     pub(super) world: World,
@@ -34,23 +34,23 @@ pub struct Wanderer {
     habit: Habit,
 }
 
-/// What a wanderer does.
+/// The exploration strategy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Habit {
     /// Each run begins where the profile begins.
     Plain,
-    /// Nearly all runs go on from where an earlier one met something new, with new chance.
+    /// Nearly all runs fork, with a new seed, from where an earlier one reached a new state.
     Forks,
-    /// A seeded fault: nothing is delayed or lost, and nobody crashes.
+    /// Injected fault: no delays, losses or crashes.
     Tame,
 }
 
 impl Wanderer {
-    /// A group that was formed just now.
+    /// Starts with a newly formed cluster.
     ///
     /// # Errors
     ///
-    /// What an oracle noticed.
+    /// A violation of an invariant.
     pub fn new(habit: Habit) -> Result<Self, Violation> {
         let setting = Setting {
             hosts: MEMBERS,

@@ -89,7 +89,7 @@ fn yes(is_granted: bool) -> &'static str {
 }
 
 impl RaftSpace {
-    /// How far single nodes came, in words: what never happened cannot have been checked.
+    /// Describes the states that nodes reached, since what never happened was not checked.
     pub fn reached(&self) -> String {
         let views = || self.nodes.locals.views();
         let most = |what: fn(&View) -> u32, least: u32| {

@@ -8,7 +8,7 @@ use crate::world::clock::Moment;
 pub struct Remains {
     /// How many of the oldest operations completed without being acknowledged.
     pub whole: usize,
-    /// Of the next one, if it stores a record, this many bytes are there.
+    /// How many bytes of the next operation were written, if it stores a record.
     pub torn: Option<usize>,
 }
 
@@ -25,7 +25,7 @@ impl Disk {
             })
     }
 
-    /// Bytes of records, and how many: what changes when something is stored.
+    /// The total size and the number of stored records, which change with every write.
     pub fn stored(&self) -> (usize, usize) {
         self.journal.extent()
     }
@@ -67,7 +67,7 @@ impl Disk {
         self.idle_from = now;
     }
 
-    /// A stored bit flips, in the record at this place.
+    /// Flips a bit in the record with this index.
     pub fn flip(&mut self, place: usize, bit: usize) {
         self.journal.flip(place, bit);
     }

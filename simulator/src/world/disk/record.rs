@@ -10,7 +10,7 @@ use crate::world::memory::WINDOW_BYTES_MAX;
 use crate::world::random::Random;
 use crate::world::reuse::copies_in_place;
 
-/// What the bytes on a disk mean.
+/// The durable state that a disk's bytes represent.
 #[derive(Debug, Default)]
 pub struct Durable {
     /// Term and vote.
@@ -41,7 +41,7 @@ pub struct Record {
     /// The hash of the log up to `after`.
     after_hash: u64,
     links: Vec<(Link, usize)>,
-    /// Proof for the driver, unless the outcome was reported already.
+    /// The write's ticket, unless its outcome was already reported.
     pub ticket: Option<Ticket>,
 }
 
@@ -161,7 +161,7 @@ impl Journal {
         self.rotten.is_none()
     }
 
-    /// Flips a bit; says whether there was one to flip.
+    /// Flips a bit. Returns whether there was one to flip.
     pub(super) fn rot(&mut self, random: &mut Random) -> bool {
         if self.bytes.is_empty() {
             return false;

@@ -19,7 +19,7 @@ use crate::world::stats::Count;
 use crate::world::trace::describe;
 
 impl World {
-    /// Sends what the machine says to several at once; says whether there was anything.
+    /// Sends what the machine says to several at once. Returns whether there was anything.
     #[inline(never)]
     pub(in crate::world) fn broadcast_one(
         &mut self,

@@ -6,20 +6,20 @@ use raft_core::Role;
 use crate::world::World;
 use crate::world::clock::Moment;
 
-/// What a group is doing, the rarest thing first.
+/// What a cluster is doing, with the rarest phase first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Phase {
     /// A snapshot is being sent.
     Snapshot,
-    /// A configuration with two majorities is in force somewhere.
+    /// Some node is in a joint configuration.
     Joint,
-    /// Somebody stands for election.
+    /// A node is campaigning.
     Election,
     /// A leader has entries that are not committed.
     Replication,
     /// A leader has nothing to do.
     Rest,
-    /// There is no leader, and nobody stands.
+    /// There is neither a leader nor a candidate.
     Waiting,
 }
 

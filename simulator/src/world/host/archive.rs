@@ -52,17 +52,17 @@ impl Archive {
         self.reset(self.bytes_max);
     }
 
-    /// Bytes that a copy of it copies.
+    /// The number of bytes that copying it copies.
     pub fn bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Whether its host lends.
+    /// Whether the archive is enabled.
     pub const fn is_kept(&self) -> bool {
         self.bytes_max > 0
     }
 
-    /// Takes over what a machine is about to drop, up to `index`.
+    /// Archives the entries up to `index`, which the node is about to compact.
     pub fn keep(&mut self, raft: &Machine, index: LogIndex) {
         if !self.is_kept() {
             return;
@@ -102,8 +102,8 @@ impl Archive {
         self.last = entry.id.index;
     }
 
-    /// Entries that follow `after`, at most up to `last`: as many as take no more than `bytes_max`
-    /// bytes, or one. With them the entry that they follow.
+    /// The entries after `after` and up to `last` that fit in `bytes_max` bytes, or at least one,
+    /// together with the preceding entry.
     pub fn after(
         &self,
         after: LogIndex,

@@ -7,16 +7,17 @@ use core::fmt;
 
 use crate::world::random::Random;
 
-/// What of it a world has. The default is nothing.
+/// The flow control options of a run. By default there are no limits and no archive.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Flow {
     /// What may be in flight to a member, if that is bounded: appends, and bytes in frames.
     pub in_flight: Option<(u16, u32)>,
-    /// Bytes of entries that a leader lets wait for their commit.
+    /// The limit on a leader's uncommitted entries, in bytes.
     pub uncommitted_bytes_max: Option<u32>,
-    /// Bytes of older entries that each driver keeps to lend them; none if zero.
+    /// The size in bytes of each driver's archive of old entries. Zero disables it.
     pub archive_bytes: usize,
-    /// Part of the window below which compaction waits for who gets the snapshot.
+    /// The percentage of the window below which compaction waits for members that are receiving a
+    /// snapshot.
     pub hold_percent: Option<u8>,
 }
 

@@ -10,14 +10,14 @@ use crate::world::random::Random;
 /// The longest command of any world, in bytes.
 pub(crate) const PAYLOAD_BYTES_MAX: usize = 1500;
 
-/// What one host has of its own.
+/// One host's capacities and timeouts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Size {
     /// Bytes of its log window.
     pub window_bytes: usize,
     /// Bytes of a frame, at most.
     pub frame_bytes: usize,
-    /// From when to when it waits for a leader.
+    /// The range of its election timeouts.
     pub election_timeout: (Duration, Duration),
 }
 
@@ -28,7 +28,8 @@ impl Size {
         let (min, max) = swarm.election_timeout;
         Size {
             window_bytes: random.pick(&[1400, 2000, 3000, WINDOW_BYTES_MAX]),
-            // The names of seven members take more than a hundred bytes of each frame with a piece of a snapshot.
+            // The names of seven members take more than a hundred bytes of each frame with a piece
+            // of a snapshot.
             frame_bytes: random.pick(&[200, 256, 512, FRAME_BYTES_MAX]),
             election_timeout: (longer(min, percent), longer(max, percent)),
         }
@@ -46,14 +47,14 @@ impl Swarm {
             self.sizes = Some(sizes);
             // Some commands are longer than some frames and windows take.
             self.payload_bytes_max = random.pick(&[60, 300, PAYLOAD_BYTES_MAX as u64]);
-            // What a small window cannot hold may wait for its commit with those alone who are frozen: then the group rightly
-            // stands still until they are back.
+            // What a small window cannot hold may wait for its commit with those alone who are
+            // frozen: then the group rightly stands still until they are back.
             self.has_frozen_minority = false;
         }
         self
     }
 
-    /// What this host has.
+    /// The capacities and timeouts of this host.
     pub fn size(&self, number: usize) -> Size {
         match &self.sizes {
             Some(sizes) => sizes[number],
