@@ -51,7 +51,7 @@ impl Fault {
         }
     }
 
-    /// What `from` would say to whoever sent `append`, without having heard it.
+    /// The acknowledgement that `from` would send for `append`, forged without receiving it.
     pub(super) fn forged_ack(
         append: &Message<'_>,
         round: Round,

@@ -127,11 +127,11 @@ impl Both {
     }
 }
 
-/// Of states that become one, all have the same ways on; what is taken for dead does nothing and
-/// stays dead; and the same situations are met with the reductions as without.
+/// Checks that merged states have the same successors, that frames considered dead never have an
+/// effect, and that the same situations are reached with and without the reductions.
 ///
-/// Returns how many states there are without the reductions, and how many with them. The world must
-/// be small enough to close.
+/// Returns the number of states without and with the reductions. The profile must be small enough
+/// to explore fully.
 ///
 /// # Panics
 ///
