@@ -1,4 +1,5 @@
-//! What must hold among the honest, whatever the liars do. The judge executes the agreed order once more, naively.
+//! The invariants among honest members, whatever the Byzantine ones do. The checker re-executes the
+//! agreed order with a naive model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use crate::liar::LYING_CLIENT;
 use crate::member::{Executed, Fact, HONEST_CLIENTS, Member, Role, TOO_MANY, Wish, command};
 use crate::{Log, W};
 
-/// The honest members that have said something of a slot in a view.
+/// The honest members that have voted, by slot, view and digest.
 type Voters = BTreeMap<(Sequence, View, Digest), BTreeSet<usize>>;
 
 #[derive(Clone, Default)]
@@ -25,8 +26,8 @@ pub(crate) struct Laws {
     order: Vec<(Vec<Executed>, Log, [u64; 3])>,
     results: BTreeMap<(u16, u64), Log>,
     requested: [u64; HONEST_CLIENTS],
-    /// Requests that each client has made after the storm.
-    requested_in_calm: [u64; HONEST_CLIENTS],
+    /// The number of requests that each client has made in the recovery phase.
+    requested_in_recovery: [u64; HONEST_CLIENTS],
     answered: [u64; HONEST_CLIENTS],
     executed: BTreeMap<usize, Sequence>,
 }
@@ -92,7 +93,7 @@ impl Laws {
         });
         let is_split = of_slot(&self.prepares, sequence).any(|it| it.0 == view && it.1 != digest);
         court.meet("honest members told different things", u64::from(is_split));
-        // The liars can add their commits at any time, so they count as given.
+        // Byzantine members can add their commits at any time, so those count as sent.
         let faulty = self.liars.len() + usize::from(self.forgetful.is_some());
         let is_committed = |it: &(View, Digest, &BTreeSet<usize>)| {
             it.2.iter().filter(|me| !self.is_faulty(**me)).count() + faulty >= quorum
@@ -171,7 +172,7 @@ impl Laws {
             }),
             Fact::Requested(client, number) => {
                 self.requested[usize::from(*client)] = *number;
-                self.requested_in_calm[usize::from(*client)] += u64::from(group.is_calm());
+                self.requested_in_recovery[usize::from(*client)] += u64::from(group.is_calm());
             }
             Fact::Answered(client, number, result) => {
                 court.meet("requests answered", 1);
@@ -277,23 +278,24 @@ impl Judge<Member> for Laws {
             return Some((chance.index(members), Wish::Suspect));
         }
         let client = chance.index(HONEST_CLIENTS);
-        (self.requested_in_calm[client] < 2).then_some((members + client, Wish::Request))
+        (self.requested_in_recovery[client] < 2).then_some((members + client, Wish::Request))
     }
 
     fn answered(&self, _: &Group<'_, Member>) -> Vec<u64> {
         self.answered.to_vec()
     }
 
-    /// Each client has the results of two more requests, and all honest members have the same state.
+    /// Each client has the results of two more requests, and all honest members have the same
+    /// state.
     fn is_well(&self, group: &Group<'_, Member>) -> bool {
         let members = group.plan.order.len();
         let is_answered = |client: usize| {
             let is_idle = |it: &Member| matches!(&it.role, Role::Client(it, _) if it.poll_timeout().is_none());
-            self.requested_in_calm[client] >= 2
+            self.requested_in_recovery[client] >= 2
                 && group.member(members + client).is_some_and(is_idle)
         };
         let latest = self.order.last().map(|(_, log, _)| log);
-        let is_level = |me: usize| {
+        let is_caught_up = |me: usize| {
             group
                 .member(me)
                 .and_then(Member::node)
@@ -308,7 +310,7 @@ impl Judge<Member> for Laws {
                         .member(*me)
                         .is_some_and(|it| matches!(it.role, Role::Refused))
                 })
-                .all(is_level)
+                .all(is_caught_up)
     }
 
     fn print(&self, print: &mut Print<'_>) {

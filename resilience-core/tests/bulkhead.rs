@@ -1,4 +1,4 @@
-//! Places that are given back, and those that are not.
+//! Slots that are released, and slots that are leaked.
 
 use proptest::prelude::*;
 use resilience_core::bulkhead::Full;
@@ -7,7 +7,7 @@ use resilience_core::{Bulkhead, Deadline, Instant};
 use crate::{at, ms};
 
 #[test]
-fn a_caller_that_never_leaves_keeps_nobody_out_for_good() {
+fn leaked_slot_expires() {
     let mut bulkhead = Bulkhead::<2>::new();
     for deadline in [70, 50] {
         let lost = bulkhead.enter(at(0), Deadline::new(at(deadline)));
@@ -22,7 +22,7 @@ fn a_caller_that_never_leaves_keeps_nobody_out_for_good() {
 }
 
 #[test]
-fn to_leave_late_or_twice_takes_nobodys_place() {
+fn late_or_double_release_frees_no_other_slot() {
     let mut bulkhead = Bulkhead::<1>::new();
     let late = bulkhead.enter(at(0), Deadline::new(at(10))).unwrap();
     let place = bulkhead.enter(at(20), Deadline::new(at(30))).unwrap();
@@ -46,7 +46,8 @@ fn a_place_without_a_deadline_is_kept() {
 }
 
 proptest! {
-    /// Against a list of those who are inside. Times are so far apart that rounding does not matter.
+    /// Compares with a list of active leases. Times are far enough apart that rounding does not
+    /// matter.
     #[test]
     fn it_is_a_list_of_leases(steps in prop::collection::vec((0..4u8, 0..9u64), 0..60)) {
         let mut bulkhead = Bulkhead::<3>::new();

@@ -29,7 +29,8 @@ fn pauses_cover_all_from_nothing_to_a_limit_that_doubles() {
     }
 }
 
-/// A library draws from a constant seed where there is no system to ask: every device comes back at the same moment.
+/// With a constant seed, as some libraries use without an OS, every device would retry at the same
+/// moment.
 #[test]
 fn devices_with_seeds_of_their_own_are_not_in_step() {
     let pause = |seed| Retries::new(seed).pause(9, Duration::ZERO, &Rules::DEFAULT);
@@ -40,7 +41,7 @@ fn devices_with_seeds_of_their_own_are_not_in_step() {
 }
 
 #[test]
-fn nobody_comes_earlier_than_the_service_says() {
+fn retry_respects_the_minimum_delay() {
     let mut retries = Retries::new(1);
     let pauses: Vec<_> = (0..100).map(|_| retries.pause(0, ms(50), &RULES)).collect();
     assert!(pauses.iter().all(|pause| (ms(50)..=ms(51)).contains(pause)));
@@ -49,7 +50,8 @@ fn nobody_comes_earlier_than_the_service_says() {
 }
 
 proptest! {
-    /// The budget belongs to the client: however calls and failures are mixed, the load grows by a tenth.
+    /// The budget belongs to the client: however calls and failures are mixed, the load grows by a
+    /// tenth.
     #[test]
     fn retries_are_a_part_of_the_calls(steps in prop::collection::vec(prop::bool::weighted(0.3), 0..2_000)) {
         let (mut client, mut calls, mut retries) = (Retries::new(1), 0, 0);

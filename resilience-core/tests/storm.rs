@@ -1,4 +1,4 @@
-//! Clients of a server that gets sick, crashes and is cut off, in storms of the proof kit.
+//! Simulation of clients with `proof-kit`, against a server that fails, crashes and is cut off.
 
 mod invariants;
 
@@ -22,7 +22,7 @@ const RULES: Rules = Rules {
     rate: Rate::every(INTERVAL, BURST as u32),
     ..PATIENT
 };
-/// The lease of a probe never ends: the only flaw that no law names, but that all is well at last.
+/// Injected fault: a probe's lease never ends. Only the final recovery check detects it.
 const WEDGED: &str = "wedged";
 
 #[derive(Serialize, Deserialize, Debug)]
@@ -38,7 +38,7 @@ enum Want {
     /// A call of this caller.
     Call(usize),
     CallWithoutDeadline,
-    /// The user has left: nobody will report.
+    /// The call is dropped without a report.
     Drop,
     Cancel,
     GetSick,
@@ -83,7 +83,8 @@ enum Fact {
         now: Instant,
         deadline: Deadline,
         is_retry: bool,
-        /// Its deadline leaves it less than the time of an attempt, so it may not count as a failure.
+        /// Its deadline leaves it less than the time of an attempt, so it may not count as a
+        /// failure.
         is_short: bool,
     },
     Answered(usize),
@@ -196,7 +197,7 @@ impl<const STRICT: bool> Process for Peer<STRICT> {
         (2 + chance.index(3), INTERVAL)
     }
 
-    /// Under overload, calls wait for the rate until their deadlines are near.
+    /// Under overload, calls wait for the rate limit until their deadlines are near.
     fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Duration) {
         match hazard {
             Hazard::Overload => (2, ms(chance.between(40, 55))),
@@ -300,7 +301,7 @@ impl<const STRICT: bool> Process for Peer<STRICT> {
 
     fn print(&self, print: &mut Print<'_>) {
         print.value(&(self.is_sick, &self.client, &self.calls));
-        // All their times are absolute, so it matters what time it is.
+        // All their times are absolute, so the fingerprint includes the current time.
         print.time(Instant::MAX);
     }
 
@@ -310,7 +311,7 @@ impl<const STRICT: bool> Process for Peer<STRICT> {
 }
 
 #[test]
-fn laws_hold_in_storms() {
+fn invariants_hold_in_simulation() {
     let seeds = harness::fault_table::seeds(900);
     let report = run::<Peer, Laws>(&Word::Storms(seeds), &[]).unwrap();
     for case in <Laws as Judge<Peer>>::cases() {
@@ -319,7 +320,8 @@ fn laws_hold_in_storms() {
     }
 }
 
-/// A server that gets sick, and a client that wants three calls: every order of packets that arrive, come twice or get lost.
+/// Model-checks three calls to a failing server, under every order of delivered, duplicated and
+/// lost packets.
 fn search(moments: u8, fault: Fault) -> Result<String, String> {
     let bounds = search::small::Bounds {
         wishes: vec![vec![Want::GetSick], vec![Want::Call(0); 3]],
@@ -333,10 +335,10 @@ fn search(moments: u8, fault: Fault) -> Result<String, String> {
 }
 
 #[test]
-fn laws_hold_in_every_state_of_a_small_world() {
+fn invariants_hold_in_model_checking() {
     let report = search(4, Fault::None).unwrap();
     assert!(report.contains("all 173091 states"), "{report}");
-    // A small world has no overload.
+    // Model checking has no overload.
     let laws = <Laws as Judge<Peer>>::laws().into_iter();
     for law in laws.filter(|law| law.name != "blames") {
         let found = search(5, law.seeded).expect_err(law.name);
@@ -345,7 +347,7 @@ fn laws_hold_in_every_state_of_a_small_world() {
 }
 
 #[test]
-fn each_law_notices_its_fault_alone() {
+fn each_invariant_detects_its_fault_alone() {
     for law in laws::<Peer, Laws>() {
         let is_seeded = law.seeded != Fault::None && law.name != "blames";
         assert!(

@@ -1,35 +1,33 @@
 //! Crash-point testing of Raft: scripted runs with a crash at every write.
 //!
-//! A storm of random faults crashes nodes at moments that it finds by chance. What a crash can
-//! break is broken between the moment at which a write begins and the moment at which its outcome
-//! is known, and by what of it is on the medium then: so those points can be listed. Each
-//! [`Script`] shows one thing that a group does. At every step of it at which a node's disk has
-//! something else to do than before, the world is copied for each thing that a power cut may leave
-//! (nothing, some of the operations, all of them, the next record torn at any byte), the node is
-//! crashed, alone and together with each other node, and the copy goes on until the group is well
-//! again, under the eyes of all oracles. Two more copies crash all nodes at once.
+//! Random simulation crashes nodes at arbitrary moments. But what a crash breaks depends only on
+//! which write is in flight and how much of it has reached storage, so the relevant points can be
+//! enumerated. Each [`Script`] exercises one cluster operation. Whenever a disk's pending work
+//! changes, the cluster is copied once for each outcome of a power cut: nothing, some or all
+//! operations kept, or the next record torn at any byte. The node is crashed, alone and together
+//! with each other node, and the copy runs with all oracles until it has recovered. Two more copies
+//! crash all nodes at once.
 //!
-//! At the end of a history stored records decay, see `decay`.
+//! At the end of a run, stored records are corrupted; see `decay`.
 //!
 //! # What is guaranteed, and what is not
 //!
-//! A power cut, whatever it leaves of what was not synced, loses nothing that left a node. A
-//! damaged record is refused when its driver keeps a checksum of each, and as long as a minority
-//! is damaged nothing that was acknowledged is lost.
+//! Whatever a power cut does to unsynced writes, a node keeps every promise that it has sent. A
+//! corrupt record is rejected if the driver checksums each record, and no acknowledged write is
+//! lost while only a minority is corrupt.
 //!
-//! Not guaranteed: anything after damage that a checksum misses, after a majority was wiped, or on
-//! a medium that lies about syncs. The *latest* record, damaged after its sync, looks like a torn
-//! one unless its format tells them apart, as that of [`contract::Journal`](crate::contract::Journal)
-//! does for a flipped bit; where a medium loses a page in the middle of an unsynced record such a
-//! format refuses, which is safe, and the node has to join anew.
+//! Nothing is guaranteed after corruption that a checksum misses, after a majority is wiped, or on
+//! storage that lies about syncs. If the *latest* record is corrupted after its sync, it looks torn
+//! unless the format can tell the difference, as [`contract::Journal`](crate::contract::Journal)
+//! can for a flipped bit. Such a format also refuses to open if storage loses a page in the middle
+//! of an unsynced record. That is safe, but the node has to rejoin.
 //!
 //! # Bounds
 //!
-//! One power cut in each copy (of one node, two, or all). Records of up to
-//! [`Settings::exact_bytes_max`] bytes are torn at every byte, longer ones at their borders and at
-//! some places between; of two nodes that crash together each is torn in the middle. The disk
-//! keeps the order of its operations: subsets that are no prefix are for
-//! [`contract`](crate::contract).
+//! Each copy has one power cut, of one node, two or all. Records of up to
+//! [`Settings::exact_bytes_max`] bytes are torn at every byte, longer ones at their ends and at
+//! some offsets between. When two nodes crash together, both records are torn in the middle. The
+//! disk does not reorder operations; [`contract`](crate::contract) tests reordering.
 
 mod decay;
 mod script;
@@ -49,16 +47,16 @@ pub use script::{SCRIPTS, Script};
 
 use script::Act;
 
-/// What is tried.
+/// The options of crash-point testing.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// Records of at most so many bytes are torn at every byte.
+    /// Records up to this size are torn at every byte.
     pub exact_bytes_max: usize,
-    /// Run this point alone, and say what happens.
+    /// Runs only this crash point, and prints its trace.
     pub only: Option<u64>,
-    /// What is broken on purpose.
+    /// The injected harness fault.
     pub sabotage: Sabotage,
-    /// Whether the driver takes a damaged record at the end for a torn one: a seeded fault.
+    /// Injected fault: the driver treats a corrupt last record as torn.
     pub ignores_damage: bool,
 }
 
@@ -73,43 +71,43 @@ impl Default for Settings {
     }
 }
 
-/// What was done.
+/// Statistics of crash-point testing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Tally {
-    /// Histories that ended.
+    /// Completed runs.
     pub histories: u64,
-    /// Moments at which a disk had something else to do than before.
+    /// Moments at which a disk's pending work changed.
     pub boundaries: u64,
-    /// Crash points: such a moment, who crashes, and what remains.
+    /// Crash points: combinations of such a moment, the crashed nodes and the surviving data.
     pub points: u64,
-    /// Of these, with a record torn.
+    /// Crash points with a torn record.
     pub torn: u64,
-    /// Of these, with two nodes.
+    /// Crash points with two crashed nodes.
     pub pairs: u64,
-    /// Of these, with all nodes.
+    /// Crash points at which all nodes crashed.
     pub blackouts: u64,
     /// Stored records that were damaged.
     pub decays: u64,
-    /// Damaged nodes that were refused, removed, wiped, and let in again.
+    /// Corrupt nodes that refused to start and were removed, wiped and added again.
     pub rejoined: u64,
-    /// Groups that stood still because every replica was damaged.
+    /// Clusters that halted because every replica was corrupt.
     pub halts: u64,
-    /// Steps of the worlds.
+    /// Simulation steps.
     pub steps: u64,
 }
 
-/// What went wrong, and where.
+/// A violation, and the crash point that caused it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Finding {
-    /// Which script.
+    /// The script's name.
     pub script: &'static str,
     /// The seed that it ran with.
     pub seed: u64,
-    /// Which point of it.
+    /// The number of the crash point.
     pub point: u64,
-    /// What happened there.
+    /// A description of the crash.
     pub what: String,
-    /// Who noticed what.
+    /// The violation.
     pub violation: Violation,
 }
 
@@ -125,7 +123,8 @@ impl fmt::Display for Finding {
 
 impl std::error::Error for Finding {}
 
-/// Two worlds whose buffers are used again: the history, and a copy that is crashed.
+/// The crash-point runner. It reuses two simulated clusters: the main run, and the copy that is
+/// crashed.
 #[derive(Debug)]
 pub struct Room {
     world: World,
@@ -140,10 +139,10 @@ pub struct Room {
 }
 
 /// Hundredths of an election timeout in which a group must come together.
-const PATIENCE: u64 = 6_000;
+const RECOVERY_BOUND: u64 = 6_000;
 
 impl Room {
-    /// An empty one.
+    /// Creates a runner.
     pub fn new(settings: Settings) -> Self {
         Room {
             world: World::blank(),
@@ -157,16 +156,16 @@ impl Room {
         }
     }
 
-    /// What was done so far.
+    /// The statistics so far.
     pub fn tally(&self) -> Tally {
         self.tally
     }
 
-    /// Runs a script with a seed, and crashes it everywhere.
+    /// Runs a script with a seed, and tests all its crash points.
     ///
     /// # Errors
     ///
-    /// [`Finding`]: the first point at which an oracle noticed something.
+    /// [`Finding`]: the first crash point with a violation.
     pub fn run(&mut self, script: Script, seed: u64) -> Result<(), Box<Finding>> {
         self.place = (script.name, seed);
         self.point = 0;
@@ -204,7 +203,7 @@ impl Room {
 
     /// Lets time pass until the founders are all in.
     fn come_together(&mut self, is_crashed: bool) -> Result<(), Box<Finding>> {
-        let end = self.world.now.plus(self.world.swarm.part(PATIENCE));
+        let end = self.world.now.plus(self.world.swarm.part(RECOVERY_BOUND));
         while self.world.now < end && !self.is_together() {
             self.step(is_crashed)?;
         }
@@ -403,7 +402,7 @@ fn names(crashed: &[(usize, Remains)]) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// Lets so many hundredths of an election timeout pass.
+/// Advances time by `parts` hundredths of an election timeout.
 pub(crate) fn pass(world: &mut World, parts: u64) -> Result<(), Violation> {
     let end = world.now.plus(world.swarm.part(parts));
     // When all are down nothing is due for a long time: time passes all the same.

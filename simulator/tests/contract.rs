@@ -1,5 +1,4 @@
-//! The storage contract tester: it passes a sound driver, and finds each of the drivers that do
-//! one thing wrong.
+//! The storage conformance test passes a correct driver and detects each injected bug.
 
 use simulator::contract::{
     Breach, Driver, Duty, Files, Flaw, Journal, Options, Report, examine, replay,
@@ -33,7 +32,8 @@ fn a_sound_journal_passes() {
     }
 }
 
-/// Power fails after a snapshot was stored and before anybody was told. The node comes back with more than it ever promised.
+/// Power fails after a snapshot was stored and before anybody was told. The node comes back with
+/// more than it ever promised.
 #[test]
 fn a_snapshot_ahead_of_all_promises_is_no_fault() {
     let options = Options {

@@ -1,4 +1,5 @@
-//! The members of `paxos-core` in storms: sound ones are not accused, whatever can go wrong does, and each law notices its fault.
+//! Simulation of `paxos-core`: correct members pass, every kind of fault occurs, and each invariant
+//! detects its injected fault.
 
 use proof_kit::linear::{Verdict, search, text};
 use proof_kit::storm::Options;
@@ -51,7 +52,7 @@ fn a_seed_is_a_history() {
 }
 
 #[test]
-fn each_law_notices_its_fault_when_it_judges_alone() {
+fn each_invariant_detects_its_fault_alone() {
     for protocol in PROTOCOLS {
         let said = (protocol.work)(&Word::Faults);
         println!("{}: {said:?}", protocol.name);

@@ -1,7 +1,8 @@
-//! The records of the journal, and the restart from them.
+//! The journal's record format, and recovery from it.
 //!
-//! A record has the slots that have changed. If the view or the stable checkpoint has changed, it has a head and all slots, and
-//! stands for all records before it. The own disk is trusted, behind the driver's checksum, so signatures are not checked again.
+//! A record holds the slots that changed. If the view or the stable checkpoint changed, it is a
+//! full record, with a head and all slots, and supersedes all earlier ones. The local disk is
+//! trusted, given the driver's checksum, so signatures are not verified again.
 
 use core::fmt;
 
@@ -18,25 +19,28 @@ use crate::{
     ViewChange,
 };
 
-/// A replica that is being read back: give it all records, load the snapshot that it names, and finish.
+/// Restores a replica from storage: read all records, load the snapshot that they refer to, and
+/// finish.
 #[derive(Clone, Debug)]
 pub struct Recovery<K, const F: usize, const W: usize, const C: usize, const B: usize> {
     replica: Replica<K, F, W, C, B>,
     has_head: bool,
-    /// The first record that was refused spoils the whole.
+    /// The first error, which fails the whole recovery.
     error: Option<RestoreError>,
 }
 
-/// Why a replica cannot go on from what is stored.
+/// Why a replica cannot be restored from storage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RestoreError {
-    /// The journal is that of another member or group, or was written with another `W`, `C` or `B`. Use the right disk and settings.
+    /// The journal is that of another member or group, or was written with another `W`, `C` or `B`.
+    /// Use the right disk and settings.
     Foreign,
     /// A record is damaged, or the first one is missing.
     Damaged,
-    /// The state is not that of the checkpoint: the snapshot is damaged, or [`Service::load`] does not undo [`Service::save`].
+    /// The state is not that of the checkpoint: the snapshot is damaged, or [`Service::load`] does
+    /// not undo [`Service::save`].
     Snapshot,
 }
 
@@ -55,7 +59,8 @@ impl core::error::Error for RestoreError {}
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Recovery<K, F, W, C, B>
 {
-    /// Begins. The seed must differ at each start. Without any record the result is that of [`Replica::found`].
+    /// Starts a recovery. The seed must differ at each start. Without any record, the result is the
+    /// same as from [`Replica::found`].
     ///
     /// # Errors
     ///
@@ -68,7 +73,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         })
     }
 
-    /// Takes the next record, the oldest first. [`finish`](Recovery::finish) reports what was wrong with it.
+    /// Reads the next record, oldest first. [`finish`](Recovery::finish) reports any error.
     ///
     /// Records have no checksum. The caller must add one, and must not start from a damaged record.
     pub fn read(&mut self, record: &[u8]) {
@@ -82,7 +87,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.replica.stable().filter(|_| self.error.is_none())
     }
 
-    /// The replica, which goes on from this state.
+    /// Returns the restored replica, given the state loaded from its snapshot.
     ///
     /// # Errors
     ///
@@ -153,7 +158,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
-    /// The group, the member and the capacities.
+    /// The journal's identity: the group, the member and the capacities.
     fn owner(&self) -> [u8; 20] {
         let mut bytes = [0; 20];
         let mut out = Writer::new(&mut bytes);
@@ -248,7 +253,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         Some(())
     }
 
-    /// Makes again what was not stored: digests, the own signatures, and the queue.
+    /// Rebuilds what is not stored: digests, this replica's signatures, and the queue.
     fn resume<S: Service>(&mut self, now: Instant, state: &Replicated<S, C, B>) {
         self.begin(now);
         self.take_sessions(state);

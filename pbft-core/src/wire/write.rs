@@ -1,6 +1,7 @@
 //! Writes frames: [`begin`](Writer::begin), one message, [`seal`](Writer::seal).
 //!
-//! A replica calls the function for each kind with what it has in its slots, so no [`Message`] is built on the way out.
+//! A replica calls the function for each kind with what it has in its slots, so no [`Message`] is
+//! built on the way out.
 
 use super::{CLIENT, SLOT_BYTES, kind};
 use crate::bytes::Writer;
@@ -133,7 +134,7 @@ impl<'a> Writer<'a> {
         quorum.write(self)
     }
 
-    /// A view change, or a piece of a new view.
+    /// A view change, sent alone or as part of a new view.
     pub(crate) fn change(&mut self, kind: u8, change: &ViewChange<'_>) -> Option<()> {
         self.u8(kind)?;
         change.write(self)
@@ -197,7 +198,7 @@ impl<'a> Writer<'a> {
         self.u64(number)
     }
 
-    /// Most frames are votes, so their room is checked once.
+    /// Most frames are votes, so this checks for room only once.
     #[inline]
     fn vote(
         &mut self,

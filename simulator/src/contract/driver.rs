@@ -1,8 +1,8 @@
-//! A driver for whoever has a medium and no driver yet, or wants the medium examined alone.
+//! A minimal driver, for testing a storage implementation on its own.
 //!
-//! It does what every driver does, in the order that `raft-core` documents. With a [`Flaw`] it
-//! does one thing wrong, which the tester must find. Fuzz targets and the tests of `raft-core` drive
-//! a machine step by step, in other orders, and therefore themselves.
+//! It follows the order of operations that `raft-core` documents. A [`Flaw`] injects one bug, which
+//! the tester must detect. The fuzz targets and the tests of `raft-core` need other orders, so they
+//! do not use it.
 
 use std::collections::VecDeque;
 
@@ -18,25 +18,26 @@ use super::flaw::Flaw;
 use super::medium::{Failed, Medium};
 use super::rig::{Begin, FRAME_BYTES_MAX, Input, MEMBERS_MAX, Refusal, Rig, WINDOW_BYTES};
 
-/// Where records and snapshots are kept: the part of a driver that most failures sit in.
+/// The storage of records and snapshots, which is where most driver bugs are.
 pub trait Store {
-    /// Every record that was stored since the latest that begins anew, that one first. What was
-    /// torn by a power cut is dropped; what is damaged otherwise is refused.
+    /// Returns the latest full record and all records after it. A record torn by a power cut is
+    /// dropped; any other corruption is an error.
     ///
     /// # Errors
     ///
-    /// [`Refusal`]: what is wrong with the medium.
+    /// [`Refusal`]: what is wrong with the storage.
     fn open(&mut self) -> Result<Vec<Vec<u8>>, Refusal>;
 
-    /// Stores a write; it is durable when this returns. Older records may go if it begins anew.
+    /// Stores a write, which is durable on return. After a full record, older records may be
+    /// deleted.
     ///
     /// # Errors
     ///
-    /// [`Failed`]: what the medium holds of it is unknown. The write comes again.
+    /// [`Failed`]: it is unknown how much was stored. The write will be retried.
     fn append(&mut self, write: &Write<'_>) -> Result<(), Failed>;
 
-    /// Stores a snapshot; it is durable when this returns. Older ones stay until a record that
-    /// begins anew with this one is durable.
+    /// Stores a snapshot, which is durable on return. Older snapshots must be kept until a full
+    /// record that refers to this one is durable.
     ///
     /// # Errors
     ///
@@ -50,11 +51,11 @@ pub trait Store {
     /// [`Refusal::Snapshot`]: it is not there, or damaged.
     fn load(&mut self, name: &Snapshot) -> Result<Vec<u8>, Refusal>;
 
-    /// What all this is kept on.
+    /// The underlying simulated storage.
     fn medium(&mut self) -> &mut dyn Medium;
 }
 
-/// A machine as the tester's drivers run it.
+/// The Raft node type that the tester's drivers run.
 pub type Machine = Raft<Vec<u8>, MEMBERS_MAX>;
 
 #[derive(Debug)]
@@ -65,7 +66,7 @@ struct Node {
     incoming: Vec<u8>,
 }
 
-/// A driver around a [`Store`]; a [`Rig`].
+/// A driver on top of a [`Store`]. It implements [`Rig`].
 #[derive(Debug)]
 pub struct Driver<S> {
     store: S,
@@ -88,12 +89,12 @@ fn settings(node: NodeId) -> Config {
 }
 
 impl<S: Store> Driver<S> {
-    /// A driver around an empty medium.
+    /// Creates a driver on an empty store.
     pub fn new(store: S) -> Self {
         Driver::flawed(store, Flaw::None)
     }
 
-    /// A driver that does something wrong.
+    /// Creates a driver with an injected bug.
     pub fn flawed(store: S, flaw: Flaw) -> Self {
         Driver {
             store,
@@ -106,12 +107,12 @@ impl<S: Store> Driver<S> {
         }
     }
 
-    /// The machine, while it runs.
+    /// The Raft node, if it is running.
     pub fn raft(&self) -> Option<&Machine> {
         self.node.as_ref().map(|node| &node.raft)
     }
 
-    /// The medium's keeper.
+    /// The underlying store.
     pub fn store(&mut self) -> &mut S {
         &mut self.store
     }
@@ -182,7 +183,7 @@ impl<S: Store> Driver<S> {
         if stored.is_ok() || is_ignored {
             let _ = node.raft.handle_persisted(now, ticket);
         } else {
-            // Nobody knows what the medium holds now: it is read again, at the next start.
+            // The contents of storage are now unknown, so the next start reads them again.
             self.node = None;
         }
     }
@@ -290,8 +291,8 @@ impl<S: Store> Driver<S> {
     }
 }
 
-/// Stores a piece of a snapshot: only the whole has to be durable, because a restart begins the
-/// transfer anew. None: the piece is of no use now. With the receipt comes whether what is stored is as it
+/// Stores a snapshot chunk: only the whole has to be durable, because a restart begins the transfer
+/// anew. None: the piece is of no use now. With the receipt comes whether what is stored is as it
 /// should be.
 fn keep_piece<S: Store>(
     store: &mut S,

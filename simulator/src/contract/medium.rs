@@ -1,88 +1,90 @@
-//! What a power cut, a failed operation or decay may do to a medium.
+//! The fault model of storage: power cuts, failed operations and bit rot.
 
 use core::fmt;
 
 /// Simulated storage, into which the tester injects faults.
 ///
-/// An *operation* is whatever can fail or be cut in two by a power cut: a write, a sync, a rename,
-/// a page that is erased. [`Files`](super::Files) and [`Flash`](super::Flash) are two to build on;
-/// another counts its operations and keeps what is not synced yet apart.
+/// An *operation* is anything that can fail or be torn by a power cut: a write, a sync, a rename, a
+/// page erase. [`Files`](super::Files) and [`Flash`](super::Flash) implement this trait. Another
+/// implementation must count its operations and keep unsynced data separate.
 #[doc(alias = "Storage")]
 pub trait Medium {
-    /// How many operations were begun since the medium was made; reading is none.
+    /// The number of operations started so far. Reads do not count.
     fn operations(&self) -> u64;
 
-    /// Lets `fault` happen to the operation that is begun when so many were begun before it. Only
-    /// the latest such order counts.
+    /// Schedules `fault` for operation number `at`, counted from zero. Replaces any earlier
+    /// schedule.
     fn strike(&mut self, at: u64, fault: Fault);
 
-    /// Whether power is on. Once it is out every operation fails, and nothing leaves the node.
+    /// Whether power is on. Once it is out, every operation fails and the node sends nothing.
     fn is_powered(&self) -> bool;
 
-    /// The operations that a power cut may undo, oldest first: how many bytes each writes. The
-    /// one that power failed in is among them.
+    /// The lengths in bytes of the operations that a power cut may undo, oldest first, including
+    /// the interrupted one.
     fn unsynced(&self) -> Vec<usize>;
 
-    /// Whether of these any subset can survive, not only a prefix.
+    /// Whether any subset of the unsynced operations can survive, rather than only a prefix.
     fn reorders(&self) -> bool;
 
-    /// Cuts power, if it is on still; of what was not synced this much survives; power is back.
+    /// Cuts power if it is still on, keeps the unsynced operations that `fate` selects, and
+    /// restores power.
     fn settle(&mut self, fate: &Fate);
 
-    /// How many bits of acknowledged records could decay. Leave the latest record out if the
-    /// driver cannot tell a damaged one from a torn one there, and say so in its documentation.
+    /// The number of bits in acknowledged records that the tester may flip.
+    ///
+    /// Exclude the latest record if the driver cannot tell corruption there from a torn write, and
+    /// say so in the driver's documentation.
     fn decaying_bits(&self) -> u64;
 
     /// Flips the bit with this number.
     fn flip(&mut self, bit: u64);
 
-    /// Takes everything off; what was ordered to strike still does.
+    /// Erases everything. A scheduled fault stays scheduled.
     fn wipe(&mut self);
 
-    /// What the driver did that the medium forbids, the first of it; a medium that forbids nothing
-    /// says nothing.
+    /// Describes the first forbidden operation that the driver performed, if any.
     fn misuse(&self) -> Option<String> {
         None
     }
 }
 
-/// What goes wrong with an operation.
+/// A fault of a storage operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
-    /// Power fails in the middle of it.
+    /// Power fails during the operation.
     PowerCut,
-    /// It fails, and nothing of it happened.
+    /// The operation fails without any effect.
     Refused,
-    /// It fails half way. A sync fails and drops what it should have made durable, which is read
-    /// back as if nothing had happened until the next power cut.
+    /// The operation fails halfway. A failed sync drops the data that it should have made durable,
+    /// although reads still return it until the next power cut.
     Broken,
 }
 
-/// What survives a power cut of the operations that were not synced.
+/// The outcome of a power cut: which unsynced operations survive.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Fate {
-    /// One bit for each operation, the oldest lowest: it survives as a whole.
+    /// The bit set of operations that survive completely, with the oldest in the lowest bit.
     pub kept: u64,
-    /// One that survives in part.
+    /// The operation that is torn, if any.
     pub torn: Option<Torn>,
 }
 
-/// An operation that survives in part.
+/// A torn write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Torn {
-    /// Which one, counted from the oldest.
+    /// The operation's index, counted from the oldest.
     pub operation: u32,
-    /// How many of its bytes are as they should be.
+    /// How many of its bytes were written.
     pub bytes: usize,
-    /// What stands in the place of the others.
+    /// What fills the rest.
     pub rest: Rest,
 }
 
-/// What stands where bytes of a torn write should be. A medium on which a torn write is another
-/// thing than a file's says what it takes these for.
+/// What fills the unwritten part of a torn write. Storage that tears differently from a file
+/// documents how it interprets these.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Rest {
-    /// What was there before: at the end of a file, nothing.
+    /// The old contents, or nothing at the end of a file.
     Old,
     /// Zeros: the length was stored before the bytes.
     Zeros,
@@ -106,9 +108,11 @@ impl Fate {
         operation < 64 && self.kept & (1 << operation) != 0
     }
 
-    /// Every fate of operations of these lengths: each prefix, or each subset where the medium
-    /// reorders (up to six operations), and the next one torn: at each byte if it has no more
-    /// than `exact_bytes_max`, else at its borders and at some places between.
+    /// All outcomes of a power cut for unsynced operations of these lengths.
+    ///
+    /// Any prefix may survive, or any subset if the storage reorders (up to six operations). The
+    /// next operation is torn at every byte if it has at most `exact_bytes_max`, and otherwise at
+    /// its ends and at some offsets between.
     pub fn all(unsynced: &[usize], reorders: bool, exact_bytes_max: usize) -> Vec<Fate> {
         let count = unsynced.len().min(63);
         let whole: Vec<u64> = if reorders && count <= 6 {
@@ -139,7 +143,7 @@ impl Fate {
     }
 }
 
-/// Where a write of so many bytes is cut.
+/// The offsets at which a write of `len` bytes is torn.
 pub fn cuts(len: usize, exact_bytes_max: usize) -> Vec<usize> {
     if len <= exact_bytes_max {
         return (1..len).collect();
@@ -166,7 +170,7 @@ impl fmt::Display for Fate {
     }
 }
 
-/// The medium did not do what it was told.
+/// A storage operation failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Failed;
 

@@ -1,4 +1,4 @@
-//! What the tester asks of a driver under test.
+//! The interface between the tester and a driver under test.
 
 use core::fmt;
 
@@ -10,31 +10,31 @@ use raft_core::{GroupId, Identity};
 use super::application::Application;
 use super::medium::Medium;
 
-/// The most members of a configuration in a tester's group.
+/// The maximum number of members in the test cluster.
 pub const MEMBERS_MAX: usize = 5;
-/// The longest frame that its transport takes.
+/// The maximum frame size.
 pub const FRAME_BYTES_MAX: usize = 256;
 /// Bytes of each log window.
 pub const WINDOW_BYTES: usize = 16 * 1024;
 
 /// The driver under test: one node, as your application runs it, on its storage.
 ///
-/// After each of [`begin`](Rig::begin), [`restart`](Rig::restart) and [`handle`](Rig::handle) the
-/// driver does what it does after every input: persist, transmit, apply. When power fails half
-/// way ([`Medium::is_powered`]) nothing leaves any more, and the next call is `restart`. The
-/// machine's settings: election timeout 100 to 200 ms, heartbeat 20 ms, frames of
-/// [`FRAME_BYTES_MAX`], a window of [`WINDOW_BYTES`].
+/// After each of [`begin`](Rig::begin), [`restart`](Rig::restart) and [`handle`](Rig::handle), the
+/// driver must persist, send and apply as usual. If power fails meanwhile ([`Medium::is_powered`]),
+/// it must send nothing more, and the next call is `restart`. Configure the node with an election
+/// timeout of 100 to 200 ms, a heartbeat of 20 ms, frames of [`FRAME_BYTES_MAX`] and a window of
+/// [`WINDOW_BYTES`].
 #[doc(alias = "Harness")]
 pub trait Rig {
-    /// Makes a new node on an empty medium and starts it: the founder of a group, or one that
-    /// waits to be let in.
+    /// Creates and starts a new node on empty storage. It either bootstraps a cluster or waits to
+    /// be added to one.
     ///
     /// # Errors
     ///
-    /// [`Refusal`], if power failed or the medium did.
+    /// [`Refusal`], if power or storage failed.
     fn begin(&mut self, begin: Begin, now: Instant) -> Result<(), Refusal>;
 
-    /// Starts the node with what the medium holds. Whatever was in memory is gone.
+    /// Restarts the node from its storage. All in-memory state is lost.
     ///
     /// # Errors
     ///
@@ -45,65 +45,65 @@ pub trait Rig {
     /// storage, because after a crash a driver may take a damaged last record for a torn one.
     fn stop(&mut self) {}
 
-    /// Something happened. A node that is down does nothing.
+    /// Handles an input. A node that is down ignores it.
     fn handle(&mut self, input: Input<'_>, now: Instant);
 
-    /// The next frame that left, oldest first.
+    /// Takes the oldest frame that the node has sent.
     fn take_sent(&mut self) -> Option<(NodeId, Vec<u8>)>;
 
-    /// Whether the node runs. A driver may give up after a failure of its medium; it is started
-    /// again then.
+    /// Whether the node is running. A driver may stop after a storage failure, and is then
+    /// restarted.
     fn is_up(&self) -> bool;
 
-    /// Which life of which node it is, and of which group; none before it began.
+    /// The node's cluster and incarnation, or `None` before [`begin`](Rig::begin).
     fn identity(&self) -> Option<(GroupId, Identity)>;
 
-    /// When it wants to be given [`Input::Time`].
+    /// When the node next needs an [`Input::Time`].
     fn deadline(&self) -> Option<Instant>;
 
-    /// The state machine, as far as it was given commands.
+    /// The current state of the state machine.
     fn application(&self) -> Application;
 
-    /// Its medium.
+    /// The node's storage.
     fn medium(&mut self) -> &mut dyn Medium;
 }
 
-/// How a node comes into being.
+/// The parameters of a new node.
 #[derive(Clone, Copy, Debug)]
 pub struct Begin {
-    /// Its name.
+    /// The node's id.
     pub node: NodeId,
-    /// The group that it waits to be let into; the founder has none.
+    /// The cluster to join, or `None` for the bootstrap node.
     pub group: Option<GroupId>,
-    /// Differs at every start.
+    /// A seed that differs at every start.
     pub seed: u64,
 }
 
-/// Something happened to a node.
+/// An input for the node under test.
 #[derive(Clone, Copy, Debug)]
 pub enum Input<'a> {
     /// A frame arrived.
     Frame(NodeId, &'a [u8]),
     /// Time has passed.
     Time,
-    /// The application proposes a command; in vain if the node does not lead.
+    /// The application proposes a command. A non-leader ignores it.
     Propose(&'a [u8]),
-    /// The operator lets these nodes in as voters; in vain if the node does not lead.
+    /// The operator adds these nodes as voters. A non-leader ignores it.
     Admit(&'a [Identity]),
     /// The application compacts the log up to what is applied.
     Compact,
 }
 
-/// Why a node does not start from its medium.
+/// Why a node refuses to start from its storage.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// There is nothing on it.
+    /// The storage is empty.
     Empty,
     /// A record is damaged, foreign or out of order.
     Damaged(String),
-    /// The snapshot that a record names is missing or damaged.
+    /// The snapshot that a record refers to is missing or corrupt.
     Snapshot(String),
-    /// The medium cannot be read or written now.
+    /// The storage cannot be read or written at the moment.
     Unusable(String),
 }
 

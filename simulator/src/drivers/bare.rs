@@ -1,4 +1,5 @@
-//! A member with a loop of its own, as its author might write one: it knows no letters but frames, and nobody lets it in by itself.
+//! A node with a hand-written event loop instead of `raft-driver`. It understands frames but no
+//! other driver messages, and is not added to the cluster automatically.
 
 use clocks::Instant;
 use proof_kit::Out;
@@ -100,10 +101,10 @@ impl<S: Asked> Bare<S> {
             }
             self.compact()?;
             if let Some(write) = self.raft.poll_persist() {
-                let (mut scratch, anew) = ([0; RECORD_HEADER_BYTES_MAX], write.snapshot());
+                let (mut scratch, base_snapshot) = ([0; RECORD_HEADER_BYTES_MAX], write.snapshot());
                 let record = write.record(&mut scratch);
                 let store: &mut Store<S> = &mut self.disk;
-                let stored = store.append(&record, anew.as_ref());
+                let stored = store.append(&record, base_snapshot.as_ref());
                 if stored.map_err(Failure::Disk)? == Stored::Full {
                     return Err(Failure::Full);
                 }
@@ -124,7 +125,8 @@ impl<S: Asked> Bare<S> {
             match committed {
                 Committed::Command(command) => {
                     let done = Outcome::Done(self.state.apply(&command));
-                    // Clients whose entry was overwritten hear nothing, as of a member that crashed.
+                    // Clients whose entry was overwritten hear nothing, as of a member that
+                    // crashed.
                     let asked = self.waiting.iter().find(|(id, _)| *id == command.id);
                     asked
                         .into_iter()

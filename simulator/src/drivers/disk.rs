@@ -1,5 +1,6 @@
-//! A disk that takes its time, as one behind a thread does: the kit decides when a record is stored, whether that fails, and whether a crash
-//! comes first. A snapshot is stored together with the first record that names it, so both are there or neither.
+//! An asynchronous disk, like one behind a thread. The harness decides when a write completes,
+//! whether it fails, and whether a crash comes first. A snapshot is stored atomically with the
+//! first record that refers to it.
 
 use proof_kit::{read, write};
 use raft_core::{EntryId, Snapshot};
@@ -51,7 +52,7 @@ impl Slow {
         image.map_or(&[], |(_, bytes)| bytes)
     }
 
-    /// Snapshots are ready when no record is on its way.
+    /// Snapshots are ready when no record is in flight.
     fn poll<T>(&self, what: T) -> Result<Stored<T>, &'static str> {
         match self.ended {
             None => Ok(Stored::Later),
@@ -72,13 +73,17 @@ impl<S: State> Disk<S> for Slow {
         Ok(())
     }
 
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, Self::Error> {
-        let image = anew.map(|name| (*name, self.image(name).to_vec()));
-        if let Some(name) = anew {
+    fn append(
+        &mut self,
+        record: &[&[u8]],
+        base_snapshot: Option<&Snapshot>,
+    ) -> Result<Stored, Self::Error> {
+        let image = base_snapshot.map(|name| (*name, self.image(name).to_vec()));
+        if let Some(name) = base_snapshot {
             self.images
                 .retain(|(other, _)| other.last.index >= name.last.index);
         }
-        self.due = Some((anew.is_some(), write(&(image, record.concat()))));
+        self.due = Some((base_snapshot.is_some(), write(&(image, record.concat()))));
         self.ended = None;
         Ok(Stored::Later)
     }

@@ -1,4 +1,4 @@
-//! A member of a group that runs a user's state: with `raft-driver`, or with a bare loop.
+//! A simulated node that runs a user's state machine, with `raft-driver` or a hand-written loop.
 
 use core::any::{Any, TypeId};
 use core::fmt::Debug;
@@ -17,7 +17,7 @@ use super::disk::{DAMAGED, Slow};
 use super::state::{Asked, Witnessed};
 
 const MEMBERS_MAX: usize = 5;
-/// Of the members, so many found the group. They have the driver.
+/// The number of seed nodes, which bootstrap the cluster. They all run the driver.
 pub(super) const SEEDS: usize = 3;
 /// So short that snapshots are made often.
 pub(super) const WINDOW_BYTES: usize = 2048;
@@ -32,22 +32,24 @@ pub(super) const HAS_ONE_SEED: usize = 62;
 #[doc(alias = "Request")]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Wish {
-    /// A client wants its command to take effect. The first four bytes are its number.
+    /// A client submits a command, whose first four bytes are its number.
     Execute(Vec<u8>),
-    /// An operator changes the membership, once all founders have a vote.
+    /// An operator changes the membership, once all seed nodes are voters.
     Change(Change),
-    /// A member with a bare loop is told its group.
+    /// A node with a hand-written loop is told its cluster id.
     Join(GroupId),
-    /// The disk is replaced by an empty one, if the group can do without: a founder must have applied something.
+    /// Replaces the disk with an empty one, if the cluster can tolerate that. A bootstrap node must
+    /// have applied something first.
     LoseDisk,
 }
 
-/// What members tell.
+/// The observations that nodes report to the checker.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Fact {
-    /// At this place this client's command was applied, and what came of it: the answer, and the checksum of the state.
+    /// A command was applied: its position, its client, and its result with the checksum of the
+    /// state.
     Applied(u32, u32, String),
-    /// A client was answered: `Done` says the place of its command.
+    /// A client was answered. `Done` has the position of its command.
     Answered(u32, Outcome<u32>),
     /// A member has stopped, or does not start, and its disk has not failed.
     Stopped(String),
@@ -73,8 +75,8 @@ enum Loop<S, P> {
     Bare(Box<Bare<S>>),
 }
 
-/// A member of a group with the state `S`, for storms, crash points and hostile input. With
-/// another protocol `P` than Raft, all members have the driver.
+/// A node with the state machine `S`, for simulation, crash-point testing and hostile input. If the
+/// protocol `P` is not Raft, all nodes run the driver.
 #[derive(Clone, Debug)]
 pub struct Driven<S, P = Machine> {
     me: usize,
@@ -177,7 +179,7 @@ impl<S: Asked, P: Drivable> Loop<S, P> {
 }
 
 impl<S: Asked, P: Drivable> Driven<S, P> {
-    /// The machine, once the member knows its group.
+    /// The protocol's state machine, once the node knows its cluster.
     pub fn raft(&self) -> Option<&P> {
         match self.runs.as_ref()? {
             Loop::Driver(node) => node.raft(),
@@ -367,11 +369,13 @@ impl<S: Asked, P: Drivable> Process for Driven<S, P> {
     }
 
     fn words(packet: &[u8]) -> String {
-        let mut letters =
+        let mut kind_names =
             "blank member newcomer command taken blank-too acknowledged command".split(' ');
-        let letter = packet.first().and_then(|kind| letters.nth((*kind).into()));
-        match (letter, wire::decode(packet)) {
-            (Some(letter), _) => format!("{letter} {packet:?}"),
+        let kind_name = packet
+            .first()
+            .and_then(|kind| kind_names.nth((*kind).into()));
+        match (kind_name, wire::decode(packet)) {
+            (Some(kind_name), _) => format!("{kind_name} {packet:?}"),
             (None, _) if !is_raft::<P>() => format!("frame {packet:02x?}"),
             (None, Ok(message)) => format!("{:?} in term {}", message.body, message.term),
             (None, Err(_)) => "nonsense".into(),

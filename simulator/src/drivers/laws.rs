@@ -1,4 +1,4 @@
-//! What clients and operators see, and what must hold of it.
+//! Invariants over what clients and operators observe.
 
 use std::collections::BTreeMap;
 
@@ -21,14 +21,15 @@ pub struct Laws {
     group: Option<GroupId>,
     /// Whose command the group has applied at each place, and what came of it.
     applied: Vec<(u32, String)>,
-    /// How many clients there were, which member owes an answer to whom, and what the others were told.
+    /// How many clients there were, which member owes an answer to whom, and what the others were
+    /// told.
     asked: u32,
-    owed: BTreeMap<u32, usize>,
+    unanswered: BTreeMap<u32, usize>,
     told: BTreeMap<u32, Outcome<u32>>,
     has_lost_disk: bool,
     /// Whether a configuration in which all members vote has been committed.
     is_formed: bool,
-    /// How many clients there were in the storm.
+    /// The number of clients during the fault phase.
     storm: Option<u32>,
     /// How many commands were done for each client of an overload.
     done: BTreeMap<usize, u64>,
@@ -77,7 +78,7 @@ impl Laws {
         court.must("true-outcome", is_true, words);
     }
 
-    /// Whether the latest command was asked for after the storm.
+    /// Whether the latest command was submitted after the fault phase.
     fn is_serving(&self) -> bool {
         let latest = self.applied.last().map(|(id, _)| *id);
         self.storm.is_some() && latest > self.storm
@@ -99,7 +100,7 @@ fn let_in<S: Asked, P: Drivable>(
         return Some((me, Wish::Join(raft.group())));
     };
     if own.group() != raft.group() {
-        // A story that was changed told it another group.
+        // An edited trace gave it a different cluster.
         return Some((me, Wish::LoseDisk));
     }
     let identity = own.identity();
@@ -181,7 +182,7 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
                 self.asked = self.asked.max(client(command));
                 let has_halted = group.member(*me).is_some_and(Driven::has_halted);
                 if !group.plan.contains(*me) && !has_halted {
-                    self.owed.insert(client(command), *me);
+                    self.unanswered.insert(client(command), *me);
                 }
             }
             Event::Asked(me, Wish::LoseDisk) => {
@@ -204,7 +205,7 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
                 if matches!(outcome, Outcome::Done(_)) {
                     *self.done.entry(*id as usize % CLIENTS).or_default() += 1;
                 }
-                self.owed.remove(id);
+                self.unanswered.remove(id);
                 let before = self.told.insert(*id, *outcome);
                 let words = || format!("client {id}: {before:?}, then {outcome:?}");
                 court.must("one-outcome", before.is_none(), words);
@@ -219,10 +220,10 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
                 };
                 court.must(law, false, || format!("member {me}: {why}"));
             }
-            Event::Crashed(me) => self.owed.retain(|_, member| member != me),
+            Event::Crashed(me) => self.unanswered.retain(|_, member| member != me),
             Event::Served(me) => {
                 let member = group.member(*me);
-                // A founder that crashes before that is stored has founded nothing.
+                // A bootstrap counts only once it is stored, since a crash before that undoes it.
                 if let Some(raft) = member.filter(|it| it.has_stored()).and_then(Driven::raft) {
                     let (own, first) = (raft.group(), *self.group.get_or_insert(raft.group()));
                     let words = || format!("member {me} is in {own}, others in {first}");
@@ -250,7 +251,8 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
         if change.is_some() || self.is_serving() {
             return change;
         }
-        // One of the founders loses its disk now and then, in half of the histories as soon as anything was done.
+        // One of the founders loses its disk now and then, in half of the histories as soon as
+        // anything was done.
         let may_lose = !group.is_calm() && !group.plan.contains(HAS_HAZARD);
         if let Some((first, _)) = self.applied.first().filter(|_| may_lose) {
             let is_early = !self.has_lost_disk && first % 2 == 0;
@@ -274,7 +276,8 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
         (0..CLIENTS).map(done).collect()
     }
 
-    /// While a link is cut nothing has to come: `simulator topologies` says what the machine promises then.
+    /// While a link is cut nothing has to come: `simulator topologies` says what the machine
+    /// promises then.
     fn is_well(&self, group: &Group<'_, Driven<S, P>>) -> bool {
         let is_linked = |from| (0..group.len()).all(|to| group.is_linked(from, to));
         let has_faulty = (0..group.len()).any(|me| group.is_faulty(me));
@@ -283,7 +286,7 @@ impl<S: Asked, P: Drivable> Judge<Driven<S, P>> for Laws {
         !(0..group.len()).all(is_linked)
             || lacks_seed
             || self.is_serving()
-                && self.owed.is_empty()
+                && self.unanswered.is_empty()
                 && group.members().all(|(me, member, _)| {
                     let has_vote = |raft: &P| raft.is_voter() && !raft.is_joint();
                     match member.raft().is_some_and(has_vote) {

@@ -1,8 +1,8 @@
-//! What the subject has begun for its driver and must end: reads and handovers.
+//! Tracks the reads and leadership transfers that the node has started and must complete.
 //!
-//! Each ticket ends once, in this life, and none takes longer than the longest election timeout
-//! (or the group's stickiness period, if that is longer), whatever anybody says meanwhile; and so
-//! does a handover. The driver remembers a few tickets and looks whether each comes back.
+//! Whatever peers send, each ticket completes exactly once, in the same incarnation, within the
+//! maximum election timeout (or the cluster's leader stickiness period, if that is longer). The
+//! same holds for a transfer. The driver remembers a few tickets and checks that each completes.
 
 use clocks::{Duration, Instant};
 use heapless::Vec;
@@ -11,21 +11,21 @@ use raft_core::{ReadOutcome, ReadTicket};
 use super::rules::{Broken, Rule, check};
 use super::subject::{ELECTION_MAX, Subject};
 
-/// Reads under way at a time, at most.
+/// The maximum number of pending reads.
 const READS: usize = 12;
 
-/// Reads and handovers that have not ended.
+/// The pending reads and leadership transfers.
 #[derive(Clone, Default, Debug)]
 pub struct Begun {
     reads: Vec<(ReadTicket, Instant), READS>,
-    /// By when the handover under way is over.
+    /// The deadline of the pending leadership transfer.
     handover: Option<Instant>,
     /// How many reads ended.
     pub ended: u64,
 }
 
 impl Begun {
-    /// The subject is not what it was: what it had begun is forgotten with it.
+    /// Forgets all pending operations, because the node has been replaced.
     pub fn forget(&mut self) {
         self.reads.clear();
         self.handover = None;
@@ -42,7 +42,7 @@ impl Subject {
         self.now.saturating_add(longest)
     }
 
-    /// Begins a read, unless enough are under way; says whether it was refused.
+    /// Starts a read unless too many are pending. Returns whether it was rejected.
     pub fn begin_read(&mut self) -> Result<bool, Broken> {
         if self.begun.reads.is_full() {
             return Ok(false);
@@ -59,7 +59,7 @@ impl Subject {
         Ok(false)
     }
 
-    /// Tells the subject to hand over; says whether it was refused.
+    /// Starts a leadership transfer. Returns whether it was rejected.
     pub fn begin_handover(&mut self, to: quorum::NodeId) -> bool {
         let over_by = self.over_by();
         let is_refused = self.raft.transfer(self.now, to).is_err();
@@ -70,8 +70,7 @@ impl Subject {
         is_refused
     }
 
-    /// Fetches the reads that have ended. `forgets` is a seeded fault: one is fetched and not
-    /// remembered.
+    /// Collects the completed reads. `forgets` injects a fault: one is collected but not recorded.
     pub fn end_reads(&mut self, forgets: bool) -> Result<(), Broken> {
         while let Some(outcome) = self.raft.poll_read() {
             // The next one may go on now.
@@ -105,7 +104,7 @@ impl Subject {
         })
     }
 
-    /// Time has come to this: what began too long ago is over, and fetched.
+    /// Checks that no read or transfer is overdue.
     pub fn look_for_overdue(&mut self) -> Result<(), Broken> {
         let (now, end) = (self.now, Instant::from_micros(u64::MAX));
         let is_overdue = |over_by: &Instant| *over_by <= now && *over_by < end;

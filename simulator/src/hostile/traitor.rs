@@ -1,11 +1,10 @@
 //! One Byzantine member in a simulated cluster: a host whose outgoing frames are mutated.
 //!
-//! Its machine is honest and so keeps up with the group; what it says is changed in the small
-//! ways that reach furthest `[Winter23]`: a value one higher or lower, a stale one, two swapped, one
-//! from the borders of its type, an old frame said again, and the same frame said to another. The
-//! other hosts must not panic, stop, or break a rule that a node can keep alone: [`bench()`] says
-//! which. Agreement among them may be gone, as in every protocol for crash faults, and nobody
-//! looks after it here.
+//! Its Raft node is correct, so it keeps up with the cluster. Its messages get the small mutations
+//! that are most effective `[Winter23]`: a value off by one, a stale value, two values swapped, a
+//! boundary value, a replayed frame, or a frame sent to another node. The other hosts must not
+//! panic, stop or violate a local invariant; [`bench()`] lists those. Agreement may be lost, as in
+//! any crash-fault protocol, and is not checked.
 
 use raft_core::{
     Ack, Append, Body, Chunk, ChunkData, Entries, EntryId, LogIndex, Message, Round, Snapshot,
@@ -32,20 +31,20 @@ const LOCAL: [Oracle; 10] = [
     Oracle::BoundedOutput,
 ];
 
-/// These alone.
+/// The oracles that must still hold with a Byzantine member.
 pub fn bench() -> Bench {
     let others = Oracle::ALL.into_iter().filter(|it| !LOCAL.contains(it));
     others.fold(Bench::ALL, Bench::without)
 }
 
-/// The host that lies, and what it remembers.
+/// The Byzantine host, and the frames and values that it remembers.
 #[derive(Clone, Debug)]
 pub struct Traitor {
     host: usize,
     seed: u64,
-    /// Of 256 fields so many are true.
+    /// How many fields out of 256 are left unchanged.
     tame: u8,
-    /// One frame in so many is bent.
+    /// One frame in this many is mutated.
     every: u32,
     said: u64,
     bent: u64,
@@ -56,7 +55,7 @@ pub struct Traitor {
 }
 
 impl Traitor {
-    /// The traitor of a world of `hosts` hosts.
+    /// Chooses the Byzantine host among `hosts` hosts.
     pub fn new(seed: u64, hosts: usize) -> Self {
         let mut draw = Draw::new(seed, u64::MAX, 0);
         Traitor {
@@ -77,12 +76,13 @@ impl Traitor {
         self.host
     }
 
-    /// How many frames it has bent.
+    /// The number of frames that it has mutated.
     pub fn bent(&self) -> u64 {
         self.bent
     }
 
-    /// A frame of `from` leaves: what is said instead, if the traitor says it.
+    /// Returns the frame to send instead of `frame`, which differs only if `from` is the Byzantine
+    /// host.
     pub fn bend<'f>(&'f mut self, from: usize, frame: &'f [u8]) -> &'f [u8] {
         if from != self.host {
             return frame;

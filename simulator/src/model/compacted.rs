@@ -1,4 +1,4 @@
-//! What was dropped of the log: the papers' leader still has it, and may send it, `[Ongaro14 §5]`.
+//! Compacted entries, which the paper's leader still has and may send, `[Ongaro14 §5]`.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use raft_core::EntryKind;
 
 use super::{Abstract, Entry};
 
-/// Entries that somebody has compacted. They were committed, so they are the same everywhere.
+/// The entries that any node has compacted. They were committed, so they are the same everywhere.
 #[derive(Clone, Debug, Default)]
 pub struct Compacted {
     entries: BTreeMap<u64, Entry>,

@@ -1,4 +1,5 @@
-//! The oracles: the name, the sentence and the seeded faults of each. Tests, the museum and docs/oracles.md take them from here.
+//! The name, statement and injected faults of each oracle. The tests, mutation testing and
+//! docs/oracles.md all use this list.
 
 use core::fmt;
 
@@ -25,7 +26,7 @@ macro_rules! oracles {
                 match self { $(Oracle::$variant => concat!($($says),+).trim_ascii_start(),)* }
             }
 
-            /// Faults of the harness, each of which it notices when it judges alone.
+            /// The injected faults that this oracle detects on its own.
             pub const fn seeded(self) -> &'static [Sabotage] {
                 match self { $(Oracle::$variant => &[$(Sabotage::$fault),+],)* }
             }

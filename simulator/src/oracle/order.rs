@@ -1,7 +1,7 @@
-//! Base, delivery, commit and end of a log stand in this order, and terms never fall along it.
+//! Log base ≤ delivered index ≤ commit index ≤ last index, and terms never decrease along the log.
 //!
-//! What the application was given is also on the host's own disk: a machine delivers only what
-//! is committed *and* durable here, `[Ongaro14 §10.2.1]`.
+//! Delivered entries are also on the host's own disk: a node delivers only what is committed *and*
+//! locally durable, `[Ongaro14 §10.2.1]`.
 
 use raft_core::{LogIndex, Term};
 
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn each_law_can_be_broken() {
+    fn each_invariant_can_fail() {
         let stored = LogIndex::new(6);
         assert!(check(0, &view(), stored).is_ok());
         let mut breaks: Vec<(View, u64)> = Vec::new();

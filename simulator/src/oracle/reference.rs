@@ -1,4 +1,4 @@
-//! Every step is one that the papers allow: the naive model in lock step.
+//! Every step is allowed by the reference model, which runs in lockstep.
 
 use quorum::NodeId;
 use raft_core::Message;
@@ -12,8 +12,8 @@ use crate::world::disk::Durable;
 use crate::world::host::{Host, Machine, node};
 use crate::world::swarm::HOSTS_MAX;
 
-/// The log is read whole once in so many steps: in between, what index and term identify is taken
-/// to be what it was.
+/// The whole log is read once in this many steps. In between, an entry with the same index and term
+/// is assumed to be unchanged.
 const READ_WHOLE: u64 = 16;
 
 /// The model's picture of each host, and of what was sent.
@@ -34,15 +34,15 @@ fn written(durable: &Durable) -> Written {
 }
 
 impl Oracles {
-    /// From the start on, holds every step against the model.
+    /// Enables the reference model for the whole run.
     pub fn hold_against_reference(&mut self) {
         if self.court.bench().has(Oracle::Reference) {
             self.reference = Some(Box::default());
         }
     }
 
-    /// Holds a step of a host against the model, before anybody else looks at it. Nothing in worlds
-    /// that are not asked to.
+    /// Checks a host's step against the model, before the other oracles do. Does nothing unless the
+    /// model is enabled.
     #[inline]
     pub fn on_step<'i>(
         &mut self,
@@ -88,11 +88,11 @@ impl Oracles {
         }
     }
 
-    /// On a medium that all share, a host hears what is said to others.
+    /// On a shared channel, a host overhears messages for other hosts.
     ///
     /// # Errors
     ///
-    /// As [`on_frame`](Oracles::on_frame), of what a sender may say to anybody.
+    /// Like [`on_frame`](Oracles::on_frame), but checks only what does not depend on the receiver.
     pub fn on_overheard(
         &mut self,
         from: usize,

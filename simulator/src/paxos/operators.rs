@@ -1,4 +1,4 @@
-//! Operators give orders, and hear what members say of themselves.
+//! Simulated operators, which send administrative requests and observe the members' status.
 
 use core::fmt::Debug;
 
@@ -13,8 +13,8 @@ pub(super) const TRUST: Law = law(
     Fault::MixesUp,
 );
 
-/// The first so many laws hold for a protocol.
-const LAWS: [Law; 3] = [
+/// Each protocol is checked against a prefix of these invariants.
+const INVARIANTS: [Law; 3] = [
     TRUST,
     law(
         "same-state",
@@ -30,7 +30,7 @@ const LAWS: [Law; 3] = [
 
 /// Members that operators give orders to.
 pub(super) trait Obeys: Process<Plan = Plan, Wish = Wish> {
-    const LAWS: usize;
+    const INVARIANTS: usize;
     const CASES: &'static [&'static str];
 
     /// Whether all that will come to be the same is.
@@ -48,7 +48,7 @@ where
     D: Clone + PartialEq + Debug,
 {
     fn laws() -> Vec<Law> {
-        LAWS[..P::LAWS].to_vec()
+        INVARIANTS[..P::INVARIANTS].to_vec()
     }
 
     fn cases() -> &'static [&'static str] {
@@ -69,7 +69,7 @@ where
         if group.is_calm() || !chance.chance(group.plan.orders) {
             return None;
         }
-        // Most orders are for whoever leads.
+        // Most requests go to the leader.
         let leader = group.members().find(|(_, member, _)| member.is_leader());
         let leader = leader.filter(|_| chance.chance(700));
         let me = leader.map_or_else(|| chance.index(group.len()), |(me, ..)| me);

@@ -1,5 +1,4 @@
-//! Telling a story: each line is carried out by the functions with which a seed's world carries
-//! out what it has drawn.
+//! Executes a scenario. Each line is carried out by the same functions as a seeded run's decisions.
 
 mod end;
 mod skipped;
@@ -18,28 +17,28 @@ use crate::world::swarm::HOSTS_MAX;
 use crate::world::trace::Verbosity;
 use crate::world::{Options, World};
 
-/// What happens by itself between two lines, at most: more is a storm that feeds itself.
+/// The limit on automatic events between two lines. Exceeding it indicates a message loop.
 const SETTLE_MAX: usize = 20_000;
 
-/// What came of a story.
+/// The result of running a scenario.
 #[derive(Clone, Debug)]
 pub struct Played {
-    /// Which lines meant something; those after a violation do not.
+    /// For each line, whether it was executed. Those after a violation are not.
     pub happened: Vec<bool>,
     /// Which line was the last.
     pub last: usize,
-    /// What went wrong.
+    /// The violation, if any.
     pub violation: Option<Violation>,
     /// The world at the end, with its trace.
     pub world: World,
-    /// How much of what was kept happened before the first line.
+    /// The number of trace events before the first line.
     pub begins: usize,
-    /// For each line the earlier ones on which it rests directly.
+    /// For each line, the earlier lines that it directly depends on.
     pub causes: Vec<Vec<usize>>,
 }
 
 impl Scenario {
-    /// Runs it, every oracle on the bench, and keeps all that happens.
+    /// Runs the scenario with all oracles, and keeps the full trace.
     pub fn play(&self) -> Played {
         self.play_with(Bench::ALL, Verbosity::Keep)
     }
@@ -96,7 +95,7 @@ struct Teller {
     /// Per host the latest line that concerned it.
     latest: [Option<usize>; HOSTS_MAX],
     frozen: Vec<(usize, Illness)>,
-    /// When to look again whether the group is well, if the end of the storm is told as well.
+    /// When to check for recovery next, if the recovery phase is scripted too.
     look_at: Option<Moment>,
 }
 
@@ -135,7 +134,7 @@ impl Teller {
         Ok(())
     }
 
-    /// The founder lets the members in before the story begins.
+    /// The bootstrap node adds the members before the first line runs.
     fn gather(&mut self, members: u64) -> Result<(), Violation> {
         let others = (1..self.world.hosts.len()).filter(|host| members >> host & 1 == 1);
         let voters: Vec<_> = others.map(|host| Alteration::Voter(host as u8)).collect();
@@ -152,7 +151,7 @@ impl Teller {
         Ok(())
     }
 
-    /// Carries out one line; says whether it meant anything.
+    /// Carries out one line. Returns whether it meant anything.
     fn tell(&mut self, place: usize, step: &Step) -> Result<bool, Violation> {
         if let Some(pool) = &mut self.world.pool {
             pool.step = place;
@@ -344,7 +343,7 @@ impl Teller {
         self.arrive(frame)
     }
 
-    /// A frame arrives; says whether anybody was there.
+    /// A frame arrives. Returns whether anybody was there.
     fn arrive(&mut self, place: u32) -> Result<bool, Violation> {
         let world = &mut self.world;
         let Some(mut frame) = world.pool.as_mut().and_then(|pool| pool.take(place)) else {

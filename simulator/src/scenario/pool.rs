@@ -20,7 +20,7 @@ struct Waiting {
     frame: Sent,
     arrivals: u32,
     is_lost: bool,
-    /// The step of the story in which it was sent.
+    /// The step of the scenario in which it was sent.
     origin: usize,
 }
 
@@ -30,7 +30,7 @@ struct Rule {
     loses: bool,
 }
 
-/// All frames that were sent in a story.
+/// All frames that were sent in a scenario.
 #[derive(Clone, Debug, Default)]
 pub struct Pool {
     frames: Vec<Waiting>,
@@ -43,12 +43,12 @@ pub struct Pool {
     pub(super) disks: u64,
     /// Which of them do not for now.
     pub(super) stalled: u64,
-    /// The step of the story that is under way.
+    /// The scenario step being executed.
     pub(super) step: usize,
 }
 
 impl Pool {
-    /// A frame leaves; says whether it can arrive.
+    /// A frame leaves. Returns whether it can arrive.
     pub(crate) fn push(
         &mut self,
         (from, to): (usize, usize),
@@ -99,8 +99,8 @@ impl Pool {
         }
         let fits = |(place, name): &(u32, &FrameName)| {
             let frame = self.frames.get(*place as usize);
-            let arrives_anew = frame.is_some_and(|f| !f.is_lost && f.arrivals == 0);
-            pattern.fits(name) && (arrives_anew || pattern.number.is_some() && is_there(place))
+            let is_first_arrival = frame.is_some_and(|f| !f.is_lost && f.arrivals == 0);
+            pattern.fits(name) && (is_first_arrival || pattern.number.is_some() && is_there(place))
         };
         let places = (0..names.all().len() as u32).zip(names.all());
         let found = if pattern.is_newest {

@@ -1,26 +1,24 @@
 //! Bounded model checking of the shipping code of `raft-core`: every order of events within a
 //! profile's bounds.
 //!
-//! # The problem
+//! A model of a protocol can be correct while the code is wrong. But exploring the code itself is
+//! slow if each step clones nodes, encodes frames and hashes kilobytes.
 //!
-//! A model of a protocol can be right where the code is wrong. Exploring the code itself is slow
-//! when each step clones machines, encodes frames and hashes kilobytes.
+//! # State representation
 //!
-//! # The idea
+//! A node's step depends only on its state and its input. Node states (Raft state, clock, disk,
+//! write in flight) are therefore interned by their canonical form
+//! ([`raft_core::Raft::canonical`]), frames are interned too, and each step is computed once and
+//! memoised. A cluster state is a handful of ids. Each id has a cached fingerprint for every
+//! permutation of the nodes, and a state's fingerprint is a sum of those, so symmetric states count
+//! once.
 //!
-//! A step of one node depends on this node and on its input alone. So the states of single nodes
-//! (machine, clock, disk, write under way) are numbered by their canonical form
-//! ([`raft_core::Raft::canonical`]), frames are numbered too, and a step of a node is computed once
-//! and then looked up. A state of the group is a handful of numbers. For each number its
-//! fingerprint under each renaming of the nodes is kept, and the fingerprint of a state is a sum
-//! over them, so that symmetric states count once.
+//! # Transitions
 //!
-//! # What happens
-//!
-//! Frames are a set: one that is lost is never delivered, or makes room when there are too many.
-//! Each node's clock moves alone: to its next heartbeat, past the time in which it sticks to a
-//! leader, or past every deadline. A node crashes with any part of its unsynced write kept, and
-//! comes back through `Recovered` and `restore`. Bounds are those of the profile.
+//! The frames in flight form a set. A lost frame is one that is never delivered, or is evicted when
+//! the set is full. Each clock advances independently: to the next heartbeat, past the leader
+//! stickiness period, or past every deadline. A crash keeps any part of the unsynced write, and the
+//! node restarts through `Recovered` and `restore`. The profile sets the bounds.
 
 mod audit;
 mod changing;
@@ -66,7 +64,7 @@ pub use wanderer::{Habit, Wanderer};
 use super::explore::{End, Limits, Report, explore};
 use super::lasso::lasso;
 
-/// What a search caught, and at what cost.
+/// A violation found by the model checker, and the cost of finding it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Caught {
     /// The invariant that does not hold.
@@ -79,14 +77,14 @@ pub struct Caught {
     pub time: Duration,
 }
 
-/// How much a hunt may spend.
+/// The budget of an exploration.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
-    /// States to meet.
+    /// The maximum number of states.
     pub states_max: u64,
-    /// Time to take.
+    /// The time limit.
     pub time_max: Option<Duration>,
-    /// Memory of the table of met states, in bytes.
+    /// The size of the table of visited states, in bytes.
     pub memory_bytes: u64,
 }
 
@@ -100,8 +98,8 @@ impl Default for Budget {
     }
 }
 
-/// Explores a profile until something is caught, it is closed, or the budget is spent. Gives
-/// what was caught, and the report of the exploration.
+/// Explores a profile until it finds a violation, runs out of states or exhausts the budget.
+/// Returns any violation and the report.
 pub fn hunt_report(
     profile: &Profile,
     sabotage: Sabotage,
@@ -131,7 +129,7 @@ pub fn hunt_report(
     (caught, report)
 }
 
-/// Explores a profile within a budget; gives what was caught.
+/// Explores a profile within a budget, and returns any violation.
 pub fn hunt(profile: &Profile, budget: &Budget) -> Option<Caught> {
     hunt_report(profile, Sabotage::None, budget).0
 }

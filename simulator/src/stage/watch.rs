@@ -1,4 +1,4 @@
-//! What can be seen of a stage besides its machines: frames on their way, alarms, disks, verdicts.
+//! Observation of a scripted cluster: frames in flight, deadlines, disks and oracle results.
 
 use raft_core::{Body, EntryId, Message, wire};
 
@@ -16,11 +16,11 @@ use crate::world::trace::Verbosity;
 pub struct Flight {
     /// When it left.
     pub sent: Moment,
-    /// When it arrives; never, if it met a cut.
+    /// When it arrives, or `None` if its link is cut.
     pub arrives: Option<Moment>,
     /// Its sender, its receiver, and what it carries.
     pub name: FrameName,
-    /// Whether it says no.
+    /// Whether it is a rejection.
     pub is_refusal: bool,
 }
 
@@ -36,7 +36,7 @@ impl Flight {
 pub(super) struct Watch {
     is_on: bool,
     flights: Vec<Flight>,
-    /// The frames under way when somebody looked last, and when they arrive.
+    /// The frames in flight at the last observation, with their arrival times.
     known: Vec<(FrameId, Moment)>,
     /// A copy of the queue: only from it one can take what lies ahead.
     ahead: Queue,
@@ -62,8 +62,8 @@ impl Stage {
 
     /// Notes the frames that were sent at this moment. Nothing, unless somebody watches.
     ///
-    /// The trace has the names of all that were sent, and the queue those that will arrive. What stands in the one and not
-    /// in the other is lost.
+    /// The trace has the names of all that were sent, and the queue those that will arrive. What
+    /// stands in the one and not in the other is lost.
     pub(super) fn look_at_frames(&mut self) {
         let Stage { world, watch, .. } = self;
         let names = world.trace.names().map_or(&[][..], |names| names.all());
@@ -94,7 +94,7 @@ impl Stage {
                 ..*other
             };
             let Some(place) = sent.iter().position(|other| number(other) == name) else {
-                // It was under way, and waits for a host that stands still.
+                // It was already in flight, and is waiting for a paused host.
                 continue;
             };
             sent.remove(place);
@@ -114,7 +114,7 @@ impl Stage {
         }));
     }
 
-    /// When a host's machine wants to be woken: its heartbeat, or the end of its patience.
+    /// When a host next needs to wake, for a heartbeat or an election timeout.
     pub fn deadline(&self, host: usize) -> Option<Moment> {
         let host = &self.world.hosts[host];
         let deadline = host.raft.as_ref()?.poll_timeout()?;
@@ -126,7 +126,7 @@ impl Stage {
         self.world.hosts[host].disk.last()
     }
 
-    /// Until when a host stands still.
+    /// The end of a host's pause.
     pub fn paused_until(&self, host: usize) -> Moment {
         self.world.hosts[host].paused_until
     }
@@ -136,7 +136,8 @@ impl Stage {
         self.world.network.reaches(from, to)
     }
 
-    /// Whether a host is a member of the group: as its leader sees it, or the latest configuration that anybody has.
+    /// Whether a host is a member according to the leader, or else to the latest configuration on
+    /// any host.
     pub fn is_member(&self, host: usize) -> bool {
         let leader = self.leader().and_then(|leader| self.machine(leader));
         let machines = (0..self.world.hosts.len()).filter_map(|host| self.machine(host));
@@ -150,7 +151,7 @@ impl Stage {
         self.world.oracles.clients.asked(number)
     }
 
-    /// How often all oracles together have judged.
+    /// The total number of oracle checks.
     pub fn judged(&self) -> u64 {
         let judged = self.world.judged();
         Oracle::ALL.iter().map(|oracle| judged.count(*oracle)).sum()

@@ -11,7 +11,7 @@ use crate::topology::graph::{Graph, NODES_MAX};
 use crate::topology::sabotage::Fault;
 use crate::world::chain::hash_bytes;
 
-/// The longest election timeout: what patience is measured in.
+/// The maximum election timeout, which is the unit of all time bounds here.
 pub const ELECTION_TIMEOUT: Duration = Duration::from_millis(200);
 const ELECTION_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 const HEARTBEAT: Duration = Duration::from_millis(50);
@@ -31,7 +31,7 @@ struct Frame {
     bytes: [u8; FRAME_BYTES],
 }
 
-/// What a group has done beyond what its nodes say of themselves.
+/// A cluster on a link graph.
 #[derive(Clone, Debug)]
 pub struct Group {
     now: Instant,
@@ -108,8 +108,8 @@ impl Group {
         group
     }
 
-    /// The same group with `leader` in office, settled; `None`: with nobody in office, everybody
-    /// having been alone for a while.
+    /// The same cluster in a stable state under `leader`. With `None` there is no leader, and all
+    /// nodes have been isolated for a while.
     pub fn led_by(&self, leader: Option<usize>) -> Self {
         let mut group = self.clone();
         let count = group.nodes.len();
@@ -118,7 +118,8 @@ impl Group {
         let Some(leader) = leader else {
             return group;
         };
-        // On four nodes and more only the centre of a star can win; on fewer it has to try its luck.
+        // On four nodes and more only the centre of a star can win; on fewer it has to try its
+        // luck.
         for _ in 0..64 {
             group.set_graph(Graph::star(count, leader));
             group.run(ELECTION_TIMEOUT.saturating_mul(5));
@@ -145,26 +146,26 @@ impl Group {
         })
     }
 
-    /// From now on the links are these; what is under way on others is lost.
+    /// Switches to this link graph. Frames in flight on removed links are lost.
     pub fn set_graph(&mut self, graph: Graph) {
         self.graph = graph;
         self.frames
             .retain(|frame| graph.reaches(frame.from, frame.to));
     }
 
-    /// Breaks the harness on purpose.
+    /// Injects a harness fault.
     pub fn set_fault(&mut self, fault: Fault) {
         self.fault = fault;
     }
 
-    /// The nodes that believe to lead.
+    /// The nodes that believe they are leader.
     pub fn leaders(&self) -> impl Iterator<Item = usize> {
         let all = self.nodes.iter().enumerate();
         all.filter(|(_, machine)| machine.is_leader())
             .map(|(node, _)| node)
     }
 
-    /// The node that leads and has committed in its term, with that term: of the latest term.
+    /// The term and index of the latest leader that has committed in its own term.
     pub fn established(&self) -> Option<(u32, usize)> {
         let all = self.nodes.iter().enumerate();
         all.filter(|(_, machine)| machine.is_established())
@@ -188,12 +189,12 @@ impl Group {
         terms.max().unwrap_or(0)
     }
 
-    /// The index of the last command that some node handed over as committed.
+    /// The index of the last command that any node has delivered.
     pub fn progress(&self) -> u64 {
         self.committed.last().map_or(0, |(index, _)| *index)
     }
 
-    /// Gives a command to everybody who leads and has nothing under way.
+    /// Proposes a command at every leader that has none pending.
     pub fn propose(&mut self) {
         for node in 0..self.nodes.len() {
             let machine = &mut self.nodes[node];
@@ -208,7 +209,7 @@ impl Group {
         }
     }
 
-    /// Lets time pass; returns how many inputs the machines had.
+    /// Runs for `time`, and returns the number of inputs that the nodes handled.
     pub fn run(&mut self, time: Duration) -> u64 {
         let end = self.now.saturating_add(time);
         let mut inputs = 0;
@@ -302,7 +303,7 @@ impl Group {
         self.broken.get_or_insert(what);
     }
 
-    /// What each node is, in words.
+    /// Describes each node's state.
     pub fn describe(&self) -> String {
         let one = |machine: &Machine| {
             let role = match machine.role() {

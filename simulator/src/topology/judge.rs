@@ -7,14 +7,14 @@ use crate::topology::group::{ELECTION_TIMEOUT, Group};
 use crate::topology::sabotage::Fault;
 
 /// Election timeouts until a command must be committed, and again how long a leader is watched.
-const PATIENCE: u64 = 10;
+const TIMEOUTS_MAX: u64 = 10;
 /// How often the group is looked at and given a command, within an election timeout.
 const LOOKS: u64 = 4;
 
-/// How a group does once it had its ten election timeouts.
+/// How a cluster behaves after ten election timeouts on a graph.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Outcome {
-    /// One leader stays in office, and commands are committed in every election timeout.
+    /// One node stays leader, and commands commit in every election timeout.
     Stable,
     /// Commands are committed, with pauses or under changing leaders.
     Flapping,
@@ -31,21 +31,21 @@ pub struct Run {
     pub first_commit: Option<u64>,
     /// By how much the latest term grew while the group was watched.
     pub terms: u32,
-    /// Inputs of machines.
+    /// The number of inputs that the nodes handled.
     pub inputs: u64,
-    /// What should not be so.
+    /// The violation, if any.
     pub finding: Option<String>,
 }
 
 /// The settled groups that every run starts from.
 #[derive(Clone, Debug)]
 pub struct Starts {
-    /// Under each node as leader, and at last with nobody in office.
+    /// One cluster with each node as leader, followed by one without a leader.
     groups: Vec<Group>,
 }
 
 impl Starts {
-    /// The starts of groups of so many nodes.
+    /// The initial states for clusters of `nodes` nodes.
     pub fn new(nodes: usize, seed: u64, fault: Fault) -> Self {
         let settled = Group::settled(nodes, seed);
         let leaders = (0..nodes).map(Some).chain([None]);
@@ -72,7 +72,7 @@ impl Starts {
         let other = Graph::new(nodes, draw.below(all + 1) as u32);
         let mut group = self.groups[draw.below(nodes as u64) as usize].clone();
         group.set_graph(other);
-        for _ in 0..draw.below(PATIENCE * LOOKS) {
+        for _ in 0..draw.below(TIMEOUTS_MAX * LOOKS) {
             group.propose();
             group.run(Duration::from_micros(ELECTION_TIMEOUT.as_micros() / LOOKS));
         }
@@ -93,17 +93,17 @@ impl Starts {
 /// All runs on one graph.
 #[derive(Clone, Debug)]
 pub struct Verdict {
-    /// The graph, and how many are the same but for names.
+    /// The graph's isomorphism class.
     pub class: Class,
-    /// What it promises.
+    /// The liveness that it allows.
     pub kind: Kind,
-    /// Under each node as the first leader, and at last under none.
+    /// One run with each node as the initial leader, followed by one without a leader.
     pub runs: Vec<Run>,
-    /// After some time on another graph: counts for what must hold, not for the summary.
+    /// A run after some time on another graph. It is checked, but is not part of the summary.
     pub after: Run,
 }
 
-/// What a graph did from all its starts.
+/// A graph's outcome over all initial states.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Summary {
     /// Stable from every start.
@@ -127,7 +127,7 @@ impl Summary {
 }
 
 impl Verdict {
-    /// All starts together.
+    /// The outcome over all initial states.
     pub fn summary(&self) -> Summary {
         let count = |outcome| {
             let all = self.runs.iter();
@@ -142,7 +142,7 @@ impl Verdict {
         }
     }
 
-    /// What should not be so, from which start.
+    /// The violations, each with its initial state.
     pub fn findings(&self) -> impl Iterator<Item = String> {
         let nodes = self.class.graph.nodes();
         let all = self.runs.iter().chain([&self.after]).enumerate();
@@ -195,7 +195,7 @@ pub fn run(mut group: Group, graph: Graph) -> Run {
         }
     };
     let start = group.progress();
-    for turn in 1..=PATIENCE * LOOKS {
+    for turn in 1..=TIMEOUTS_MAX * LOOKS {
         group.propose();
         inputs += group.run(Duration::from_micros(ELECTION_TIMEOUT.as_micros() / LOOKS));
         if group.progress() > start && first_commit.is_none() {
@@ -207,7 +207,7 @@ pub fn run(mut group: Group, graph: Graph) -> Run {
     let leader = group.established();
     let known = leader.map_or(0, |(_, node)| group.commit(node));
     let mut is_stable = leader.is_some();
-    for _ in 0..PATIENCE {
+    for _ in 0..TIMEOUTS_MAX {
         let look = look_on(&mut group, &mut inputs);
         is_stable &= look.leader == leader && look.is_same && look.advanced;
     }
@@ -238,7 +238,7 @@ pub fn run(mut group: Group, graph: Graph) -> Run {
     }
 }
 
-/// Whoever cannot hear a majority has left office.
+/// Every leader that cannot hear a majority has stepped down.
 fn only_centres_lead(group: &Group, graph: Graph) -> Result<(), String> {
     match group.leaders().find(|leader| !graph.is_centre(*leader)) {
         Some(leader) => Err(format!(
@@ -249,7 +249,7 @@ fn only_centres_lead(group: &Group, graph: Graph) -> Result<(), String> {
     }
 }
 
-/// Whoever hears and reaches the leader has what it committed long ago.
+/// Every node with a two-way link to the leader has the entries that were committed long ago.
 fn partners_follow(group: &Group, graph: Graph, leader: usize, known: u64) -> Result<(), String> {
     let partners = graph.partners(leader);
     let behind =

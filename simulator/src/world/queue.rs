@@ -1,21 +1,20 @@
 //! The event queue, ordered by time and, at equal times, by the order of scheduling.
 //!
-//! A sorted list of entries of 16 bytes: one number by which they are ordered, the time and behind
-//! it a running number, and what is due, packed. A world has 30 things ahead of it and hardly ever
-//! more than 300, so to shift half of them costs less than the levels of a heap, whose branches
-//! nothing can foresee.
+//! It is a sorted list of 16-byte entries: a key made of the time and a sequence number, and the
+//! packed event. There are typically 30 pending events and rarely more than 300, so shifting half
+//! of them is cheaper than a heap's unpredictable branches.
 
 use crate::world::clock::Moment;
 use crate::world::network::FrameId;
 
-/// Something that is due.
+/// A scheduled event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Due {
     /// A frame arrives.
     Deliver(FrameId),
-    /// A host looks at its clock.
+    /// A host's timer fires.
     Wake(usize),
-    /// A host's disk is done with its oldest operation; of which start of the host.
+    /// A host's oldest disk operation completes. The number identifies the host's start.
     DiskDone(usize, u32),
     /// A host that was down comes back.
     Restart(usize),
@@ -29,17 +28,17 @@ pub enum Due {
     Heal,
     /// A host's links and clock work again.
     Relieve(usize),
-    /// Somebody proposes commands.
+    /// A client proposes commands.
     Propose,
-    /// Somebody changes the membership.
+    /// An operator changes the membership.
     Reconfigure,
     /// The faults stop.
     Calm,
-    /// Look whether the group is well again.
+    /// Checks whether the cluster has recovered.
     Look,
 }
 
-/// Starts of a host in one history; beyond, the numbers begin anew.
+/// The number of starts of one host in a run after which the counter wraps.
 const STARTS: u32 = 1 << 20;
 const KINDS: u32 = 28;
 
@@ -90,7 +89,7 @@ type Entry = (u64, u32);
 
 const NUMBER_BITS: u32 = 24;
 
-/// The event queue. It holds 12 days and, in one moment, the order of 16 million schedulings.
+/// The event queue. It spans 12 days, and orders up to 16 million events at the same instant.
 #[derive(Debug, Default)]
 pub struct Queue {
     /// What is due first stands last.
@@ -101,7 +100,7 @@ pub struct Queue {
 crate::world::reuse::copies_in_place!(Queue { entries, scheduled });
 
 impl Queue {
-    /// Forgets everything; room for as many as any world has had at once stays.
+    /// Empties the queue, and keeps enough capacity for any run seen so far.
     pub fn reset(&mut self) {
         self.entries.clear();
         self.entries.reserve(1024);

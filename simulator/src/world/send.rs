@@ -1,4 +1,5 @@
-//! Sending: what a machine wants to say goes through an encoder, past the oracles, into the network.
+//! The send path: encodes a node's messages, shows them to the oracles and passes them to the
+//! network.
 
 mod greet;
 mod lend;
@@ -121,7 +122,7 @@ impl World {
         Ok(true)
     }
 
-    /// Puts the frame that was encoded last on its way. The inner error numbers one that is lost.
+    /// Puts the frame that was encoded last in flight. The inner error numbers one that is lost.
     pub(crate) fn put_frame(
         &mut self,
         number: usize,
@@ -193,7 +194,7 @@ impl World {
         self.drain(number)
     }
 
-    /// A seeded fault: a frame that never arrived is answered.
+    /// An injected fault: a frame that never arrived is answered.
     #[cold]
     fn echo(&mut self, number: usize, from: usize, body: Body<'_>) -> Result<(), Violation> {
         let identity = self.hosts[from].identity;

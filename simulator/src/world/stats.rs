@@ -20,7 +20,7 @@ macro_rules! counts {
 counts! {
     /// A step of the world.
     Event = "events";
-    /// A node came into office.
+    /// A node became leader.
     Election = "leaders elected";
     /// A leader gave way although it had seen no higher term.
     GaveWay = "leaders that gave way by themselves";
@@ -44,7 +44,7 @@ counts! {
     ReadElsewhere = "reads answered by others than the leader";
     /// A read ended without an answer.
     ReadFailed = "reads that failed";
-    /// A leader began to hand over its office.
+    /// A leader started a leadership transfer.
     Transfer = "transfers begun";
     /// A leader went quiet with its group.
     Quiet = "groups gone quiet";
@@ -72,7 +72,7 @@ counts! {
     Joint = "joint configurations entered";
     /// A configuration was taken back with its entry.
     ConfigurationUndone = "configurations taken back";
-    /// A leader left office because it is no voter any more.
+    /// A leader stepped down because it is no longer a voter.
     LeaderRemoved = "leaders removed";
     /// A host lost its disk and joined anew.
     Wipe = "hosts that rejoined after a wipe";
@@ -146,7 +146,7 @@ counts! {
     Clog = "links clogged one host after the other";
     /// A frame of long ago arrived once more.
     Replay = "old frames replayed";
-    /// A frame was damaged on its way.
+    /// A frame was damaged in flight.
     FrameDamaged = "frames damaged on their way";
     /// A stored record rotted, and the host could not come back as itself.
     Rot = "hosts lost to a rotten record";
@@ -219,12 +219,12 @@ impl Stats {
         })
     }
 
-    /// The least often that a kind of fault met a phase.
+    /// The lowest count of any combination of fault and phase.
     pub fn rarest_cell(&self) -> u64 {
         self.cells.iter().flatten().copied().min().unwrap_or(0)
     }
 
-    /// What never happened.
+    /// The counters that are zero.
     pub fn missing(&self) -> impl Iterator<Item = &'static str> + '_ {
         let all = COUNTS.iter().zip(self.counts);
         all.filter(|(_, count)| *count == 0).map(|(name, _)| *name)

@@ -1,8 +1,8 @@
 //! Swarm testing: the options of a simulated cluster, drawn for each seed.
 //!
-//! A world in which every fault is possible at every moment sees mostly chaos: rare chains need
-//! quiet stretches in which only few things go wrong. So each seed draws which classes of fault it
-//! has at all, and how hard each strikes (swarm testing, `[Groce12]`).
+//! Enabling every fault at all times produces mostly chaos, while rare bugs need long stretches in
+//! which few things go wrong. Each seed therefore draws which classes of fault are enabled, and
+//! their intensity (swarm testing, `[Groce12]`).
 
 mod flow;
 mod lease_trial;
@@ -30,20 +30,19 @@ pub const HOSTS_MAX: usize = 7;
 /// The longest frame of any world, in bytes.
 pub const FRAME_BYTES_MAX: usize = 2048;
 
-/// What kind of world a seed makes. Rates are in thousandths unless they say otherwise.
+/// The options of a seeded run. Rates are in thousandths unless stated otherwise.
 ///
-/// Every time is drawn relative to the shortest election timeout, which is drawn first: groups
-/// with timeouts of seconds meet as many faults in one timeout as the fast ones, and all bounds
-/// stretch with it.
+/// All durations are drawn relative to the minimum election timeout, which is drawn first. Slow and
+/// fast clusters therefore see the same number of faults per timeout, and all bounds scale with it.
 ///
-/// The default is a world in which nothing ever happens by itself.
+/// The default has no faults and no workload.
 #[derive(Clone, Debug, Default)]
 pub struct Swarm {
-    /// From when to when a follower waits for a leader.
+    /// The range of election timeouts.
     pub election_timeout: (Duration, Duration),
-    /// Machines, members or not.
+    /// The number of hosts, whether members or not.
     pub hosts: usize,
-    /// How many of them the founder lets in at the beginning, itself counted.
+    /// How many hosts are initial members, including the bootstrap node.
     pub founders: usize,
     /// How long the faults last.
     pub storm: Duration,
@@ -65,8 +64,8 @@ pub struct Swarm {
     pub busy: u64,
     /// How long it then is, at most.
     pub busy_time: Duration,
-    /// The delay of a frame once the storm is over: no gentle one, because timers that are set
-    /// wrongly show only under pressure.
+    /// The range of frame delays in the recovery phase. It is demanding, because wrong timers show
+    /// only under pressure.
     pub calm_delay: (Duration, Duration),
     /// The mean time between two faults.
     pub fault_interval: Duration,
@@ -84,13 +83,13 @@ pub struct Swarm {
     pub has_kept_writes: bool,
     /// How fast or slow a clock may run, in millionths.
     pub clock_rate_ppm: i64,
-    /// Leases are on, for clocks that are wrong by so many millionths.
+    /// Enables leases, with this maximum clock drift in parts per million.
     pub lease_drift_ppm: Option<u32>,
-    /// All hosts hear what one sends: a leader speaks to all who are level at once.
+    /// Whether hosts share a broadcast channel, on which one frame serves all caught-up followers.
     pub is_shared: bool,
-    /// Whether the group may be quiet.
+    /// The quiescence settings.
     pub quiet: Quiet,
-    /// How many steps of priority each host is below the highest.
+    /// Each host's election priority, in steps below the highest.
     pub lags: [u8; HOSTS_MAX],
     /// The mean time between proposals.
     pub propose_interval: Duration,
@@ -104,15 +103,15 @@ pub struct Swarm {
     pub has_wipes: bool,
     /// Applied entries after which a host compacts its log.
     pub compact_after: u64,
-    /// Bytes of a snapshot beside what it must hold.
+    /// The padding of a snapshot, in bytes.
     pub snapshot_padding: u64,
     /// Bytes of each host's log window.
     pub window_bytes: usize,
     /// Bytes of a frame, at most.
     pub frame_bytes: usize,
-    /// A leader's heartbeat.
+    /// The heartbeat interval.
     pub heartbeat: Duration,
-    /// When a host gives its disk up.
+    /// The timeout of a disk write.
     pub persist_timeout: Duration,
     /// Whether the group must recover with a minority in its worst state.
     pub has_frozen_minority: bool,
@@ -120,13 +119,13 @@ pub struct Swarm {
     pub falls_apart: bool,
     /// Frames damaged on their way.
     pub corruption: u64,
-    /// What may be under way, and what is kept for who lags behind.
+    /// Flow control limits, and the entries kept for lagging members.
     pub flow: Flow,
-    /// Hosts that are let in as witnesses, a bit each: the same in all lives of a host.
+    /// The bit set of hosts that are added as witnesses, in all their incarnations.
     pub witnesses: u64,
-    /// Whoever reads asks a host that believes to lead.
+    /// Whether reads go to a host that believes it is leader.
     pub reads_at_leaders: bool,
-    /// What each host has, where they differ.
+    /// The per-host limits, if hosts differ.
     pub sizes: Option<[Size; HOSTS_MAX]>,
     /// Reads are asked of hosts that follow a leader.
     pub reads_at_followers: bool,
@@ -186,7 +185,7 @@ pub struct Weights {
     pub clock_step: u64,
     /// A disk stalls.
     pub disk_stall: u64,
-    /// A clock stands still for a while, then goes on from there or catches up.
+    /// A clock stops for a while, and then resumes or catches up.
     pub clock_stop: u64,
     /// The host that acknowledged last crashes.
     pub crash_acker: u64,
@@ -198,7 +197,7 @@ pub struct Weights {
     pub clog: u64,
     /// A frame of long ago arrives once more.
     pub replay: u64,
-    /// A stored record rots.
+    /// A stored record is corrupted.
     pub rot: u64,
     /// A clock runs faster or slower than before.
     pub clock_drift: u64,
@@ -212,8 +211,8 @@ const ELECTION_TIMEOUTS: [u64; 6] = [150, 500, 1000, 1000, 1000, 1200];
 pub const NEVER: Duration = Duration::from_micros(1 << 50);
 
 impl Swarm {
-    /// A world in which nothing goes wrong by itself: one founder and as many members as there
-    /// are hosts, frames and writes that take no time.
+    /// A fault-free configuration: one bootstrap node, every host a member, and instant frames and
+    /// writes.
     pub fn still(election_timeout: (Duration, Duration), hosts: usize) -> Self {
         let at_once = (Duration::ZERO, Duration::ZERO);
         Swarm {
@@ -347,8 +346,8 @@ impl Swarm {
         swarm.flow = Flow::draw(random);
         let mut swarm = swarm.with_quiet_and_lags(random);
         swarm.witnesses = draw_witnesses(random);
-        // What a witness knows may be with those alone who are frozen: then the group rightly stands
-        // still until they are back.
+        // What a witness knows may be with those alone who are frozen: then the group rightly
+        // stands still until they are back.
         swarm.has_frozen_minority &= swarm.witnesses == 0;
         let swarm = match random.chance(relay_trial::PERMILLE) {
             true => swarm.relay_trial(random),
@@ -365,19 +364,19 @@ impl Swarm {
         is_steady.then_some(drift)
     }
 
-    /// So many hundredths of the shortest election timeout.
+    /// The given number of hundredths of the minimum election timeout.
     pub fn part(&self, hundredths: u64) -> Duration {
         scale(self.election_timeout.0, hundredths * 1000)
     }
 }
 
-/// So many hundred-thousandths of a time.
+/// Multiplies `time` by `parts` / 100,000.
 const fn scale(time: Duration, parts: u64) -> Duration {
     Duration::from_micros(time.as_micros() * parts / 100_000)
 }
 
-/// Delays as in the storm, or up to what the timeouts allow: a heartbeat of a slow clock, one way
-/// and back, within the shortest timeout of a fast one.
+/// Delays as in the fault phase, or up to the limit that the timeouts allow: a slow clock's
+/// heartbeat interval plus a round trip must fit in a fast clock's minimum timeout.
 fn calm_delay(
     random: &mut Random,
     shortest: Duration,

@@ -1,4 +1,4 @@
-//! What stands in the log, and how: commands alone, or each together with those before it.
+//! The forms of a log entry: a command alone, or a command chained to those before it.
 
 use core::fmt::Debug;
 use core::hash::Hash;
@@ -17,7 +17,8 @@ pub(super) type Node<V> = Multi<V, Quorums, Quorums, HOSTS, WINDOW>;
 /// A command of a client, or who goes on in the next epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub(in crate::paxos) enum Command {
-    /// It takes effect once, however often it is decided. Behind it stands what its leader found under the key.
+    /// It takes effect once, however often it is decided. Behind it stands what its leader found
+    /// under the key.
     Client(Request, u32),
     Members(Group),
 }

@@ -1,7 +1,7 @@
-//! A member that keeps some registers, one machine for each.
+//! A simulated member that holds several registers, each with its own Paxos instance.
 //!
-//! A register that was deleted everywhere is forgotten, and made anew when somebody wants it. In other groups each register goes
-//! from epoch to epoch by itself, and from members to members.
+//! A register that was deleted on all members is garbage-collected, and recreated on demand. In
+//! other clusters each register instead changes its epoch and membership independently.
 
 mod cell;
 
@@ -20,7 +20,8 @@ use super::{Fact, Plan, Wish, hazards};
 
 type Outbox = Out<Fact<u32>>;
 
-/// The file of what is left of the registers that were forgotten. The others have their key for a number.
+/// The file of what is left of the registers that were forgotten. The others have their key for a
+/// number.
 const FLOOR: u8 = u8::MAX;
 
 /// What members send each other about a register.
@@ -209,7 +210,7 @@ impl Registers {
 }
 
 impl Obeys for Registers {
-    const LAWS: usize = 1;
+    const INVARIANTS: usize = 1;
     const CASES: &'static [&'static str] = &[
         "changes of unknown outcome",
         "turns that came again",

@@ -1,4 +1,4 @@
-//! A member: one of the machines of `paxos-core`, and the application that uses it.
+//! A member: a state machine of `paxos-core` and the application that uses it.
 
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::synod::{Memory, Message, Synod, Transmit, Vote, Witness};
@@ -15,7 +15,8 @@ use super::votes::Value;
 use super::worlds::{World, worlds};
 use super::{NODES, register};
 
-/// Where acceptors keep what they must not forget, and where logs keep their records and what the application has reached.
+/// Where acceptors keep what they must not forget, and where logs keep their records and what the
+/// application has reached.
 pub(super) const MEMORY: u8 = 0;
 pub(super) const JOURNAL: u8 = 1;
 pub(super) const KEPT: u8 = 2;
@@ -39,13 +40,13 @@ pub(super) enum Want {
     Lead,
 }
 
-/// What is wanted, and a digit that no other wish has.
+/// A client request, and a digit that is unique to it.
 pub(super) type Wish = (Want, u8);
 
 #[derive(Clone)]
 pub(super) struct Node {
     machine: Machine,
-    /// Of the write under way.
+    /// The ticket of the write in flight.
     ticket: Option<Ticket>,
     /// Somebody wants something here: the others repeat nothing.
     has_timers: bool,
@@ -56,7 +57,8 @@ pub(super) struct Node {
 
 #[derive(Clone)]
 enum Machine {
-    /// It has heard of something, or wants something. Before, it would only ask whether there is a choice, and multiply the states.
+    /// It has heard of something, or wants something. Before, it would only ask whether there is a
+    /// choice, and multiply the states.
     Synod(Box<Synod<u8, Threshold, Threshold>>, bool),
     Witness(Box<Witness<Threshold, Threshold>>),
     Register(Box<User>),
@@ -77,7 +79,7 @@ fn memory<V: Canonical>(disk: &Disk) -> Option<Memory<V>> {
     })
 }
 
-/// Time stands at its end, so with as much patience nothing is drawn by chance.
+/// Time is fixed at its maximum, so an equally long timeout involves no randomness.
 pub(super) fn config(seat: &Seat<'_, World>) -> Config<Threshold, Threshold> {
     let (promise, accept) = match (seat.fault, seat.me) {
         ("rules-differ", 0) => (1, NODES),
@@ -334,7 +336,8 @@ fn packet<V: Canonical>(transmit: Transmit<V>) -> (Member, Vec<u8>) {
     (transmit.to, bytes(&transmit.message))
 }
 
-/// What follows from what an acceptor holds and sends; none if its disk cannot be read. A witness has no code for a value.
+/// What follows from what an acceptor holds and sends; none if its disk cannot be read. A witness
+/// has no code for a value.
 fn testify<V: Canonical + Copy + PartialEq>(
     disk: &Disk,
     sent: &[(usize, Vec<u8>)],

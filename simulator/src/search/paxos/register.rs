@@ -1,4 +1,4 @@
-//! A value that changes: its value is the list of the changes that led to it.
+//! The model of a register, whose value is the list of all changes applied to it.
 
 use clocks::{Canonical, Instant};
 use paxos_core::register::{Floor, Outcome};
@@ -31,7 +31,8 @@ pub(super) fn code(state: &State) -> Value {
 #[derive(Clone, Hash)]
 pub(super) struct User {
     pub(super) register: Register,
-    /// What the application is about, the digit of its change, and whether it has had a turn before.
+    /// What the application is about, the digit of its change, and whether it has had a turn
+    /// before.
     wish: Option<(Want, Value, bool)>,
     config: Config<Threshold, Threshold>,
     fault: &'static str,

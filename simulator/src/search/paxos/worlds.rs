@@ -1,4 +1,4 @@
-//! The worlds that are explored, and where each law proves that it sees.
+//! The configurations that are explored, and the one in which each invariant detects its fault.
 
 #[cfg(test)]
 mod tests;
@@ -16,7 +16,7 @@ use super::node::{Node, Want, Wish};
 use super::votes::Value;
 use crate::search::explore::{Caught, Limits, Report, explore};
 
-/// A world.
+/// A bounded configuration to explore.
 #[derive(Clone, Copy, Debug)]
 pub struct World {
     /// Its name, which begins with that of the machine.
@@ -61,7 +61,8 @@ const WORLD: World = World {
     only: None,
 };
 
-/// The worlds of a scale: 1 closes in seconds each, 2 in minutes.
+/// The configurations for a scale. Each takes seconds to explore fully at scale 1, and minutes at
+/// 2.
 pub fn worlds(scale: u8) -> Vec<World> {
     let mut worlds = SMALL.to_vec();
     if scale > 1 {
@@ -130,8 +131,8 @@ impl World {
         self.name.split('-').next().unwrap_or("")
     }
 
-    /// Whether what is proposed later is in accord with what was chosen earlier: for a register, if it goes on from there. With
-    /// deletions lists begin anew.
+    /// The test of whether a later proposal is consistent with an earlier chosen value. For a
+    /// register it must extend that value; a deletion restarts the list.
     pub(super) fn accord(&self) -> fn(earlier: Value, later: Value) -> bool {
         match self.kind() {
             "register" | "tied" if self.wishes.concat().contains(&Delete) => |_, _| true,
@@ -141,7 +142,7 @@ impl World {
     }
 
     fn bounds(&self) -> Bounds<Wish> {
-        // Digits begin with 1, and no two wishes have the same.
+        // Digits start at 1 and are unique per request.
         let digit = |who, nth| (nth * NODES + who + 1) as u8;
         let wishes = self.wishes.iter().enumerate().map(|(who, wants)| {
             let wishes = wants.iter().enumerate();
@@ -169,11 +170,12 @@ impl World {
         explore(&mut small, limits)
     }
 
-    /// Lets it happen once more, step by step, to say how the rule is broken. Only if limits told it to keep parents.
+    /// Replays a counterexample step by step to explain the violation. The limits must have kept
+    /// parent states.
     ///
     /// # Errors
     ///
-    /// A history of another world.
+    /// The counterexample belongs to another configuration.
     pub fn replay(&self, caught: &Caught) -> Result<Option<Breach>, String> {
         let story = self.bounds().story(caught)?;
         let mut world = story.begin::<Node, Past>((NODES, *self))?;
@@ -185,24 +187,24 @@ impl World {
     }
 }
 
-/// What the judge of all worlds judges by.
+/// The invariants checked in all configurations.
 pub fn laws() -> Vec<Law> {
     Past::laws()
 }
 
-/// Where a law notices a fault, judging alone.
+/// A configuration in which an invariant detects an injected fault on its own.
 #[derive(Clone, Copy, Debug)]
 pub struct Seeded {
-    /// In which world.
+    /// The configuration's name.
     pub world: &'static str,
-    /// By which rule.
+    /// The invariant's name.
     pub rule: &'static str,
-    /// If it is not that which the law is there for.
+    /// The fault, if it differs from the invariant's default one.
     fault: Option<Fault>,
 }
 
 impl Seeded {
-    /// The world with the fault, or none if there is no such world.
+    /// The configuration with the fault injected, if it exists.
     pub fn world(&self) -> Option<World> {
         let world = *SMALL.iter().find(|world| world.name == self.world)?;
         let law = laws().into_iter().find(|law| law.name == self.rule)?;

@@ -1,4 +1,4 @@
-//! The reductions, held against every state of closed worlds that are explored without them.
+//! Validates the reductions against every state of spaces that are fully explored without them.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -72,7 +72,7 @@ impl Both {
         Some(self.reduced(&bare).1)
     }
 
-    /// What is under way in a state, and its steps that the other one has not.
+    /// Describes a state's frames in flight, and those of its steps that the other state lacks.
     fn tell(&mut self, state: &State, others: &BTreeSet<u64>) {
         let (kept, print) = self.reduced(state);
         println!(
@@ -127,10 +127,11 @@ impl Both {
     }
 }
 
-/// Of states that become one, all have the same ways on; what is taken for dead does nothing and
-/// stays dead; and the same situations are met with the reductions as without.
+/// Checks that merged states have the same successors, that frames considered dead never have an
+/// effect, and that the same situations are reached with and without the reductions.
 ///
-/// Returns how many states there are without the reductions, and how many with them. The world must be small enough to close.
+/// Returns the number of states without and with the reductions. The profile must be small enough
+/// to explore fully.
 ///
 /// # Panics
 ///

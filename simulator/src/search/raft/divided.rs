@@ -1,9 +1,9 @@
-//! A group that begins with two leaders: the first node still leads the second, and the others have replaced it and
-//! committed more.
+//! An initial state with two leaders: the first node still leads the second, while the others have
+//! elected a new leader and committed more.
 //!
-//! In a group of three, a follower that asks its leader for something makes a majority with it. So some mistakes of
-//! leaders show only in a group of five, and all states of that are too many. But how a group comes to have two leaders
-//! is one known history, and after it few things can happen within the bounds.
+//! In a cluster of three, a leader and the follower that queries it form a majority. Some leader
+//! bugs therefore need five nodes, which have too many states to explore. Starting after one known
+//! history that produces two leaders leaves few states within the bounds.
 
 use std::collections::VecDeque;
 
@@ -20,7 +20,8 @@ impl RaftSpace {
         self.elect(2, !LEFT_BEHIND);
     }
 
-    /// The node at a place waits until it stands, and leads; only frames among `connected` places arrive.
+    /// The node at a place waits until it stands, and leads; only frames among `connected` places
+    /// arrive.
     fn elect(&mut self, place: usize, connected: u8) {
         let mut frames = VecDeque::from(self.happen(place, Input::Wait));
         while let Some(id) = frames.pop_front() {

@@ -1,8 +1,8 @@
-//! Reads, and handing over: what a driver asks of a node besides the log.
+//! Reads and leadership transfers.
 //!
-//! A read that ends must be answered from a state that holds all that anybody had committed when it
-//! began, `[Ongaro14 §6.4]`. What was committed then is noted in the [`Past`], in the order in which a
-//! node was asked; the node keeps its tickets in the same order.
+//! A completed read must see everything that any node had committed when it began,
+//! `[Ongaro14 §6.4]`. That commit point is recorded in the [`Past`], in the order of the node's
+//! requests, which is also the order of its tickets.
 
 use raft_core::ReadOutcome;
 
@@ -26,8 +26,8 @@ impl Ended {
     }
 }
 
-/// The law that a read obeys.
-const LAW: &str = "linearizability";
+/// The invariant that reads are checked against.
+const INVARIANT: &str = "linearizability";
 
 impl Acting<'_> {
     pub(super) fn read(&mut self) {
@@ -42,7 +42,7 @@ impl Acting<'_> {
     pub(super) fn propose(&mut self) {
         let is_leaving = self.local.machine.transferring_to().is_some();
         if self.local.machine.propose(&[]).is_ok() && is_leaving {
-            self.break_law("transfer");
+            self.report_violation("transfer");
         }
         self.stepped(&model::Input::Propose);
     }
@@ -55,7 +55,7 @@ impl Acting<'_> {
         self.stepped(&model::Input::Nothing);
     }
 
-    /// Fetches the outcomes of reads; says whether there was one.
+    /// Fetches the outcomes of reads. Returns whether there was one.
     pub(super) fn end_reads(&mut self) -> bool {
         let mut any = false;
         while let Some(outcome) = self.local.machine.poll_read() {
@@ -63,7 +63,7 @@ impl Acting<'_> {
             self.stepped(&model::Input::Nothing);
             let mut tickets = self.local.tickets.iter();
             let Some(place) = tickets.position(|ticket| *ticket == outcome.ticket()) else {
-                self.break_law("tickets");
+                self.report_violation("tickets");
                 break;
             };
             let _ = self.local.tickets.remove(place);
@@ -77,7 +77,7 @@ impl Acting<'_> {
                 ReadOutcome::Ready { index, .. } => {
                     // The state is that which was handed over.
                     if index > self.local.machine.delivered() {
-                        self.break_law(LAW);
+                        self.report_violation(INVARIANT);
                     }
                     Some(index.value() as u32)
                 }
@@ -85,7 +85,7 @@ impl Acting<'_> {
             self.ended.push(Ended { place, index });
         }
         if self.local.machine.reads() != self.local.tickets.len() as u64 {
-            self.break_law("tickets");
+            self.report_violation("tickets");
         }
         any
     }
@@ -106,7 +106,7 @@ impl Past {
             }
             let floor = reads.remove(read.place);
             if read.index.is_some_and(|index| index < floor) {
-                return Err(LAW);
+                return Err(INVARIANT);
             }
         }
         Ok(())

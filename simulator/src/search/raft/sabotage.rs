@@ -1,4 +1,4 @@
-//! Rules broken on purpose, outside of the protocol code, to see that the search notices.
+//! Faults injected outside the protocol code, to show that the model checker detects them.
 
 use raft_core::{Ack, Body, Message, PreVoteReply, ReadReply, VoteReply};
 
@@ -19,17 +19,17 @@ pub enum Sabotage {
     WritesReportedEarly,
     /// Requests for votes claim a log of the highest term.
     RequestsRaised,
-    /// Pre-votes are never granted: nobody is ever elected.
+    /// Pre-votes are never granted, so no leader is elected.
     PreVotesRefused,
-    /// Pre-votes are always granted: whoever is lonely disturbs the others.
+    /// Pre-votes are always granted, so an isolated node disrupts the others.
     PreVotesGranted,
-    /// A leader answers a question for an index to read at with the one before.
+    /// A leader answers a `ReadIndex` request with an index that is one too low.
     ReadsStale,
     /// Slow clocks are twice as slow as was declared.
     ClocksSlower,
-    /// Requests for votes say that the leader wants them.
+    /// Vote requests falsely claim a leadership transfer.
     SuccessorsUnnamed,
-    /// Whoever is refused a pre-vote stands for election at once: unsafe for nobody, and wrong.
+    /// A node whose pre-vote is rejected campaigns at once. This is safe, but wrong.
     RefusalsStir,
 }
 

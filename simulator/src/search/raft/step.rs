@@ -1,7 +1,7 @@
-//! One step of one node: the real machine, its driver and its disk, from one state to the next.
+//! One transition of one node: the real Raft code, its driver and its disk.
 //!
-//! A step depends on the node's state and on what happens, and on nothing else, so it is done
-//! once and remembered. A sample of the remembered steps is done again and compared.
+//! A step depends only on the node's state and the input, so it is memoised. A sample of the
+//! memoised steps is recomputed and compared.
 
 use clocks::Instant;
 use raft_core::{Body, Identity, Role, wire};
@@ -16,52 +16,52 @@ use super::pace::Pace;
 use super::prefix::Prefixes;
 use super::profile::Profile;
 use super::reading::Ended;
-use super::reference::{LAW, Reference};
+use super::reference::{INVARIANT, Reference};
 use super::sabotage::Sabotage;
 use crate::model;
 use crate::search::table::Table;
 
-/// What happens to a node.
+/// An input of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Input {
     /// A frame arrives.
     Deliver(u32),
     /// A frame is lost.
     Lose(u32),
-    /// All frames of elections under way are lost.
+    /// All election frames in flight are lost.
     LoseAll,
-    /// The ending begins; with this leader and this follower, if it is about a majority.
+    /// The liveness phase begins, with this leader and follower if it concerns a majority.
     End(u8, u8),
     /// It has waited so long that every deadline has passed.
     Wait,
-    /// The time in which it helps nobody to replace a leader has passed.
+    /// Leader stickiness expires.
     Calm,
-    /// Its next deadline has passed: a heartbeat, or asking again.
+    /// The next deadline passes, for a heartbeat or a retry.
     Beat,
     /// A command is proposed.
     Propose,
     /// The membership is changed.
     Reconfigure(Move),
-    /// The clocks at these places are fast, as bits.
+    /// Makes the clocks in this bit set fast.
     Wind(u8),
     /// A unit of time passes, on a clock that is fast or not.
     Pass(bool),
-    /// It looks at the clock: a deadline has passed.
+    /// The node wakes after a deadline.
     Look,
-    /// It is told to stand for election.
+    /// The node is told to campaign.
     Campaign,
     /// The log is compacted as far as it may be.
     Compact,
     /// It is asked to read.
     Read,
-    /// It is told to hand over to the node at this place.
+    /// The node is told to transfer leadership to the node with this index.
     Transfer(u8),
-    /// It crashes and comes back. Of the record under way the disk has kept nothing, or all up
-    /// to this cut.
+    /// The node crashes and restarts. The disk keeps the record in flight up to this cut, or not at
+    /// all.
     Crash(Option<u8>),
     /// The write is done.
     Stored,
-    /// The write failed, and the disk kept of it as with a crash.
+    /// The write fails, and the disk keeps as much as in a crash.
     Failed(Option<u8>),
 }
 
@@ -187,7 +187,7 @@ impl Nodes {
             acting.calm();
         }
         if acting.nodes.profile.has_clocks() {
-            // The leader of the past is forgotten, and whoever likes may stand.
+            // Let leader stickiness expire, so that any node may campaign.
             acting.see(Instant::ZERO.saturating_add(acting.nodes.pace.long));
         }
         let local = acting.local;
@@ -277,7 +277,7 @@ impl Nodes {
         let is_idle = local == id && sent.is_empty() && ended.is_empty();
         let mut broken = self.disk_step(id, local);
         if broken.is_none() && reference.rule.is_some() {
-            broken = Some(LAW);
+            broken = Some(INVARIANT);
             self.rule = self.rule.take().or(reference.rule);
         }
         Outcome {
@@ -334,13 +334,13 @@ impl<'a> Acting<'a> {
 }
 
 impl Acting<'_> {
-    pub(super) fn break_law(&mut self, law: &'static str) {
+    pub(super) fn report_violation(&mut self, law: &'static str) {
         self.broken = self.broken.or(Some(law));
     }
 
     pub(super) fn note<E>(&mut self, result: Result<(), E>) {
         if result.is_err() {
-            self.break_law("invariants");
+            self.report_violation("invariants");
         }
     }
 
@@ -409,7 +409,7 @@ impl Acting<'_> {
         let frame = self.nodes.frames.get(id);
         let (from, bytes) = (usize::from(frame.from), frame.bytes.clone());
         let Ok(message) = wire::decode(&bytes) else {
-            return self.break_law("wire");
+            return self.report_violation("wire");
         };
         let now = self.local.now;
         self.is_told = message.body == Body::TimeoutNow;
@@ -447,12 +447,13 @@ impl Acting<'_> {
     fn crash(&mut self, cut: Option<u8>) {
         self.keep(cut);
         let place = self.local.place;
-        // Each life draws another seed; it matters where answers to an earlier one are under way.
+        // Each incarnation gets a new seed, which matters if responses to an earlier one are in
+        // flight.
         self.local.life += u64::from(self.nodes.profile.reads > 0);
         let disks = &self.nodes.disks;
         let content = &disks.get(self.local.disk).content;
         let Some(machine) = disks.restore(place, content, self.local.life) else {
-            return self.break_law("recovery");
+            return self.report_violation("recovery");
         };
         self.local.machine = machine;
         self.local.tickets.clear();
@@ -461,7 +462,7 @@ impl Acting<'_> {
         self.came_back();
     }
 
-    /// The disk keeps the record under way up to a cut, if any.
+    /// The disk keeps the record in flight up to a cut, if any.
     fn keep(&mut self, cut: Option<u8>) {
         let Some(cut) = cut else { return };
         let Some(writing) = &self.local.writing else {
@@ -481,7 +482,7 @@ impl Acting<'_> {
             .store(place, disk, &record, is_whole, &mut nodes.prefixes);
         match kept {
             Some(disk) => self.local.disk = disk,
-            None => self.break_law("recovery"),
+            None => self.report_violation("recovery"),
         }
     }
 }
