@@ -150,9 +150,8 @@ fn mdbook(context: &Context) -> Result<PathBuf> {
             )?;
             return Ok(program);
         }
-        let mut create = Command::new("micromamba");
-        create.args("create --yes --override-channels -c conda-forge --prefix".split(' '));
-        context.run(create.arg(&home).arg(format!("mdbook={MDBOOK_VERSION}")))?;
+        let package = format!("mdbook={MDBOOK_VERSION}");
+        crate::install::conda(&home, &[package], "cargo install mdbook")?;
     }
     Ok(program)
 }

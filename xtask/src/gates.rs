@@ -73,7 +73,7 @@ pub(crate) const GATES: &[Gate] = &[
     },
     Gate {
         word: "files",
-        what: "the file store: its tests, and the everyday work of boto3, rclone and pyarrow",
+        what: "the file store: its tests, and the everyday work of five S3 clients and a browser",
         run: files::gate,
     },
     Gate {

@@ -1,4 +1,5 @@
-//! Installs pinned Python and Node packages below the build output, once for each list of versions.
+//! Installs pinned Python, Node and conda-forge packages below the build output, once for each
+//! list of versions.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -51,4 +52,24 @@ pub(crate) fn node(home: &Path, packages: &[&str], probe: &str) -> Result<PathBu
         ));
     }
     Ok(modules)
+}
+
+/// Installs packages of conda-forge in `prefix`. If that fails, the skip names the `alternative`.
+pub(crate) fn conda(prefix: &Path, packages: &[String], alternative: &str) -> Result<()> {
+    let list = packages.join(" ");
+    if !tools::found("micromamba") {
+        return skip(format!(
+            "not installed: {list}; install micromamba, or {alternative}"
+        ));
+    }
+    println!("   installing {list}");
+    let mut create = Command::new("micromamba");
+    create.args("create --yes --override-channels -c conda-forge --prefix".split(' '));
+    let (success, output) = tools::capture(create.arg(prefix).args(packages))?;
+    if !success {
+        let last = output.lines().last().unwrap_or("no output");
+        let line = tools::line(&create);
+        return skip(format!("`{line}` failed: {last}; {alternative}"));
+    }
+    Ok(())
 }

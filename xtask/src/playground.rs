@@ -140,13 +140,8 @@ fn answer(stream: TcpStream, page: &[u8]) -> std::io::Result<()> {
 
 /// Opens the page from disk in a browser, where a visitor kills the leader, writes, and goes back in time.
 pub(crate) fn gate(context: &Context) -> Result<()> {
-    let browser = match BROWSERS.into_iter().find(|name| tools::found(name)) {
-        Some(browser) => browser,
-        None => {
-            tools::program(BROWSERS[0], "chromium")?;
-            BROWSERS[0]
-        }
-    };
+    // A missing browser skips the step before the build.
+    browser()?;
     let page = build(context, Finish::Quick)?;
     let visit = fs::read_to_string(context.root.join(HOME).join(VISIT))?;
     let visited = page.with_file_name("visit.html");
@@ -154,7 +149,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     fs::write(&visited, format!("{page}<script>\n{visit}</script>\n"))?;
     let mut versions = String::new();
     for window in WINDOWS {
-        let title = visit_in(browser, window, &visited)?;
+        let title = visit_in(window, &visited)?;
         let Some(told) = title.strip_prefix("PASSED ") else {
             bail!("the visit in a window of {window} ended with: {title}");
         };
@@ -170,21 +165,31 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     Ok(())
 }
 
-/// The title that a page has in the end.
-fn visit_in(browser: &str, window: &str, page: &Path) -> Result<String> {
-    let scratch = Scratch::new("playground-browser")?;
-    let (dom, log) = (scratch.path().join("dom"), scratch.path().join("log"));
-    let profile = scratch.path().join("profile");
-    let mut command = Command::new(browser);
+/// A headless Chromium that prints a page's DOM once its scripts have ended. It still needs a
+/// `--user-data-dir` and a URL.
+pub(crate) fn browser() -> Result<Command> {
+    let found = BROWSERS.into_iter().find(|name| tools::found(name));
+    let name = found.unwrap_or(BROWSERS[0]);
+    tools::program(name, "chromium")?;
+    let mut command = Command::new(name);
     command.args(QUIETLY);
-    command.arg(format!("--window-size={window}"));
-    command.arg(format!("--user-data-dir={}", profile.display()));
     command.args(["--virtual-time-budget=60000", "--dump-dom"]);
     let (_, user) = tools::capture(Command::new("id").arg("-u"))?;
     if user.trim() == "0" {
         // It does not start as root otherwise.
         command.arg("--no-sandbox");
     }
+    Ok(command)
+}
+
+/// The title that a page has in the end.
+fn visit_in(window: &str, page: &Path) -> Result<String> {
+    let scratch = Scratch::new("playground-browser")?;
+    let (dom, log) = (scratch.path().join("dom"), scratch.path().join("log"));
+    let profile = scratch.path().join("profile");
+    let mut command = browser()?;
+    command.arg(format!("--window-size={window}"));
+    command.arg(format!("--user-data-dir={}", profile.display()));
     command.arg(format!("file://{}", page.display()));
     command.stdout(File::create(&dom)?);
     command.stderr(File::create(&log)?);
@@ -194,7 +199,7 @@ fn visit_in(browser: &str, window: &str, page: &Path) -> Result<String> {
     let title = title.and_then(|(_, rest)| Some(rest.split_once("</title>")?.0.to_owned()));
     ensure!(
         code == Some(0) && title.is_some(),
-        "{browser} ended with {code:?}:\n{}",
+        "the browser ended with {code:?}:\n{}",
         fs::read_to_string(&log)?
     );
     Ok(title.unwrap_or_default())

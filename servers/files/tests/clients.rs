@@ -1,28 +1,78 @@
-//! boto3, rclone and pyarrow do their everyday work. `cargo xtask files` installs them.
+//! Real S3 clients do their everyday work. `cargo xtask files` installs them.
 
-#[tokio::test]
-#[ignore = "needs rclone, and in FILES_PYTHON a Python with boto3 and pyarrow"]
-async fn boto3_rclone_and_pyarrow_work_unchanged() -> anyhow::Result<()> {
-    let cluster = crate::support::start(4, "").await?;
-    let mut python = tokio::process::Command::new(std::env::var("FILES_PYTHON")?);
-    python
-        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/everyday.py"))
+use std::{env, fs};
+
+use anyhow::{Context as _, Result};
+use files::client::Client;
+use files::local::Cluster;
+use tokio::process::Command;
+
+use crate::support::{PROGRAM, call, start};
+
+/// Runs a script of this folder against server 4, which holds no names.
+async fn run(cluster: &Cluster, interpreter: &str, script: &str, scheme: &str) -> Result<()> {
+    let mut command = Command::new(interpreter);
+    command
+        .arg(format!("{}/tests/{script}", env!("CARGO_MANIFEST_DIR")))
         .current_dir(&cluster.root);
     // No profile, proxy or credential of the caller reaches the clients.
-    python
+    let is_passed =
+        |name: &str| name == "PATH" || name == "NODE_PATH" || name.starts_with("FILES_");
+    command
         .env_clear()
-        .env("PATH", std::env::var("PATH")?)
+        .envs(env::vars_os().filter(|it| it.0.to_str().is_some_and(is_passed)))
         .env("HOME", cluster.root.path());
-    python.envs([
-        (
-            "AWS_ENDPOINT_URL",
-            format!("http://{}", cluster.servers[&4].listen).as_str(),
-        ),
+    let endpoint = format!("{scheme}://{}", cluster.servers[&4].listen);
+    command.envs([
+        ("AWS_ENDPOINT_URL", endpoint.as_str()),
         ("AWS_ACCESS_KEY_ID", &cluster.key.id),
         ("AWS_SECRET_ACCESS_KEY", &cluster.key.secret),
         ("AWS_DEFAULT_REGION", "us-east-1"),
+        ("AWS_REGION", "us-east-1"),
         ("AWS_EC2_METADATA_DISABLED", "true"),
     ]);
-    assert!(python.status().await?.success());
+    if scheme == "https" {
+        command.env("NODE_EXTRA_CA_CERTS", "s3.pem");
+    }
+    assert!(command.status().await?.success(), "{script} failed");
     Ok(())
+}
+
+fn python() -> Result<String> {
+    env::var("FILES_PYTHON").context("FILES_PYTHON")
+}
+
+#[tokio::test]
+#[ignore = "needs rclone, and in FILES_PYTHON a Python with boto3 and pyarrow"]
+async fn boto3_rclone_and_pyarrow_work_unchanged() -> Result<()> {
+    run(&start(4, "").await?, &python()?, "everyday.py", "http").await
+}
+
+/// Only over TLS do the SDKs send unsigned chunks with a checksum after them.
+#[tokio::test]
+#[ignore = "needs the clients and the variables that `cargo xtask files` provides"]
+async fn the_aws_cli_rclone_javascript_and_a_browser_work_over_tls() -> Result<()> {
+    let mut cluster = start(4, "").await?;
+    let names = ["127.0.0.1".into(), "*.s3.files.test".into()];
+    let issued = rcgen::generate_simple_self_signed(names)?;
+    let certificate = cluster.root.path().join("s3.pem");
+    fs::write(&certificate, issued.cert.pem())?;
+    let key = issued.signing_key.serialize_pem();
+    fs::write(certificate.with_extension("key"), key)?;
+
+    cluster.kill(4).await?;
+    let listen = cluster.servers[&4].listen;
+    let line = format!(
+        "serve --exit-with-stdin --dir 4 --listen {listen} --domain s3.files.test --s3-cert s3.pem --s3-key s3.key"
+    );
+    let mut serve = Command::new(PROGRAM);
+    serve.args(line.split(' ')).current_dir(&cluster.root);
+    serve.stderr(fs::File::create(cluster.root.path().join("4.log"))?);
+    let _server = server_kit::process::spawn(&mut serve)?;
+    let endpoint = format!("https://{listen}");
+    let client = Client::new(&endpoint, cluster.key.clone(), Some(&certificate))?;
+    call(&client, "PUT /bucket/ready", &[], "yes").await?;
+
+    run(&cluster, &python()?, "over_tls.py", "https").await?;
+    run(&cluster, "node", "over_tls.js", "https").await
 }

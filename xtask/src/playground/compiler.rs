@@ -5,8 +5,9 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
+use crate::install;
 use crate::sysroot::WEB;
-use crate::tools::{self, Context, skip};
+use crate::tools::{self, Context};
 
 /// The version that conda-forge has of both packages.
 const VERSION: &str = "1.96.0";
@@ -32,7 +33,8 @@ pub(super) fn choose(
     let home = context.target.join("web-compiler");
     let rustc = home.join("bin/rustc");
     if !has_library(&rustc) {
-        install(&home)?;
+        let packages = PACKAGES.map(|name| format!("{name}={VERSION}"));
+        install::conda(&home, &packages, &format!("rustup target add {WEB}"))?;
         ensure!(
             has_library(&rustc),
             "{} has no library for {WEB}",
@@ -42,34 +44,6 @@ pub(super) fn choose(
     let built = directory.join("web");
     cargo.env("RUSTC", rustc).env("CARGO_TARGET_DIR", &built);
     Ok(built)
-}
-
-fn install(home: &Path) -> Result<()> {
-    if !tools::found("micromamba") {
-        return skip(format!(
-            "no standard library for {WEB}; rustup target add {WEB}, or install micromamba"
-        ));
-    }
-    println!("   installing a compiler for {WEB}");
-    let mut create = Command::new("micromamba");
-    create.args([
-        "create",
-        "--yes",
-        "--override-channels",
-        "-c",
-        "conda-forge",
-    ]);
-    create.arg("--prefix").arg(home);
-    create.args(PACKAGES.map(|name| format!("{name}={VERSION}")));
-    let (success, output) = tools::capture(&mut create)?;
-    if !success {
-        let last = output.lines().last().unwrap_or("no output");
-        return skip(format!(
-            "`{}` failed: {last}; rustup target add {WEB}",
-            tools::line(&create)
-        ));
-    }
-    Ok(())
 }
 
 /// Whether this compiler has the standard library for browsers.
