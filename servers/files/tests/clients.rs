@@ -7,7 +7,7 @@ use files::client::Client;
 use files::local::Cluster;
 use tokio::process::Command;
 
-use crate::support::{PROGRAM, call, start};
+use crate::support::{call, start};
 
 /// Runs a script of this folder against server 4, which holds no names.
 async fn run(cluster: &Cluster, interpreter: &str, script: &str, scheme: &str) -> Result<()> {
@@ -61,15 +61,9 @@ async fn the_aws_cli_rclone_javascript_and_a_browser_work_over_tls() -> Result<(
     fs::write(certificate.with_extension("key"), key)?;
 
     cluster.kill(4).await?;
-    let listen = cluster.servers[&4].listen;
-    let line = format!(
-        "serve --exit-with-stdin --dir 4 --listen {listen} --domain s3.files.test --s3-cert s3.pem --s3-key s3.key"
-    );
-    let mut serve = Command::new(PROGRAM);
-    serve.args(line.split(' ')).current_dir(&cluster.root);
-    serve.stderr(fs::File::create(cluster.root.path().join("4.log"))?);
-    let _server = server_kit::process::spawn(&mut serve)?;
-    let endpoint = format!("https://{listen}");
+    let flags = "--domain s3.files.test --s3-cert s3.pem --s3-key s3.key";
+    cluster.serve_with(4, flags)?;
+    let endpoint = format!("https://{}", cluster.servers[&4].listen);
     let client = Client::new(&endpoint, cluster.key.clone(), Some(&certificate))?;
     call(&client, "PUT /bucket/ready", &[], "yes").await?;
 
