@@ -1,7 +1,8 @@
-//! Clients that wait, in lent memory.
+//! The table of waiting clients, in memory that the caller provides.
 //!
-//! A command's index is known when it is proposed, and indexes come one after the other: so a client's place is the index modulo the
-//! capacity, and nothing is searched. The same holds of the numbers of commands on their way to the leader.
+//! A command's log index is known when it is proposed, and indexes are consecutive. So a client's
+//! slot is the index modulo the capacity, and no search is needed. Forwarded commands are placed by
+//! their sequence numbers in the same way.
 
 use core::marker::PhantomData;
 
@@ -12,9 +13,9 @@ use crate::disk::low_half;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Key {
-    /// A command with its place in the log.
+    /// A command that was appended to the log as this entry.
     Entry(EntryId),
-    /// A command on its way to the leader: its number, and the commit index when it left.
+    /// A forwarded command: its sequence number, and the commit index when it was sent.
     Sent(u32, LogIndex),
     Read(ReadTicket),
 }
@@ -38,7 +39,8 @@ struct Waiting<C> {
 pub struct Place<C>(Option<Waiting<C>>);
 
 impl<C> Place<C> {
-    /// The client waits for an entry. Returns who waited for another at this place, which may still take effect.
+    /// Makes the client wait for an entry. Returns the client that it displaces, whose command may
+    /// still take effect.
     pub(crate) fn put(&mut self, id: EntryId, since: Instant, client: C) -> Option<C> {
         let key = Key::Entry(id);
         let before = self.0.take();
@@ -53,14 +55,15 @@ impl<C> Default for Place<C> {
     }
 }
 
-/// Half of the places are for commands in the log, a quarter for those on their way to the leader, a quarter for reads.
+/// Half of the slots are for commands in the log, a quarter for forwarded commands, and a quarter
+/// for reads.
 #[derive(Clone, Debug)]
 pub(crate) struct Clients<C, W> {
     places: W,
     count: usize,
-    /// Nobody waits for an entry up to here.
+    /// No client waits for an entry up to this index.
     settled: LogIndex,
-    /// Nobody has waited for longer, if anybody waits.
+    /// If any client waits, none has waited since before this time.
     oldest: Instant,
     clients: PhantomData<C>,
 }
@@ -84,23 +87,23 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         [entries, sent, reads]
     }
 
-    /// Where a client waits for the entry at `index`.
+    /// The slot for the entry at `index`.
     fn entry(&mut self, index: LogIndex) -> Option<&mut Place<C>> {
         let places = self.places.as_mut();
-        // The low half will do, and is quicker to divide.
+        // The low 32 bits suffice, and are faster to divide.
         let number = low_half(index.value()) as usize;
         let at = number.checked_rem(places.len() / 2)?;
         places.get_mut(at)
     }
 
-    /// Where a client waits for the answer to the command with this number.
+    /// The slot for the forwarded command with this number.
     fn letter(&mut self, count: u32) -> Option<&mut Place<C>> {
         let [_, sent, _] = self.parts();
         let at = (count as usize).checked_rem(sent.len())?;
         sent.get_mut(at)
     }
 
-    /// Somebody has a place who had none.
+    /// Records that a client has taken an empty slot.
     pub(crate) fn note(&mut self, since: Instant) {
         if self.count == 0 || since < self.oldest {
             self.oldest = since;
@@ -108,22 +111,23 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         self.count += 1;
     }
 
-    /// Where the client of an entry at `index` could wait.
+    /// The slot for the entry at `index`, if it is available.
     pub(crate) fn room(&mut self, index: LogIndex) -> Option<&mut Place<C>> {
         self.entry(index).filter(|place| match &place.0 {
             None => true,
-            // What stands at this index or behind it was overwritten here.
+            // An entry at this index or a later one has been overwritten in the local log.
             Some(waiting) => matches!(waiting.key, Key::Entry(other) if other.index >= index),
         })
     }
 
-    /// An entry is committed: who waited for its index, and whether it is the entry that was waited for.
+    /// Takes the client that waits for a committed index, and returns whether the committed entry
+    /// is its own.
     pub(crate) fn decide(&mut self, id: EntryId) -> Option<(C, bool)> {
         let waiting = self.take_entry(id.index, id.index)?;
         Some((waiting.client, waiting.key == Key::Entry(id)))
     }
 
-    /// Who waits at the place of the entry at `index`, for one up to `delivered`.
+    /// Takes the client from the slot of `index`, if it waits for an entry up to `delivered`.
     fn take_entry(&mut self, index: LogIndex, delivered: LogIndex) -> Option<Waiting<C>> {
         if self.count == 0 {
             return None;
@@ -134,13 +138,14 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         Some(waiting)
     }
 
-    /// All entries up to `delivered` are decided: the next client that still waits for one, and gets no answer from it.
+    /// Takes the next client that still waits for an entry up to `delivered`. Those entries are
+    /// applied, so it will get no answer from them.
     pub(crate) fn next_over(&mut self, delivered: LogIndex) -> Option<C> {
         if self.count == 0 {
             self.settled = delivered;
             return None;
         }
-        // A place comes round again after so many entries.
+        // Slots repeat after `capacity` entries.
         let capacity = self.parts()[0].len() as u64;
         let first = LogIndex::new(delivered.value().saturating_sub(capacity));
         self.settled = self.settled.max(first);
@@ -153,12 +158,12 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         None
     }
 
-    /// Whether a command with this number could be on its way.
+    /// Whether the slot for forwarding a command with this number is free.
     pub(crate) fn can_send(&mut self, count: u32) -> bool {
         self.letter(count).is_some_and(|place| place.0.is_none())
     }
 
-    /// Whether the command with this number is on its way.
+    /// Whether the forwarded command with this number is in flight.
     pub(crate) fn is_sent(&mut self, count: u32) -> bool {
         let waiting = self.letter(count).and_then(|place| place.0.as_ref());
         waiting.is_some_and(|waiting| waiting.key.is_sent(count))
@@ -170,7 +175,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         waiting.is_some_and(|waiting| waiting.key == Key::Entry(id))
     }
 
-    /// Whether the command with this number is on its way, and could have become this entry.
+    /// Whether the forwarded command with this number is in flight, and could be this entry.
     pub(crate) fn may_have_sent(&mut self, count: u32, entry: &Entry<'_>) -> bool
     where
         C: AsRef<[u8]>,
@@ -182,7 +187,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         })
     }
 
-    /// A command leaves for the leader, and its client waits at a place that is free.
+    /// Puts the client of a forwarded command into its slot, which must be free.
     pub(crate) fn send(&mut self, count: u32, commit: LogIndex, since: Instant, client: C) {
         let key = Key::Sent(count, commit);
         if let Some(place) = self.letter(count) {
@@ -191,7 +196,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         }
     }
 
-    /// The leader has answered: who waited for that, and since when.
+    /// Takes the client of a forwarded command that the leader has answered, with its start time.
     pub(crate) fn sent(&mut self, count: u32) -> Option<(Instant, C)> {
         let is_it = |waiting: &mut Waiting<C>| waiting.key.is_sent(count);
         let waiting = self.letter(count)?.0.take_if(is_it)?;
@@ -199,7 +204,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         Some((waiting.since, waiting.client))
     }
 
-    /// All commands on their way to the leader, with their numbers.
+    /// Visits all forwarded commands in flight, with their numbers.
     pub(crate) fn each_sent(&mut self, mut each: impl FnMut(u32, &C)) {
         let [_, sent, _] = self.parts();
         for waiting in sent.iter().filter_map(|place| place.0.as_ref()) {
@@ -209,7 +214,8 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         }
     }
 
-    /// The leader is gone, and nobody knows what it did with the commands that were on their way.
+    /// Takes the clients of all forwarded commands. The leader is gone, so their outcomes are
+    /// unknown.
     pub(crate) fn forget_sent(&mut self, mut each: impl FnMut(C)) {
         let mut forgotten = 0;
         let [_, sent, _] = self.parts();
@@ -220,13 +226,13 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         self.count -= forgotten;
     }
 
-    /// Whether another can read.
+    /// Whether a slot for a read is free.
     pub(crate) fn can_read(&mut self) -> bool {
         let [_, _, reads] = self.parts();
         reads.iter().any(|place| place.0.is_none())
     }
 
-    /// A client waits until it may read. Gives it back if there is no place.
+    /// Makes a client wait for its read. Returns the client if no slot is free.
     pub(crate) fn read(&mut self, ticket: ReadTicket, since: Instant, client: C) -> Option<C> {
         let [_, _, reads] = self.parts();
         let Some(place) = reads.iter_mut().find(|place| place.0.is_none()) else {
@@ -246,7 +252,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         Some(waiting.client)
     }
 
-    /// Those who have waited for so long, and whether they wanted to read.
+    /// Takes the clients that have timed out, and tells for each whether it waited for a read.
     pub(crate) fn expire(
         &mut self,
         now: Instant,
@@ -268,7 +274,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         }
     }
 
-    /// The clock was corrected: a client that waits since a later time waits since `now`.
+    /// After a clock correction, moves start times that lie in the future to `now`.
     pub(crate) fn restart_waits(&mut self, now: Instant) {
         self.oldest = self.oldest.min(now);
         let places = self.places.as_mut().iter_mut();
@@ -277,7 +283,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
         }
     }
 
-    /// Since when the first of those waits who wait.
+    /// The start time of the longest wait, if any client waits.
     pub(crate) fn oldest(&self) -> Option<Instant> {
         (self.count > 0).then_some(self.oldest)
     }

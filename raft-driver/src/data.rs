@@ -1,4 +1,4 @@
-//! The data directory of a server node: whose it is, and whether it can be trusted.
+//! The data directory of a server node: which node owns it, and whether it is safe to start from.
 //!
 //! The journal is created first, then the file `identity`, and the cluster id is added to that when
 //! the journal names the group. So an identity without those records means that they were lost. A
@@ -70,7 +70,7 @@ impl Data {
         })
     }
 
-    /// Takes note of the group that the journal names, and stores the identity if that is news.
+    /// Records the group that the journal names, and stores the identity if it has changed.
     pub(crate) fn note_group(&mut self, group: Option<GroupId>) -> Result<()> {
         let cluster = group.map(|group| ClusterId::new(group.value()));
         if self.is_stored && cluster == self.identity.cluster {

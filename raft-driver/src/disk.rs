@@ -1,4 +1,4 @@
-//! What a node remembers by: records, and a snapshot.
+//! The storage interface of a node: write-ahead log records and snapshots.
 
 use core::fmt;
 
@@ -6,15 +6,16 @@ use raft_core::{EntryId, Snapshot};
 
 use crate::{Sink, Source, State};
 
-/// What became of something that was to be stored.
+/// The result of a write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use]
 pub enum Stored<T = ()> {
-    /// A crash cannot undo it any more.
+    /// The write has completed: a crash cannot undo it.
     Done(T),
-    /// It was copied and is on its way: ask again, with the `poll_*` function of the same name.
+    /// The data was copied and the write is in flight. Get its result from the matching `poll_*`
+    /// function.
     Later,
     /// There is no room; nothing changed.
     Full,
@@ -27,16 +28,16 @@ pub enum Stored<T = ()> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Part<'a> {
-    /// The name of the whole.
+    /// The snapshot that the chunk belongs to.
     pub of: Snapshot,
-    /// Where in it the part begins.
+    /// The chunk's byte offset in the snapshot.
     pub offset: u64,
-    /// What it is.
+    /// The chunk's data.
     pub bytes: &'a [u8],
 }
 
 impl Part<'_> {
-    /// Whether the snapshot is complete with it, and must be durable as a whole.
+    /// Whether this chunk completes the snapshot, all of which must then be made durable.
     #[must_use]
     pub const fn is_last(&self) -> bool {
         self.offset.saturating_add(self.bytes.len() as u64) >= self.of.size
@@ -48,75 +49,82 @@ pub type ReadBack<S, E> = fn(&mut dyn Disk<S, Error = E>, &Snapshot) -> Result<b
 
 /// Storage: the write-ahead log and the snapshots of a node.
 ///
-/// It holds at most two complete snapshots: the one that the oldest record since [`append`](Disk::append) began anew names, and a newer one
-/// that no record names yet. After a crash the older one is still there, whole.
+/// It holds at most two complete snapshots: the one named by the latest full record (see
+/// [`append`](Disk::append)), and a newer one that no record names yet. The older one must survive
+/// a crash intact.
 ///
-/// A disk that is busy for long answers [`Stored::Later`], and whoever finishes the work lets the node [serve](crate::Node::serve). At
-/// most one record and one snapshot are on their way at a time.
+/// A slow disk returns [`Stored::Later`]. When the write completes, the application must call
+/// [serve](crate::Node::serve). At most one record and one snapshot are in flight at a time.
 #[doc(alias("Storage", "WAL"))]
 pub trait Disk<S> {
-    /// Nobody knows what the disk holds now: the node stops, and is started again from what can be read.
+    /// A storage error. The disk's contents are unknown afterwards, so the node stops and must be
+    /// restarted from what can be read.
     type Error: fmt::Debug;
 
-    /// Gives all records to `each`, the oldest first, from the latest that began anew. It leaves out a torn last one.
+    /// Passes the records to `each` in order, starting at the latest full record. A torn last
+    /// record is skipped.
     ///
     /// # Errors
     ///
-    /// Anything else is damaged, or cannot be read.
+    /// Any other record is damaged, or the storage cannot be read.
     fn open(&mut self, each: &mut dyn FnMut(&[u8])) -> Result<(), Self::Error>;
 
-    /// Stores these parts as one record. One that begins `anew` stands for all records before it, and names the snapshot before it: when it
-    /// is durable, all other records and older snapshots may go. A node passes at most five parts.
+    /// Stores the concatenation of these parts as one record. A node passes at most five parts.
+    ///
+    /// If `anew` is set, this is a full record: it replaces all earlier records, and names the
+    /// snapshot that precedes it. Once it is durable, all other records and older snapshots may be
+    /// deleted.
     ///
     /// # Errors
     ///
-    /// The medium failed.
+    /// The storage failed.
     fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, Self::Error>;
 
-    /// Stores the state as a snapshot that stands for the log up to `last`, and says its name. [`save`] does most of it.
+    /// Stores the state as a snapshot that covers the log up to `last`, and returns its descriptor.
+    /// [`save`] does most of the work.
     ///
     /// # Errors
     ///
-    /// The medium failed.
+    /// The storage failed.
     fn save(&mut self, state: &S, last: EntryId) -> Result<Stored<Snapshot>, Self::Error>;
 
-    /// Stores a part of a leader's snapshot.
+    /// Stores a chunk of the leader's snapshot.
     ///
     /// # Errors
     ///
-    /// The medium failed.
+    /// The storage failed.
     fn keep(&mut self, part: &Part<'_>) -> Result<Stored, Self::Error>;
 
-    /// Reads from a complete snapshot. Says whether it is there.
+    /// Reads from a complete snapshot. Returns whether the snapshot exists.
     ///
     /// # Errors
     ///
-    /// The medium failed.
+    /// The storage failed.
     fn read(&mut self, of: &Snapshot, offset: u64, into: &mut [u8]) -> Result<bool, Self::Error>;
 
-    /// What became of the record that was to be stored later.
+    /// Polls the `append` that is in flight.
     ///
     /// # Errors
     ///
-    /// The medium failed.
+    /// The storage failed.
     fn poll_append(&mut self) -> Result<Stored, Self::Error> {
         Ok(Stored::Done(()))
     }
 
-    /// What became of the state that was to be saved later. [`Stored::Full`] if none was.
+    /// Polls the `save` that is in flight. Returns [`Stored::Full`] if there is none.
     ///
     /// # Errors
     ///
-    /// The medium failed.
+    /// The storage failed.
     fn poll_save(&mut self) -> Result<Stored<Snapshot>, Self::Error> {
         Ok(Stored::Full)
     }
 
-    /// What became of the part that was to be stored later.
+    /// Polls the `keep` that is in flight.
     ///
     /// # Errors
     ///
-    /// The medium failed.
+    /// The storage failed.
     fn poll_keep(&mut self) -> Result<Stored, Self::Error> {
         Ok(Stored::Done(()))
     }
@@ -165,7 +173,7 @@ pub trait Disk<S> {
     }
 }
 
-/// Gives the bytes of a snapshot of the state to `out`, and says its name.
+/// Serializes a snapshot of the state to `out`, and returns its descriptor.
 pub fn save<S: State>(state: &S, last: EntryId, mut out: impl FnMut(&[u8])) -> Snapshot {
     let (mut size, mut checksum) = (0, S::checksum(None, &[]));
     let mut put = |bytes: &[u8]| {
@@ -183,7 +191,8 @@ pub fn save<S: State>(state: &S, last: EntryId, mut out: impl FnMut(&[u8])) -> S
     }
 }
 
-/// The state in the bytes of a snapshot; `None` if they are something else. For tests and tools: a node does it by itself.
+/// Deserializes a snapshot, or returns `None` if the bytes are not one. It is for tests and tools:
+/// a node loads its snapshots itself.
 pub fn load<S: State>(bytes: &[u8]) -> Option<S> {
     let mut rest = bytes;
     let mut read = |into: &mut [u8]| match rest.split_at_checked(into.len()) {

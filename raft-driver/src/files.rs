@@ -57,7 +57,7 @@ pub struct Files<D = Folder> {
     link: Link,
 }
 
-/// What the clones of one [`Files`] tell each other.
+/// The state that the clones of one [`Files`] share.
 #[derive(Debug, Default)]
 struct Shared {
     /// Where the journal was replaced last. It is held while files of the journal may be created or
@@ -121,24 +121,24 @@ fn create_journal<D: Directory>(
 }
 
 impl Files {
-    /// A disk in this directory, which is made if there is none.
+    /// Opens the storage in this directory, which is created if it does not exist.
     ///
     /// # Errors
     ///
-    /// What the system says; [`io::ErrorKind::ResourceBusy`] if another process has it.
+    /// An I/O error; [`io::ErrorKind::ResourceBusy`] if another process has locked the directory.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
         Ok(Files::within(Folder::open(path)?))
     }
 }
 
 impl<D: Directory> Files<D> {
-    /// A disk in any directory.
+    /// Creates the storage on any implementation of a directory.
     pub const fn within(directory: D) -> Self {
         Self::with_options(directory, Options::new())
     }
 
-    /// The same, with other sizes for the journal. A snapshot is due when the journal is larger
-    /// than four segments and than the last snapshot.
+    /// Like `within`, with other sizes for the journal. A snapshot is due when the journal is
+    /// larger than four segments and than the last snapshot.
     pub const fn with_options(directory: D, options: Options) -> Self {
         Files {
             journal: Journal::new(directory, options),

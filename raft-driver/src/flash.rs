@@ -1,7 +1,7 @@
-//! A NOR flash, for states that memory can hold three times.
+//! Storage on NOR flash, for states that fit into RAM three times.
 //!
-//! A snapshot stays in memory until the record that names it is stored together with it. Whatever power cut comes before, the old one is
-//! still there with its log.
+//! A new snapshot stays in RAM until it is written together with the record that names it. A power
+//! cut before that leaves the old snapshot and its log intact.
 
 use embedded_storage::nor_flash::NorFlash;
 use flashlog::{Error, Journal, whole_flash};
@@ -10,19 +10,19 @@ use raft_core::{EntryId, Snapshot};
 
 use crate::{Disk, Part, State, Stored, save};
 
-/// In the journal, the first byte says what follows.
+/// The first byte of a journal record is a tag for its kind.
 pub(crate) const RECORD: &[u8] = b"r";
 pub(crate) const SNAPSHOT: &[u8] = b"s";
 
-/// A flash for snapshots of at most `BYTES`.
+/// Storage on NOR flash, for snapshots of at most `BYTES` bytes.
 #[derive(Debug)]
 pub struct Flash<F, B, const BYTES: usize> {
     medium: Medium<F>,
-    /// For the longest record.
+    /// A buffer for the longest record.
     record: B,
-    /// What the journal holds: its name is in the record after it.
+    /// The snapshot in the journal. The record that follows it there has its descriptor.
     stored: Vec<u8, BYTES>,
-    /// A newer one, which may have come only in part.
+    /// A newer snapshot, which may be incomplete.
     fresh: (Snapshot, Vec<u8, BYTES>),
 }
 
@@ -30,13 +30,14 @@ pub struct Flash<F, B, const BYTES: usize> {
 enum Medium<F> {
     Closed(F),
     Open(Journal<F>),
-    /// It could not be opened.
+    /// The journal could not be opened.
     Lost,
 }
 
 impl<F, B, const BYTES: usize> Flash<F, B, BYTES> {
-    /// `record` has room for the longest record: the log's window, a configuration and 200 bytes more, or a snapshot and one byte more.
-    /// Half of the flash's pages, rounded down, have room for such a record and `BYTES`.
+    /// Creates the storage. `record` must hold the longest record: the log window plus a
+    /// configuration plus 200 bytes, or a snapshot plus one byte. Half of the flash's pages,
+    /// rounded down, must hold such a record plus `BYTES`.
     pub const fn new(flash: F, record: B) -> Self {
         Flash {
             medium: Medium::Closed(flash),
@@ -144,7 +145,8 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         *name = part.of;
         bytes.truncate(usize::try_from(part.offset).unwrap_or(usize::MAX));
         let has_room = part.of.size <= BYTES as u64 && bytes.extend_from_slice(part.bytes).is_ok();
-        // The record that names it makes it durable; before that nothing rests on it.
+        // The snapshot becomes durable with the record that names it. Nothing depends on it until
+        // then.
         Ok(if has_room {
             Stored::Done(())
         } else {

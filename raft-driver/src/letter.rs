@@ -1,7 +1,8 @@
-//! What nodes say to each other beside the frames of the machine.
+//! Driver messages: what nodes exchange besides the frames of the consensus protocol.
 //!
-//! A frame begins with its version, which is not zero, in the high half of its first byte. So all below 16 is free for letters.
-//! Numbers are little endian:
+//! A frame has its non-zero version in the high nibble of its first byte, so first bytes below 16
+//! are free for driver messages. Each field below is followed by its size in bytes. Integers are
+//! little-endian:
 //!
 //! ```text
 //! 0  stamp 4                                     I have nothing stored, and know of no group. You too?
@@ -17,8 +18,10 @@
 //! 9, 10, 14, 15                                  See `runner/membership.rs`, `runner/superseded.rs` and `book.rs`.
 //! ```
 //!
-//! A *stamp* is good for a few election timeouts, and for the life that made it, see `admission.rs`. *Start* and *count* number the commands of a
-//! sender, see `node/forward.rs`. Unknown messages are dropped, so new kinds may come: commit a278bbd8 drops 6, 7 and 8.
+//! A *stamp* is a nonce that is valid for a few election timeouts, and only for the incarnation
+//! that made it: see `admission.rs`. *Start* and *count* form the sequence number of a forwarded
+//! command: see `node/forward.rs`. Unknown messages are dropped, so new kinds can be added: commit
+//! a278bbd8 drops 6, 7 and 8.
 
 use heapless::VecView;
 use quorum::NodeId;
@@ -27,17 +30,17 @@ use raft_core::{Acknowledged, EntryId, GroupId, Identity, Incarnation, LogIndex,
 use crate::disk::low_half;
 use crate::protocol::Protocol;
 
-/// The longest letter that carries no command.
+/// The size of the longest driver message that carries no command.
 pub(crate) const BYTES_MAX: usize = 29;
-/// What stands before a command, without the group.
+/// The size of a forwarded command's header, without the group.
 pub(crate) const COMMAND_HEADER_BYTES: usize = 13;
 
-/// Which command of a sender it is.
+/// The sequence number of a forwarded command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Number {
-    /// Tells the starts of the sender apart.
+    /// Distinguishes the sender's restarts.
     pub(crate) start: u32,
-    /// One after the other, round and round.
+    /// A counter that wraps around.
     pub(crate) count: u32,
 }
 
@@ -84,7 +87,7 @@ pub(crate) enum Letter<'a> {
     },
 }
 
-/// Takes numbers from the front.
+/// Reads integers from the front of a slice.
 struct Reader<'a>(&'a [u8]);
 
 impl Reader<'_> {

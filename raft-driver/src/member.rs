@@ -31,7 +31,7 @@ use bare::Bare;
 
 /// The most members of a group.
 pub(crate) const MEMBERS_MAX: usize = 7;
-/// For so long a command or a read is tried again that cannot be taken now.
+/// How long a command or read is retried while it cannot be accepted.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Commit a278bbd8 has the same window.
 const SETTINGS: Settings = Settings::new()
@@ -199,7 +199,7 @@ where
         Some(self.failure.get_or_init(|| stop.into()))
     }
 
-    /// What the node is and does, and why it waits: for example because it was removed.
+    /// The node's status, including why it waits: for example because it was removed.
     pub fn status(&self) -> server::Status {
         self.node.shared.status()
     }

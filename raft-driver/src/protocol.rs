@@ -1,5 +1,5 @@
-//! What the driver needs of a consensus protocol. Applications do not need this module, except to
-//! import [`Protocol`] for questions to a node of `paxos-driver`.
+//! The interface between the driver and a consensus protocol. Applications do not need this module,
+//! except to import [`Protocol`] in order to query a node of `paxos-driver`.
 //!
 //! [`Node`](crate::Node) and the server are written against [`Protocol`], which is the part of
 //! [`Raft`](raft_core::Raft)'s API that they use: each method means what Raft's method of that name
@@ -8,10 +8,10 @@
 //!
 //! # What an implementation guarantees
 //!
-//! - Terms never fall along the committed log, and at most one node ever leads in a term.
-//! - An [`EntryId`] from [`propose`](Protocol::propose) names that command for ever. The command
-//!   takes effect only if that very id is delivered.
-//! - Nothing is delivered that a restart of this node could not find again.
+//! - Terms never decrease along the committed log, and each term has at most one leader.
+//! - An [`EntryId`] from [`propose`](Protocol::propose) identifies that command permanently. The
+//!   command takes effect only if exactly that id is delivered.
+//! - Only entries that would survive a restart of this node are delivered.
 //! - The entries of a [`Record`] replace all stored entries after its `after`.
 //! - No record begins with the byte `i`, which the driver uses for the initial members.
 
@@ -40,27 +40,27 @@ pub(crate) use hosted::Stored;
 #[cfg(feature = "std")]
 pub use hosted::{Engine, Hosted, Server};
 
-/// The size of a snapshot that does not exist: the window was compacted, and the log stays on disk.
+/// The snapshot size that means "no snapshot": the window was compacted, but the log stays on disk.
 pub const CUT_SIZE: u64 = u64::MAX;
 
 /// What the driver reads of a stored record.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Record<'a> {
-    /// The entry that its entries follow.
+    /// The index that precedes the record's entries.
     pub after: LogIndex,
-    /// The last of them.
+    /// The index of the record's last entry.
     pub last: LogIndex,
     /// The entries, as [`Entries`](raft_core::Entries) encodes them. A decoded record has all of
     /// them in the first slice.
     pub entries: [&'a [u8]; 2],
-    /// Of a full record, which needs no earlier one: the snapshot before its entries.
+    /// For a full record, which needs no earlier one: the snapshot that precedes its entries.
     pub snapshot: Option<Snapshot>,
-    /// Of a full record: the members at that snapshot.
+    /// For a full record: the configuration at that snapshot.
     pub configuration: &'a [u8],
 }
 
-/// Takes the parts of a record, at most four, and what it holds.
+/// A callback that stores a record. It gets the encoded parts, at most four, and their description.
 pub type Store<'s> = dyn FnMut(&[&[u8]], Record<'_>) + 's;
 
 /// A table of members.
@@ -113,7 +113,7 @@ pub trait Protocol {
     fn identity(&self) -> Identity;
     /// The id of the cluster.
     fn group(&self) -> GroupId;
-    /// Whether it follows, campaigns or leads.
+    /// Whether this node is a follower, a candidate or the leader.
     fn role(&self) -> Role;
     /// The latest term that it knows.
     fn term(&self) -> Term;
@@ -123,9 +123,9 @@ pub trait Protocol {
     fn is_leader(&self) -> bool;
     /// Whether it leads, and has committed an entry of its term.
     fn is_established(&self) -> bool;
-    /// At a candidate: whether a voter supports it, if that has answered.
+    /// On a candidate: whether this voter supports it, or `None` if the voter has not answered.
     fn support(&self, voter: NodeId) -> Option<bool>;
-    /// At a leader that transfers its leadership: to whom.
+    /// On a leader: the target of the leadership transfer in progress.
     fn transferring_to(&self) -> Option<NodeId>;
     /// For how long a silent leader keeps its followers.
     fn stickiness(&self) -> Duration;
@@ -140,22 +140,22 @@ pub trait Protocol {
     fn is_voter(&self) -> bool;
     /// Whether this incarnation is known to have been a member, even if it is none now.
     fn was_member(&self) -> bool;
-    /// How far a member is. At least the leader knows that.
+    /// A member's replication progress. It is known at least on the leader.
     fn progress(&self, member: NodeId) -> Option<MemberProgress>;
-    /// The same, for the end of that member's log alone.
+    /// A member's match index.
     fn matched(&self, member: NodeId) -> Option<LogIndex>;
-    /// The version of commands that all members read.
+    /// The command version that all members support.
     fn common_version(&self) -> u8;
 
     /// The end of the log.
     fn last(&self) -> EntryId;
     /// The entry before the window.
     fn base(&self) -> EntryId;
-    /// The snapshot that stands for the log up to there.
+    /// The snapshot that covers the log up to `base`.
     fn snapshot(&self) -> Snapshot;
-    /// The log is known to be committed up to here.
+    /// The commit index.
     fn commit(&self) -> LogIndex;
-    /// Up to here it is also durable at this node, and can be delivered.
+    /// The last committed index that is also durable on this node, and so can be delivered.
     fn deliverable(&self) -> LogIndex;
     /// The last entry that was delivered or skipped.
     fn delivered(&self) -> LogIndex;
@@ -168,9 +168,9 @@ pub trait Protocol {
     /// Whether a member still needs entries up to here, so that compaction should wait.
     fn is_held(&self, index: LogIndex) -> bool;
 
-    /// Begins a new group in the memory of this node.
+    /// Bootstraps a new group, reusing this node's memory.
     fn found_in(&mut self, config: Config, seed: u64, now: Instant) -> Result<(), RestoreError>;
-    /// Begins to wait for this group, in the memory of this node.
+    /// Starts waiting to be added to this group, reusing this node's memory.
     fn join_in(
         &mut self,
         config: Config,
@@ -199,7 +199,7 @@ pub trait Protocol {
         from: NodeId,
         frame: &'f [u8],
     ) -> Result<Option<Piece<'f>>, FrameError>;
-    /// Time has passed.
+    /// Handles the timers that have expired.
     fn handle_timeout(&mut self, now: Instant) -> Result<(), HandleError>;
     /// A record is durable.
     fn handle_persisted(&mut self, now: Instant, ticket: Ticket) -> Result<(), HandleError>;
@@ -207,7 +207,7 @@ pub trait Protocol {
     fn handle_persist_failed(&mut self, now: Instant, ticket: Ticket) -> Result<(), HandleError>;
     /// A chunk is stored.
     fn handle_stored(&mut self, now: Instant, receipt: Receipt) -> Result<(), HandleError>;
-    /// What was stored of a snapshot is of no use.
+    /// The stored chunks of a snapshot were rejected or lost.
     fn handle_store_failed(&mut self, now: Instant, receipt: Receipt) -> Result<(), HandleError>;
 
     /// When [`handle_timeout`](Self::handle_timeout) is due.
@@ -221,14 +221,14 @@ pub trait Protocol {
         ready: Ready<'_>,
         buffer: &'f mut [u8],
     ) -> Option<Draft<'f>>;
-    /// The next thing to apply.
+    /// The next committed command or snapshot to apply.
     fn poll_committed(&mut self) -> Option<Committed<'_>>;
     /// The next read that has ended.
     fn poll_read(&mut self) -> Option<ReadOutcome>;
     /// The next event.
     fn poll_event(&mut self) -> Option<Event>;
 
-    /// What a member needs from before the window, if the driver lends.
+    /// The next request for entries from before the window, if the driver serves them from storage.
     fn poll_fetch(&mut self) -> Option<Fetch>;
     /// Writes the frame that answers a fetch with these entries, which follow `prev`.
     fn lend_entries<'f>(
@@ -254,15 +254,15 @@ pub trait Protocol {
     /// How much of this snapshot the sender of a frame has stored, if the frame says so.
     fn stored_bytes(&self, frame: &[u8], of: &Snapshot) -> Option<u64>;
 
-    /// If a frame shows that its sender has lost entries: what to tell the sender.
+    /// If a frame shows that its sender has lost entries, returns what the sender had acknowledged.
     fn disputed(&self, _from: NodeId, _frame: &[u8]) -> Option<Acknowledged> {
         None
     }
-    /// Whether that statement proves that this node has lost entries.
+    /// Whether the leader's report of an acknowledgement proves that this node has lost entries.
     fn has_lost(&self, _told: &Acknowledged) -> bool {
         false
     }
-    /// Whether a frame has proved that. The node has to stop then.
+    /// Whether a frame has proved that this node has lost entries. The node must then stop.
     fn has_amnesia(&self) -> bool {
         false
     }
@@ -274,23 +274,23 @@ pub trait Protocol {
     fn is_witness(&self) -> bool {
         false
     }
-    /// Whether the group has stopped its heartbeats.
+    /// Whether the group is quiescent: it has stopped its heartbeats.
     fn is_quiet(&self) -> bool {
         false
     }
-    /// Ends that.
+    /// Ends quiescence.
     fn wake(&mut self, _now: Instant) -> Result<(), HandleError> {
         Ok(())
     }
     /// At the leader: asks the group to adopt this stickiness.
     fn set_stickiness(&mut self, _stickiness: Duration) {}
 
-    /// Whether a frame of this node may overtake earlier ones without causing a repetition.
+    /// Whether a frame of this node may overtake earlier ones without causing a retransmission.
     fn may_overtake(&self, _frame: &[u8]) -> bool {
         false
     }
-    /// At the leader: the link still carries much for this member, or has just delivered it. Nothing is
-    /// to be sent again for now.
+    /// On the leader: the link to this member has a backlog, or has just delivered one, so nothing
+    /// should be retransmitted for now.
     fn handle_backlog(&mut self, _to: NodeId) {}
     /// At the leader: writes a heartbeat that may overtake the backlog, if its usual ones may not.
     fn poll_overtaking_heartbeat<'f>(
@@ -302,8 +302,8 @@ pub trait Protocol {
     }
     /// A part of a frame has arrived from this node.
     fn handle_partial_frame(&mut self, _now: Instant, _from: NodeId) {}
-    /// Transfers to or from these nodes have advanced lately, at these times. That may put off an
-    /// election, and must not count for a lease or a read.
+    /// Reports when transfers to or from these nodes last made progress. That may postpone an
+    /// election, but must not count for a lease or a read.
     fn handle_contacts(&mut self, _contacts: &[(NodeId, Instant)]) {}
 
     /// The id of the last delivered entry.
@@ -317,7 +317,7 @@ pub trait Protocol {
     }
 }
 
-/// What the records of a journal come to.
+/// The state that is rebuilt by replaying the records of a journal.
 #[allow(
     clippy::missing_errors_doc,
     reason = "the errors are those of Raft's methods"
@@ -331,7 +331,7 @@ pub trait Replay {
     fn survivor(&self) -> Result<Survivor, RecoverError>;
 }
 
-/// How a [`Protocol`] with its window in the memory `B` begins.
+/// The constructors of a [`Protocol`] whose log window is in the memory `B`.
 #[allow(
     clippy::missing_errors_doc,
     reason = "the errors are those of Raft's methods"
@@ -344,7 +344,7 @@ pub trait Start<B>: Protocol + Sized {
     fn recovered(memory: B) -> Result<Self::Recovered, RestoreError>;
     /// Gives the memory back.
     fn into_memory(recovered: Self::Recovered) -> B;
-    /// A node that does nothing until it founds or joins a group.
+    /// An idle node, which does nothing until it bootstraps or joins a group.
     fn vacant(memory: B) -> Self;
     /// Restarts after `applied`.
     fn restore(

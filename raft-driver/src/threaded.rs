@@ -1,7 +1,8 @@
-//! A disk that does its work on threads of its own: meanwhile the node goes on, and gathers what will be the next write.
+//! A disk wrapper that writes on background threads, while the node keeps running and batches its
+//! next write.
 //!
-//! Records and snapshots have a thread each, or a member could store no vote while it saves a large state. What is read comes from the
-//! system's memory nearly always, and is read at once.
+//! Records and snapshots have a thread each, so that saving a large state does not delay storing a
+//! vote. Reads are synchronous, since they nearly always hit the page cache.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use raft_core::{EntryId, Snapshot};
 
 use crate::{Disk, Part, ReadBack, Stored};
 
-/// What a thread does, one job after the other.
+/// A thread that runs jobs in order.
 struct Worker<J, R> {
     jobs: Option<Sender<J>>,
     results: Receiver<R>,
@@ -50,11 +51,11 @@ impl<J, R> Worker<J, R> {
         let _ = self.jobs.as_ref().map(|jobs| jobs.send(job));
     }
 
-    /// What came of the job, if it is done.
+    /// The job's result, if it is done.
     ///
     /// # Panics
     ///
-    /// If the job has.
+    /// If the job has panicked.
     fn poll(&self) -> Option<R> {
         let result = self.results.try_recv();
         assert_ne!(
@@ -69,7 +70,7 @@ impl<J, R> Worker<J, R> {
     fn finish(&mut self) {
         drop(self.jobs.take());
         if let Some(thread) = self.thread.take() {
-            // It has nothing to say any more.
+            // The thread's result is no longer needed.
             let _ = thread.join();
         }
     }
@@ -81,7 +82,7 @@ impl<J, R> Drop for Worker<J, R> {
     }
 }
 
-/// What the thread for snapshots does.
+/// A job for the snapshot thread.
 enum Job<S, E> {
     Save(S, EntryId),
     Keep(Snapshot, u64, Vec<u8>),
@@ -94,7 +95,7 @@ enum Kept<E> {
     Received(Result<Stored, E>),
 }
 
-/// What the thread for records does.
+/// A job for the record thread.
 enum Write {
     Append(Vec<u8>, Option<Snapshot>),
     Close,
@@ -125,13 +126,14 @@ impl<S, E> Drop for Workers<S, E> {
     }
 }
 
-/// A disk whose clones are the same disk, with threads that append, save a copy of the state,
-/// and read it back.
-/// Dropping it waits for them, and [closes](Disk::close) the disk.
+/// Wraps a disk with threads that append records, save a copy of the state, and read it back.
+///
+/// Clones of the wrapped disk must share the same storage. Dropping the wrapper waits for the
+/// threads, and [closes](Disk::close) the disk.
 pub struct Threaded<S, D: Disk<S>> {
     disk: D,
     wake: Arc<dyn Fn() + Send + Sync>,
-    /// Once it is open.
+    /// `None` until the disk is opened.
     workers: Option<Workers<S, D::Error>>,
 }
 
@@ -144,7 +146,7 @@ impl<S, D: Disk<S> + fmt::Debug> fmt::Debug for Threaded<S, D> {
 }
 
 impl<S, D: Disk<S>> Threaded<S, D> {
-    /// `wake` is called when something is stored: then the node wants to be served.
+    /// Wraps `disk`. `wake` is called when a write completes, and the node should then be served.
     pub fn new(disk: D, wake: impl Fn() + Send + Sync + 'static) -> Self {
         Threaded {
             disk,

@@ -17,7 +17,8 @@ use super::JOURNAL;
 use super::snapshots;
 use crate::protocol::CUT_SIZE;
 
-/// The snapshot files by their last entry. One that cannot be opened matters only if a cut has it.
+/// The snapshot files by their last entry. One that cannot be opened matters only if a cut refers
+/// to it.
 type Saved = Vec<(EntryId, Result<Snapshot, Error>)>;
 
 /// Opens the journal and gives its records to `each`, without cuts. Also returns the size of all
@@ -31,7 +32,7 @@ pub(super) fn recover<D: Directory>(
     let mut stored_bytes = 0;
     let recovery = journal.recover(|_, stored| {
         stored_bytes += stored.bytes.len() as u64;
-        // It is for the caller to judge bytes that are no record.
+        // Bytes that do not decode as a record are left to the caller.
         let Some(record) = Record::decode(stored.bytes) else {
             return each(stored.bytes);
         };

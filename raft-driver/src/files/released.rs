@@ -5,8 +5,8 @@
 //! zero. Each was synced before the next was written, so only the last one can be torn.
 //!
 //! The snapshots are copied first, and the old ones stay. Then the new journal replaces the old one
-//! in one rename. Before that the directory is whole for the old release, and afterwards that
-//! release takes the journal's first line for damage.
+//! in one rename. Until then the old release can still open the directory. Afterwards it reports
+//! the journal's first line as damage.
 
 use std::vec::Vec;
 use std::{format, vec};
@@ -77,7 +77,7 @@ fn copy_snapshot(directory: &mut dyn Directory, file: &str) -> Result<(), Error>
     writer.finish(directory, &copy)
 }
 
-/// What some bytes of a journal begin with.
+/// The result of parsing the next record of a journal.
 enum Found<'a> {
     /// A record, and what follows it.
     Whole(&'a [u8], &'a [u8]),
@@ -124,8 +124,8 @@ fn records(bytes: &[u8]) -> Result<(Vec<&[u8]>, usize), Error> {
             }
             Found::Wrong => "a record is wrong",
             Found::NoHeader if has_record(rest) => "a record is wrong, and later ones follow it",
-            // A whole short journal may be gone. If only a first write was torn, the cure for
-            // damage loses nothing.
+            // All of a short journal may have been lost. If only its first write was torn, treating
+            // that as damage loses nothing.
             Found::NoHeader if end == 0 => "the first record is wrong",
             Found::NoHeader | Found::Unfinished => return Ok((records, end)),
         };

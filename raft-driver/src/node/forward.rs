@@ -1,10 +1,13 @@
-//! Commands of clients: proposed here, or sent on to the leader.
+//! Client commands: proposed locally on the leader, or forwarded to it by a follower.
 //!
-//! A command that is sent twice must not take effect twice, and a network doubles and delays what it carries. So each has a number, and
-//! names the term of the leader that it is for: no node leads in one term twice. The leader remembers the last [`SPAN`] numbers of each
-//! member and where their commands stand. So a member can ask again, and no copy that comes up to ten seconds late is taken for a new command.
+//! The network can duplicate and delay messages, but a command must not take effect twice. So a
+//! forwarded command carries a sequence number and the term of the leader that it is for (no node
+//! becomes leader twice in one term). The leader remembers the last [`SPAN`] numbers of each
+//! member, and the log indexes of their commands. A member can therefore retry, and a duplicate
+//! that arrives up to ten seconds late is never mistaken for a new command.
 //!
-//! When the term is over, what was on its way has an unknown end: the old leader may have passed it on.
+//! When the term ends, commands in flight have an unknown outcome: the old leader may have
+//! replicated them.
 
 use clocks::{Duration, Instant};
 use heapless::Vec;
@@ -20,9 +23,9 @@ use crate::letter::{BYTES_MAX, COMMAND_HEADER_BYTES, Letter, Number};
 use crate::protocol::{Protocol, Start};
 use crate::{Disk, Outcome, Output, Place, State, Why};
 
-/// The place of a command that was taken too long ago.
+/// The index reported for a command that is too old for the leader to remember.
 const FORGOTTEN: LogIndex = LogIndex::new(u64::MAX);
-/// Also a group without stickiness takes its time.
+/// A lower bound for timeouts, since a group without leader stickiness also needs time to answer.
 const STICKINESS_MIN: Duration = Duration::from_millis(200);
 
 /// Whether commands that a follower forwards to its leader name the group. Without that, a node of
@@ -49,13 +52,13 @@ pub enum Forwarding {
 #[derive(Clone, Debug)]
 pub(super) struct Forward<const N: usize> {
     mode: Forwarding,
-    /// Of the next command that leaves.
+    /// The number of the next command to forward.
     next: Number,
-    /// All else here belongs to this term.
+    /// The term in which the fields below are valid.
     term: Term,
-    /// When to ask again.
+    /// When to retransmit unanswered commands.
     repeat: Option<Instant>,
-    /// It has woken a quiet group, and no leader has answered since.
+    /// This node has woken a quiescent group, and no leader has answered since.
     is_waking: bool,
     senders: Senders<N>,
 }
@@ -110,7 +113,7 @@ impl<const N: usize> Forward<N> {
         false
     }
 
-    /// The clock was corrected: what counts from a later time counts from `now`.
+    /// After a clock correction, restarts the timers from `now`.
     pub(super) fn restart_waits(&mut self, now: Instant) {
         self.repeat = self.repeat.map(|_| now);
         self.senders.restart_waits(now);
@@ -126,8 +129,9 @@ where
     W: AsMut<[Place<C>]>,
     P: Start<B>,
 {
-    /// A client wants its command to take effect. `out` gets the client back with exactly one outcome: now, or while the node is
-    /// [served](Node::serve), at the latest after some seconds.
+    /// Proposes a client's command, or forwards it to the leader. `out` gets the client back with
+    /// exactly one outcome: either now, or within a few seconds while the node is
+    /// [served](Node::serve).
     pub fn execute(&mut self, now: Instant, client: C, out: &mut Out<'_, S, C>) {
         self.observe(now);
         self.wake(now, out);
@@ -198,14 +202,14 @@ where
         (group.filter(|_| is_named), self.forward.term)
     }
 
-    /// How long an answer of the leader may take.
+    /// How long to wait for the leader's answer before retransmitting.
     #[inline(never)]
     pub(super) fn interval(&self) -> Duration {
         let stickiness = self.raft().map_or(STICKINESS_MIN, P::stickiness);
         Duration::from_micros(stickiness.max(STICKINESS_MIN).as_micros() / 4)
     }
 
-    /// How long a client waits at most: an election and a round of messages take less.
+    /// The client timeout. It is longer than an election plus a round trip.
     pub(super) fn patience(&self) -> Duration {
         Duration::from_micros(self.interval().as_micros().saturating_mul(16))
     }
@@ -236,7 +240,8 @@ where
             return answer(client, Outcome::Not(why), out);
         }
         let (number, addressee) = (self.forward.next, self.addressee());
-        // The leader must still know of each that may be asked for again.
+        // Every command that may be retransmitted must stay within the leader's deduplication
+        // window.
         let oldest = number.count.wrapping_sub(SPAN as u32);
         if !self.clients.can_send(number.count) || self.clients.is_sent(oldest) {
             return answer(client, Outcome::Not(Why::Busy), out);
@@ -249,7 +254,7 @@ where
         self.clients.send(number.count, commit, now, client);
     }
 
-    /// The term may have changed. What belonged to the last one is over.
+    /// If the term has changed, resets forwarding and ends the commands in flight as unknown.
     fn enter_term(&mut self, out: &mut Out<'_, S, C>) {
         let term = self.raft().map_or(Term::ZERO, P::term);
         if term != self.forward.term {
@@ -262,7 +267,7 @@ where
         }
     }
 
-    /// Asks the leader again for what it has not answered.
+    /// Retransmits the commands that the leader has not answered.
     pub(super) fn repeat(&mut self, out: &mut Out<'_, S, C>) {
         self.enter_term(out);
         let now = self.latest.now();
@@ -283,7 +288,7 @@ where
         self.forward.repeat = is_waiting.then_some(next);
     }
 
-    /// A member wants a command of its client proposed.
+    /// Handles a command that a member has forwarded.
     pub(super) fn take_command(
         &mut self,
         from: NodeId,
@@ -333,14 +338,15 @@ where
                 LogIndex::new(last.saturating_sub(back.into()))
             }
             Arrival::Late => FORGOTTEN,
-            // A member that has started twice within that time asks again until it is over.
+            // The member may have restarted twice within the duplicate window. It retries until the
+            // window has passed.
             Arrival::Doubtful => return,
         };
         let id = EntryId::new(index, term);
         send::<S, C>(from, Letter::Taken { number, id }, out);
     }
 
-    /// The leader said where a command stands.
+    /// Handles the leader's answer, which has the log index of a forwarded command.
     pub(super) fn take_answer(&mut self, number: Number, id: EntryId, out: &mut Out<'_, S, C>) {
         if number.start != self.forward.next.start || id.term != self.forward.term {
             return;
@@ -364,7 +370,8 @@ where
         }
     }
 
-    /// A client wants to read a state that contains everything acknowledged before. `out` gets the client back once.
+    /// Starts a linearizable read: the client sees everything acknowledged before this call. `out`
+    /// gets the client back exactly once.
     pub fn read(&mut self, now: Instant, client: C, out: &mut Out<'_, S, C>) {
         self.observe(now);
         let refused = match &mut self.machine {
@@ -402,7 +409,7 @@ fn send_command<S: State, C, const F: usize>(
     }
 }
 
-/// Sends a letter that carries no command.
+/// Sends a driver message that carries no command.
 #[inline(never)]
 pub(super) fn send<S: State, C>(to: NodeId, letter: Letter<'_>, out: &mut Out<'_, S, C>) {
     let mut bytes = Vec::<u8, BYTES_MAX>::new();
@@ -412,7 +419,7 @@ pub(super) fn send<S: State, C>(to: NodeId, letter: Letter<'_>, out: &mut Out<'_
     }
 }
 
-/// A client may read this state, or none.
+/// Completes a read, with `None` if it has failed.
 #[inline(never)]
 pub(super) fn give<S: State, C>(
     client: C,
@@ -427,7 +434,7 @@ pub(super) fn give<S: State, C>(
     });
 }
 
-/// Called from many places, so it stands in the program once.
+/// Not inlined, to save code size: it has many callers.
 #[inline(never)]
 pub(super) fn answer<S: State, C>(client: C, outcome: Outcome<S::Answer>, out: &mut Out<'_, S, C>) {
     out(Output::Answer { client, outcome });

@@ -25,7 +25,7 @@ impl<const F: usize> Buffer<F> {
         Buffer(vec![0; F])
     }
 
-    /// It still holds what was written last.
+    /// The buffer, which is not cleared between uses.
     pub(super) fn bytes(&mut self) -> impl AsMut<[u8]> {
         &mut self.0
     }

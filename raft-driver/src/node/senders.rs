@@ -1,4 +1,4 @@
-//! What a leader remembers of forwarded commands, so that it proposes none of them twice.
+//! The leader's deduplication of forwarded commands, so that it proposes none of them twice.
 
 use clocks::{Duration, Instant};
 use heapless::Vec;
@@ -8,9 +8,9 @@ use raft_core::LogIndex;
 use crate::disk::low_half;
 use crate::letter::Number;
 
-/// So many commands of a member can be on their way to the leader.
+/// The most forwarded commands that one member can have in flight.
 pub(super) const SPAN: usize = 16;
-/// By so much a message may be late, or by the timeout of a command if that is longer.
+/// The longest message delay that is tolerated, unless the command timeout is longer.
 const LATE: Duration = Duration::from_secs(10);
 
 /// The members that have forwarded commands in this term.
@@ -20,7 +20,7 @@ const LATE: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug)]
 pub(super) struct Senders<const N: usize> {
     heard: Vec<Heard, N>,
-    /// The ids that have lost their slots lately, modulo 32, and when the last one did.
+    /// A bit set of recently evicted ids, modulo 32, and the time of the last eviction.
     evicted: u32,
     evicted_at: Instant,
 }
@@ -44,7 +44,7 @@ impl<const N: usize> Senders<N> {
         self.evicted = 0;
     }
 
-    /// The clock was corrected: what counts from a later time counts from `now`.
+    /// After a clock correction, moves timestamps that lie in the future to `now`.
     pub(super) fn restart_waits(&mut self, now: Instant) {
         self.evicted_at = self.evicted_at.min(now);
         for heard in &mut self.heard {
@@ -85,33 +85,35 @@ impl<const N: usize> Senders<N> {
 pub(super) struct Heard {
     from: NodeId,
     latest: Number,
-    /// The member's start before this one, or the same again if there was none. What still arrives of that is late.
+    /// The member's previous start, or the current one if there was none. Commands from the
+    /// previous start are late.
     before: u32,
-    /// When the latest start was first heard of.
+    /// When the first command of the latest start arrived.
     since: Instant,
-    /// The low half of the index that its last command got.
+    /// The low 32 bits of the log index of the member's last proposed command.
     last: u32,
-    /// What became of them: [`ABSENT`], [`REFUSED`], or how far before `last` each stands, [`TAKEN`] added.
+    /// The state of each recent command: [`ABSENT`], [`REFUSED`], or the distance of its index from
+    /// `last` plus [`TAKEN`].
     places: [u16; SPAN],
 }
 
-/// It has not come.
+/// The command has not arrived.
 const ABSENT: u16 = 0;
 pub(super) const REFUSED: u16 = 1;
-/// The last one; others stand farther back.
+/// The command was proposed at `last`. Greater values mean earlier indexes.
 const TAKEN: u16 = 2;
-/// It stands too far back for a number of this length.
+/// The distance from `last` does not fit into 16 bits.
 const FAR: u16 = u16::MAX;
 
 pub(super) enum Arrival {
-    /// It is to be proposed.
+    /// A new command, which is to be proposed.
     First,
     Refused,
-    /// The low half of its index.
+    /// Already proposed, with these low 32 bits of its index.
     Taken(u32),
-    /// Nobody knows any more.
+    /// Too old: its result is forgotten.
     Late,
-    /// It may be of an earlier start than is remembered.
+    /// It may come from a start that precedes the two that are remembered.
     Doubtful,
 }
 
@@ -145,7 +147,7 @@ impl Heard {
         }
         let ahead = number.count.wrapping_sub(self.latest.count);
         if ahead < 1 << 31 {
-            // What was noted there is a whole span older.
+            // Clear the slots that are reused: their commands are `SPAN` numbers older.
             for step in 0..ahead.min(SPAN as u32) {
                 self.note(number.count.wrapping_sub(step), ABSENT);
             }
@@ -168,7 +170,7 @@ impl Heard {
         }
     }
 
-    /// The command with this number has a place in the log, behind all others of this member.
+    /// Records that this command was appended at `index`, after all others of this member.
     pub(super) fn note_taken(&mut self, count: u32, index: LogIndex) {
         let index = low_half(index.value());
         let ahead = u16::try_from(index.wrapping_sub(self.last)).unwrap_or(FAR);

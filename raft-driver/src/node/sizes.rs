@@ -1,5 +1,5 @@
-//! Sizes that cannot work together. Without these checks the cluster would never form, or a node
-//! would stop on the day that its log window fills.
+//! Checks for sizes that cannot work together. Without them the cluster would never form, or a node
+//! would stop when its log window first fills.
 //!
 //! Only a node with empty storage is checked, so an update never locks a node out of its data.
 
@@ -24,13 +24,13 @@ pub(super) fn check_seeds<E, B, P: Start<B>, const N: usize>(
     P::check_frames(frame_bytes, seeds).map_err(Failure::Config)
 }
 
-/// The second part of that, for Raft.
+/// Checks that a Raft configuration of all seeds fits into a snapshot chunk.
 #[inline(always)]
 pub(crate) fn check_frames<const N: usize>(
     frame_bytes: usize,
     seeds: &[NodeId],
 ) -> Result<(), ConfigError> {
-    // With frames of a usual size, the rest is not in the program.
+    // With frames of a usual size, the rest of the function is optimized away.
     if frame_bytes > CHUNK_HEADER_BYTES + configuration_bytes_max(N) || seeds.len() < 2 {
         return Ok(());
     }

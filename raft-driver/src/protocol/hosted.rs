@@ -47,7 +47,7 @@ impl Engine {
     }
 }
 
-/// A replayed journal, and the ways to go on from it. The node's clock begins at zero.
+/// A replayed journal, and the ways to start a node from it. The node's clock begins at zero.
 pub(crate) trait Stored: Send {
     fn records(&self) -> &dyn Replay;
     fn replay(&mut self, record: &[u8]) -> Result<(), RestoreError>;

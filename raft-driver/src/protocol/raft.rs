@@ -16,7 +16,7 @@ use raft_core::{
 use super::{Members, Protocol, Record, Replay, Seats, Start, Store};
 use crate::node::sizes;
 
-/// Implements methods by Raft's own of the same name.
+/// Implements methods by delegating to Raft's methods of the same name.
 macro_rules! same {
     ($(fn $name:ident $(<$life:lifetime>)? ([$($receiver:tt)+] $this:ident $(, $argument:ident: $type:ty)*) $(-> $result:ty)?;)*) => {
         $(
@@ -178,8 +178,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
         chunk.map(|chunk| chunk.stored)
     }
 
-    /// A node without a vote has no election timer, so it still takes a node for the leader that has
-    /// stepped down and asks for pre-votes in the same term.
+    /// A non-voter has no election timer, so it does not notice by itself that its leader has
+    /// stepped down and is asking for pre-votes in the same term.
     fn is_campaign(&self, frame: &[u8]) -> bool {
         wire::decode(frame).is_ok_and(|it| matches!(it.body, Body::PreVote(_)))
     }
