@@ -53,7 +53,7 @@ pub(crate) trait Link {
         self.send(to, frame);
     }
 
-    /// The bytes of [`send`](Self::send) that are still on their way, if the link knows that.
+    /// The bytes of [`send`](Self::send) that are still in flight, if the link knows that.
     fn backlog(&self, _to: NodeId) -> usize {
         0
     }
@@ -153,7 +153,7 @@ impl Network {
         self.carrier.flush();
     }
 
-    /// Appends a bounded amount of frames. It returns early on frames, on the waker, on a
+    /// Receives a bounded number of frames. It returns early on frames, on the waker, on a
     /// [stop](Self::stop), and when a busy peer has room again.
     pub(crate) fn wait(&mut self, timeout: time::Duration, inbound: &mut Inbound) -> Result<()> {
         let first = inbound.len();
@@ -211,7 +211,7 @@ impl Network {
         self.carrier.dial_time_max
     }
 
-    /// The first running cluster that has shown to know this node, while that is in none.
+    /// The first running cluster found to know this node, while this node is in no cluster.
     pub(crate) fn witness(&self) -> Option<GroupId> {
         let cluster = self.bootstrap.as_ref()?.witness()?;
         Some(GroupId::new(cluster.value()))
