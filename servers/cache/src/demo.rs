@@ -1,7 +1,7 @@
-//! Shows what happens to a cache, and to those who use it, when nodes fail, come back, join and leave.
+//! Shows what happens to a cache and its clients when nodes fail, return, join and leave.
 //!
-//! Four processes on this machine hold less than what the clients want. The story goes on while the clients do; after every change
-//! there is a line for the time until the nodes have settled, and one for the time after it.
+//! Four local processes hold less than the clients' working set. The scenario runs under load. Each
+//! change prints one row for the time until the nodes have settled, and one for the time after.
 
 pub mod client;
 pub mod cluster;

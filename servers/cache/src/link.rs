@@ -1,7 +1,8 @@
-//! A connection to another node, kept open, on which requests go out before earlier ones are answered.
+//! A persistent, pipelined connection to another node.
 //!
-//! Answers come in the order of the requests. If one does not come in time, nobody can say any more which is which, and the
-//! connection is made anew. While there is none, requests fail at once, so that whoever asks can turn to another node.
+//! Replies arrive in request order. After a timeout they can no longer be matched to requests, so
+//! the link reconnects. While it is down, requests fail immediately, so that the caller can try
+//! another node.
 
 use core::cell::{Cell, RefCell};
 use core::fmt;

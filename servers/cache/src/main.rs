@@ -159,7 +159,7 @@ fn main() -> ExitCode {
         .init();
     run(Arguments::parse()).unwrap_or_else(|error| {
         if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) {
-            // Whoever reads this has had enough.
+            // The reader has closed the output.
             return ExitCode::SUCCESS;
         }
         eprintln!("cache: {error:#}");

@@ -1,10 +1,10 @@
-//! One node: what it holds, whom it knows, and who does what a client asks for.
+//! One node: its data, its peers, and the routing of client requests.
 //!
-//! The first owner of a key that answers decides what happens to it, so that everything that is done to a key is done in an
-//! order. Any other node passes the request on to that one, and turns to the next owner if there is no answer. The owner does
-//! it here, then tells the other owners, and the client is answered when all that are up have it.
+//! A key's first responsive owner orders all operations on it. Other nodes forward requests to that
+//! owner, and try the next one if it does not answer. The owner executes the request and replicates
+//! it to the other owners. The client is answered when all live owners have it.
 //!
-//! Everything runs on one thread. Nothing is borrowed while something is awaited.
+//! Everything runs on one thread, and no borrow is held across an await.
 
 mod cluster;
 mod lend;
@@ -96,7 +96,7 @@ pub struct Node {
     parts: RefCell<Vec<Part>>,
     parts_came: Notify,
     loans: RefCell<Loans>,
-    /// What has been removed from this node at the wish of a client.
+    /// The version up to which clients have flushed this node.
     flushed: Cell<Version>,
     /// When it begins to fetch everything that it has to hold, or has begun to.
     anew_from: Cell<WallTime>,

@@ -1,8 +1,8 @@
-//! Who holds a key, as this node sees it now.
+//! Which nodes hold a key, in this node's current view.
 //!
-//! The members that answer are on a ring, each with points in proportion to its memory, and the first few on the ring from a key on
-//! hold it. When a node fails, the next one on the ring stands in for it and nothing else changes its place; when it comes back, it
-//! finds its keys where they were.
+//! Live members are on a hash ring, with virtual nodes in proportion to their memory. A key is held
+//! by the first few members that follow it on the ring. When a node fails, the next one takes over
+//! and no other key moves. When it returns, it gets the same keys back.
 
 use core::num::NonZeroU16;
 use std::collections::BTreeMap;
@@ -74,7 +74,8 @@ pub struct View {
 }
 
 impl View {
-    /// Who holds what if these are the members, `is_up` says who answers, and so many nodes hold each value.
+    /// The placement for `members`, of which `is_up` selects the live ones, with `replicas` copies
+    /// of each value.
     pub fn new(members: &Members, is_up: impl Fn(u16) -> bool, replicas: usize) -> Self {
         let up = answering(members, is_up).collect();
         Self::of(up, replicas.clamp(1, REPLICAS_MAX))

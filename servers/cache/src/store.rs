@@ -1,11 +1,10 @@
-//! The records that fit into a budget of bytes: the ones used last.
+//! An LRU store of records with a budget in bytes.
 //!
-//! A map finds the slot of a key. The slots are linked in the order of their last use, and when the budget is exceeded the
-//! slot at the old end goes. A slot never moves, so that a long walk over all of them ([`Store::scan`]) can be done a
-//! little at a time.
+//! A map finds a key's slot. Slots are linked in order of last use, and the least recently used is
+//! evicted when the budget is exceeded. A slot never moves, so a full walk ([`Store::scan`]) can be
+//! incremental.
 //!
-//! Records that have expired are never shown. They give back their memory when [`Store::sweep`] comes by, or when they reach
-//! the old end.
+//! Expired records are never returned. Their memory is freed by [`Store::sweep`] or by eviction.
 
 use std::collections::HashMap;
 
@@ -65,7 +64,7 @@ pub fn size(key: &[u8], record: &Record) -> usize {
 }
 
 impl Store {
-    /// An empty store that holds at most so many bytes.
+    /// An empty store that holds at most `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> Self {
         Self {
             bytes_max,

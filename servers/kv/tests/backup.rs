@@ -26,7 +26,7 @@ fn succeed(words: &[&str]) -> Vec<u8> {
     stdout
 }
 
-/// What the leader answers, whoever leads by then.
+/// The reply of the current leader.
 fn ask(nodes: &[Node], words: &[&str]) -> String {
     wait_for("an answer of the leader", || {
         let answer = nodes[leader(nodes)?].connect().call(words);

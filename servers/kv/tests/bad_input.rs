@@ -309,7 +309,7 @@ fn the_body_of_an_http_request_is_not_executed() {
     assert_eq!(node.connect().call(&["EXISTS", "a"]), ":0");
 }
 
-/// The program with at most so many open files.
+/// The program, limited to `files` open files.
 fn limited(files: usize) -> Command {
     let mut command = Command::new("sh");
     let script = format!("ulimit -n {files} && exec \"$0\" \"$@\"");

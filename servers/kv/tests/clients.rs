@@ -123,7 +123,8 @@ fn a_lost_job_is_noticed() {
     assert!(!has_passed && said.contains("jobs were lost"), "{said}");
 }
 
-/// The scripts are in `KV_LOCKS`. `KV_LOCK_SECONDS` makes the storm longer, and `KV_LOCK_FAULTS` another one.
+/// The scripts are in `KV_LOCKS`. `KV_LOCK_SECONDS` sets the run's length, and `KV_LOCK_FAULTS` its
+/// faults.
 fn locks_of_libraries_have_one_holder_while_leaders_are_killed(protocol: &str) {
     let setting = |name, usual: &str| std::env::var(name).unwrap_or_else(|_| usual.into());
     let guests = std::env::var("KV_LOCKS").expect("KV_LOCKS names them");

@@ -27,7 +27,7 @@ fn wait_for_value(node: &Node, key: &str, value: &str) {
     });
 }
 
-/// Asks whoever leads, again and again, until the answer is this one.
+/// Polls the current leader until it gives the expected reply.
 #[track_caller]
 fn wait_for_answer<'a>(
     nodes: impl IntoIterator<Item = &'a Node> + Clone,
@@ -207,7 +207,7 @@ fn a_removed_node_is_forgotten_and_may_come_back_as_a_new_one(protocol: &str) {
     let id = nodes[gone].id.to_string();
     nodes[gone].kill();
 
-    // Its directory is lost: it is a new node now, and the group takes no two lives of one id.
+    // Without its directory it is a new node, and the group refuses two incarnations of one id.
     std::fs::remove_dir_all(&nodes[gone].directory).unwrap();
     let member = nodes[leading].client.to_string();
     let words = nodes[gone].words("join", &["--member", &member]);
@@ -283,7 +283,7 @@ fn a_leader_whose_disk_is_full_hands_over(protocol: &str) {
         let answer = client.call(&["SET", "key", &value]);
         (answer != "+OK").then_some(answer)
     });
-    // It may be sent on, or have been under way.
+    // It may be redirected, or have been in flight.
     let is_known = ["-MOVED", "-UNCERTAIN", "-CLUSTERDOWN"];
     assert!(
         is_known.iter().any(|word| answer.starts_with(word)),

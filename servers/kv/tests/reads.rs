@@ -78,7 +78,7 @@ fn reads_by_lease_are_right_across_changes_of_leader(protocol: &str) {
     let mut client = nodes[first].connect();
     count(&mut client, 1, 200);
 
-    // The office is handed over, as fast as it can be, and the old leader still has time on its lease.
+    // Transfer leadership as fast as possible, while the old leader's lease is still valid.
     let second = (first + 1) % 3;
     let mut next = nodes[second].connect();
     let to = nodes[second].id.to_string();

@@ -51,7 +51,7 @@ fn redis_answers_as_recorded() {
 pub(crate) fn redis_server(root: &Path) -> Node {
     let (mut node, mut server) = (Node::new(root, 9), Command::new("redis-server"));
     let (host, port) = (node.client.ip().to_string(), node.client.port().to_string());
-    // It notices timeouts only so many times a second.
+    // It checks timeouts only a limited number of times per second.
     server.args([
         "--bind", &host, "--port", &port, "--hz", "500", "--save", "",
     ]);

@@ -37,7 +37,7 @@ fn a_removed_leader_hands_over_and_ends(protocol: &str) {
             .map(|(_, node)| node.log().matches(word).count())
             .sum()
     };
-    // Whoever misses a leader asks first whether others do; whoever is told to follow it does not.
+    // A node that times out runs a pre-vote first; the target of a leadership transfer does not.
     let missed = others(&nodes, "now PreCandidate");
     let id = nodes[gone].id.to_string();
     let mut client = nodes[gone].connect();

@@ -121,7 +121,7 @@ fn the_office_is_handed_over_on_request(protocol: &str) {
     let (first, other, third) = ((at + 1) % 3, at, (at + 2) % 3);
     let mut client = nodes[other].connect();
     assert_eq!(client.call(&["SET", "a", "3"]), "+OK");
-    // To whoever is closest.
+    // To the most up-to-date member.
     assert_eq!(client.call(&["RAFT.TRANSFER_LEADER"]), "+OK");
     let next = wait_for("the next leader", || {
         [first, third]

@@ -49,7 +49,7 @@ fn node(root: &Path, id: u64, files: &Files) -> Node {
 
 fn make(word: &str, node: &Node, more: &[&str]) -> std::process::Output {
     let options: Vec<&str> = node.options.iter().map(String::as_str).collect();
-    // The founder needs no password.
+    // The bootstrap node needs no password.
     let options = match word {
         "init" => &options[..6],
         _ => &options[..],
@@ -189,7 +189,7 @@ fn nodes_of_one_authority_agree_and_clients_see_who_they_are() {
     assert!(live.ends_with("ok\n"), "{live}");
 }
 
-/// How many bytes a slow client gets that asks for `b` so many times.
+/// How many bytes a slow client receives when it requests `b` `times` times.
 fn read_slowly(address: SocketAddr, authority: &Authority, times: usize) -> usize {
     let connector = client(&authority.certificate()).unwrap();
     let auth = format!("AUTH \"{PASSWORD}\"\r\n");

@@ -242,7 +242,7 @@ fn a_transaction_goes_to_the_leader_and_reaches_everybody(protocol: &str) {
         moved
     );
 
-    // Whoever watched before another node led cannot know what it has missed.
+    // A client that watched before a change of leader cannot know what it has missed.
     assert_eq!(client.call(&["WATCH", "a"]), "+OK");
     for _ in 0..2 {
         let leading = wait_for("a leader", || leader(&nodes));

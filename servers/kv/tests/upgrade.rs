@@ -94,7 +94,7 @@ impl Greeter {
                 if here.answer.lock().unwrap().is_empty() {
                     return;
                 }
-                // Whoever ends in the middle of it has ended with the test.
+                // A peer that disconnects midway was stopped by the end of the test.
                 let _ = here.greet(stream.unwrap());
             }
         });
@@ -302,7 +302,7 @@ fn field(node: &Node, name: &str) -> Option<String> {
     lines.nth(1).map(str::to_owned)
 }
 
-/// Lets a node take the office, add a member and remove it again.
+/// Makes a node the leader, and has it add a member and remove it again.
 fn change_members(nodes: &[Node], index: usize) {
     let [peer, client] = free_addresses().map(|address| address.to_string());
     let add = ["RAFT.NODE", "ADD", "9", "7", &peer, &client];
@@ -392,8 +392,8 @@ fn nothing_is_written_that_a_member_cannot_read(protocol: &str) {
     wait_for("the new entry", || (try_it(&nodes)? == "+OK").then_some(()));
     (0..3).for_each(|index| wait_until_level(&nodes, index));
 
-    // A newcomer that cannot read it is let in and sent nothing, so that it does not stop. The
-    // members do not speak its handshake any more.
+    // A new node that cannot read it is added but sent nothing, so that it does not stop. The
+    // members no longer speak its handshake.
     for node in &nodes {
         wait_for("the end of the released handshake", || {
             let history = fs::read_to_string(node.directory.join("peers")).ok()?;

@@ -1,6 +1,7 @@
-//! A port that this process listens at: so many connections at a time, each with a task of its own.
+//! A listening port with a limit on concurrent connections, each served by its own task.
 //!
-//! One connection too many takes the place of the oldest one that has proved nothing; if there is none, it is refused.
+//! At the limit, a new connection evicts the oldest unauthenticated one. If there is none, it is
+//! refused.
 
 mod unproven;
 

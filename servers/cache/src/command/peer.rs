@@ -1,4 +1,4 @@
-//! What nodes say to each other.
+//! The requests that nodes send each other.
 
 use core::str;
 
@@ -10,7 +10,8 @@ use crate::ranges::Ranges;
 use crate::record::Record;
 use crate::wire;
 
-/// A request of another node. None is passed on: whoever gets it answers from what is here, except for [`Peer::Do`].
+/// A request from another node. It is never forwarded: the receiver answers from its own data,
+/// except for [`Peer::Do`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum Peer<'a> {
     /// Do this for a client of mine.

@@ -39,7 +39,7 @@ const EVERY_OTHER: Keys = (1, -1, 2);
 pub struct Specification {
     /// Its name in lower case.
     pub name: &'static str,
-    /// How many arguments it takes, its name included; at least so many if negative.
+    /// The number of arguments, including the name. A negative value is a minimum.
     arity: i64,
     access: Access,
     keys: Keys,
@@ -48,7 +48,7 @@ pub struct Specification {
 }
 
 impl Specification {
-    /// Whether a request of so many arguments can be this command.
+    /// Whether `args_len` arguments satisfy this command's arity.
     pub fn accepts(&self, args_len: usize) -> bool {
         let args_len = i64::try_from(args_len).unwrap_or(i64::MAX);
         match self.arity {

@@ -1,4 +1,4 @@
-//! The node processes: started, killed without warning, and asked how they are.
+//! The node processes: starts, kills and queries them.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -129,7 +129,7 @@ impl Cluster {
         Ok(all)
     }
 
-    /// Waits until all nodes agree that so many are up, and none has anything left to fetch.
+    /// Waits until all nodes agree that `up` nodes are up, and none has anything left to fetch.
     ///
     /// # Errors
     /// That does not happen.

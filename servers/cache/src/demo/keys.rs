@@ -1,8 +1,8 @@
-//! Which keys are wanted, and what they ought to hold.
+//! The popularity of keys, and their expected values.
 //!
-//! A few keys are wanted often and most hardly ever: the key of rank r is wanted in proportion to 1 / r, as Zipf found of words. A
-//! table that stands for the database behind the cache knows what each key holds. It is also the judge: a value that was never
-//! written is wrong, and one that was replaced before the read began is old.
+//! Popularity follows Zipf's distribution: the key of rank r is requested in proportion to 1 / r. A
+//! table stands in for the database behind the cache, and also checks reads: a value that was never
+//! written is wrong, and one that was replaced before the read began is stale.
 
 use hashring::hash::mix64;
 
@@ -55,7 +55,7 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// So many keys, none of which was ever changed.
+    /// Creates `count` keys, none of which has been changed.
     pub fn new(count: usize) -> Self {
         let weights = (1..=count).map(|rank| 1.0 / rank as f64);
         let mut sum = 0.0;

@@ -1,4 +1,4 @@
-//! Clients that use the cache as applications do: read, and on a miss take the value from the database and leave it in the cache.
+//! Cache-aside clients: they read, and on a miss fetch the value from the database and cache it.
 
 use core::cell::{Cell, RefCell};
 use core::net::SocketAddr;
@@ -15,7 +15,7 @@ use super::keys::{Dice, Keys, Verdict};
 
 /// How many requests a client sends before it reads answers.
 const BATCH: usize = 16;
-/// One request in so many changes a value.
+/// The fraction of requests that change a value.
 const WRITES: f64 = 0.05;
 /// Before a client whose node is gone tries another.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -78,8 +78,8 @@ struct Shared {
 }
 
 impl Load {
-    /// Starts so many clients, which spread over these nodes and want so many keys. First they put the `filling` most wanted ones
-    /// into the cache.
+    /// Starts `clients` clients, spread over `nodes`, which request `keys` keys. They first warm
+    /// the cache with the `filling` most popular ones.
     pub fn start(clients: usize, keys: usize, filling: usize, nodes: Vec<SocketAddr>) -> Self {
         let shared = Rc::new(Shared {
             keys: RefCell::new(Keys::new(keys)),
@@ -211,7 +211,7 @@ async fn batch(
             missed.push(key);
         }
     }
-    // Only if nobody was faster: whoever changes a value puts the new one into the cache.
+    // Only if no other client was faster: a writer puts its new value into the cache.
     for key in &missed {
         let value = shared.keys.borrow().value(*key);
         client.push(&[b"SET", Keys::name(*key).as_bytes(), value.as_bytes(), b"NX"]);

@@ -1,10 +1,10 @@
-//! The lines of the demonstration, and what follows from them.
+//! The rows of the demo's table, and its conclusions.
 
 use std::io::{self, Write as _, stdout};
 
 use super::load::Tally;
 
-/// What was seen in one part of the story.
+/// The measurements of one phase of the scenario.
 #[derive(Clone, Debug)]
 pub(super) struct Row {
     pub(super) name: &'static str,

@@ -1,11 +1,13 @@
-//! Busy keys: answering for a key that another node holds.
+//! Hot keys: serving a key that another node owns, under a lease.
 //!
-//! A key has one node that decides what happens to it, and if half of all clients want the same key, that node gets half of all
-//! requests. So every node counts what its clients want. When more want one key than a node's fair share of everything, it borrows
-//! the key from its owner for [`LOAN`], and answers by itself.
+//! Each key has one deciding owner, so a key that half of the clients want sends half of all
+//! requests to one node. Every node therefore counts its clients' requests. When one key exceeds a
+//! node's fair share of the load, the node leases it from the owner for [`LOAN`] and answers
+//! locally.
 //!
-//! The owner knows who has borrowed, and acknowledges a write only when all borrowers have the new value, or their time is over. The
-//! borrower counts the time from before it asked and the owner from after that, so it is over for the borrower first.
+//! The owner tracks the leases, and acknowledges a write only when every holder has the new value
+//! or its lease has expired. The holder times the lease from before its request and the owner from
+//! after it, so it expires for the holder first.
 
 use core::time::Duration;
 use std::collections::HashMap;
@@ -73,7 +75,7 @@ impl Loans {
         borrowed.record.value_at(now).filter(|_| is_valid).cloned()
     }
 
-    /// Whether so many nodes should answer for this key.
+    /// Whether this key is hot enough for `nodes` nodes to serve it.
     pub(super) fn is_busy(&self, key: Key, nodes: usize) -> bool {
         self.wanted.requests(key).requests_min >= BUSY_MIN && self.wanted.width(key, nodes, 1) > 1
     }

@@ -1,4 +1,4 @@
-//! Doing what was asked with a key, as its owner.
+//! Executes an operation on a key, as its owner.
 
 use std::rc::Rc;
 
@@ -19,7 +19,7 @@ use crate::wire;
 const TOUCHED: u64 = 16;
 
 impl Node {
-    /// Does a task here, whoever should have done it.
+    /// Executes a task locally, regardless of which node owns the key.
     pub(super) fn perform(self: &Rc<Self>, task: &Task<'_>, key: Key) -> Answer {
         let sources = self.sources(task.key, key);
         if sources.is_empty() || task.operation.is_blind() {

@@ -1,8 +1,9 @@
-//! Two running nodes with one number.
+//! Detects two running nodes with the same number.
 //!
-//! A node may come back at another address, so an entry with its number and another address proves nothing. A node that joins
-//! therefore asks at that address, and does not join if a node with its number answers. Twins that meet in another way replace each
-//! other's entry again and again. Both notice that, and the one with the greater address ends.
+//! A node may return at another address, so an entry with its number and a different address proves
+//! nothing. A joining node therefore probes that address, and does not join if a node with its
+//! number answers. Duplicates that meet in another way keep replacing each other's entry. Both
+//! notice, and the one with the greater address exits.
 
 use core::cell::Cell;
 use core::error::Error;
@@ -17,7 +18,7 @@ use tracing::warn;
 use super::Node;
 use crate::operation::Outcome;
 
-/// An earlier life of a node does not replace its entry so often.
+/// A previous incarnation of a node does not replace its entry this often.
 const DISPLACEMENTS_MAX: u8 = 3;
 
 /// Another running node has the number of this one.

@@ -1,8 +1,9 @@
-//! Who is there: beats, the list of members, and what follows when either changes.
+//! Failure detection and membership: heartbeats, the member list, and reactions to changes.
 //!
-//! Every node tells every other one five times a second that it is there, and whom it knows. Who has not answered for
-//! [`DOWN_AFTER`] is passed over; it gets beats all the same, so that its return is noticed. If it was given up, or a single request
-//! to it was lost, the next beat says so: it may have missed a write, and asks the others for everything that it holds.
+//! Every node sends every other a heartbeat with its member list five times a second. A node that
+//! has not answered for [`DOWN_AFTER`] is skipped, but still gets heartbeats so that its return is
+//! noticed. If it was marked down, or a single request to it was lost, the next heartbeat says so:
+//! it may have missed a write, and fetches all its data from the others again.
 
 use core::cell::Cell;
 use core::net::SocketAddr;
@@ -34,7 +35,7 @@ const BEAT_INTERVAL: Duration = Duration::from_millis(200);
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 /// So long after the last change nobody asks the former owners any more.
 const SETTLED_AFTER: Duration = Duration::from_secs(3);
-/// Each look frees what has expired in one part in so many of the store.
+/// Each check frees the expired records in one of this many parts of the store.
 const SWEEP_PARTS: usize = 64;
 const SWEEP_SLOTS_MIN: usize = 1024;
 
@@ -121,7 +122,7 @@ impl Node {
             members.merge(others);
             let is_first = !self.is_acquainted.replace(true);
             let after = members.find(id).copied();
-            // Others may remember how this node was in an earlier life, or have guessed.
+            // Other nodes may remember a previous incarnation of this node, or have guessed.
             if let (Some(before), Some(after)) = (before, after)
                 && before != after
                 && (is_first || after.is_in)

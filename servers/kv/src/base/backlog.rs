@@ -49,7 +49,7 @@ impl Backlog {
         self.0.bytes.get() < BACKLOG_BYTES_MAX
     }
 
-    /// A request costs so many [steps](super::budget), now or when it is answered.
+    /// Charges a request's [steps](super::budget), whether they are spent now or on its reply.
     pub fn spend(&self, steps: usize) {
         self.0.steps.update(|spent| spent.saturating_add(steps));
     }
@@ -77,12 +77,13 @@ impl Share {
         &self.all
     }
 
-    /// The client has at most so many bytes to read now.
+    /// Lowers the client's count of unread bytes to at most `unread`.
     pub fn lower_to(&mut self, unread: usize) {
         self.set(unread.min(self.own));
     }
 
-    /// The client has so many bytes to read now. Says whether there is room for more; for a client without any there is.
+    /// Sets the client's count of unread bytes. Returns whether there is room for more, which is
+    /// always true for a client with none.
     #[inline]
     pub fn set(&mut self, unread: usize) -> bool {
         if unread == self.own && unread == 0 {

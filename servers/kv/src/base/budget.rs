@@ -16,7 +16,7 @@
 /// The budget of one reply, one log entry or one script.
 pub const STEPS_MAX: usize = 64 * 1024 * 1024;
 
-/// After so many steps of all clients together, requests wait until the peers have been served.
+/// Steps that all clients together may use before requests wait for the peers to be served.
 pub const TURN_STEPS_MAX: usize = STEPS_MAX / 4;
 
 /// The steps for finding or changing one item of a collection.

@@ -17,8 +17,8 @@ const OWN_MAX: usize = 64;
 /// Links from and to other shards. A low limit keeps no room for them, as a plain group has none.
 const SHARDS_MAX: usize = 768;
 
-/// Raises the limit of open files as far as it is needed and allowed; says how many clients fit beside so many
-/// connections of others. A client whose requests are forwarded takes two files.
+/// Raises the open file limit as far as needed and allowed. Returns how many clients fit beside
+/// `others_max` other connections. A client whose requests are forwarded takes two files.
 ///
 /// # Errors
 /// Hardly any.

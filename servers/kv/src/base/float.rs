@@ -1,6 +1,6 @@
 //! Floating-point numbers as text, for scores and scripts.
 
-/// A number with at most so many digits, as `%g` of C writes it.
+/// Formats a number with at most `digits` digits, like C's `%g`.
 pub fn decimal(number: f64, digits: usize) -> String {
     if number.fract() == 0.0 && number.abs() < 1e14 {
         return (number as i64).to_string();

@@ -22,7 +22,7 @@ pub use room::Cause;
 /// Room that a buffer keeps when it is empty.
 const KEPT_BYTES_MAX: usize = 256 * 1024;
 
-/// The replies of one connection, shared by it and whoever answers.
+/// The replies of one connection, shared with the code that answers its requests.
 #[derive(Debug, Default)]
 pub struct Outbox(RefCell<Inner>);
 
@@ -61,9 +61,9 @@ pub struct Job {
 
 #[derive(Debug)]
 enum Slot {
-    /// Its request keeps so many bytes.
+    /// A pending reply, with the number of bytes that its request holds.
     Waiting(usize),
-    /// So many of the bytes that were known at once.
+    /// This number of bytes of the replies that were known immediately.
     Known(usize),
     /// It became known before those in front of it.
     Filled(Vec<u8>),
@@ -123,7 +123,7 @@ impl Asker {
 }
 
 impl Outbox {
-    /// Keeps the place of a reply that is not known yet, and whose request keeps so many bytes till then.
+    /// Reserves a slot for a pending reply, whose request holds `held` bytes until then.
     pub fn reserve(&self, held: usize) -> Place {
         let mut inner = self.0.borrow_mut();
         inner.held += held;

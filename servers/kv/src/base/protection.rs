@@ -1,8 +1,8 @@
-//! What keeps others away from a node: that only this machine reaches it, or encryption and proof, or nothing.
+//! How a node is protected: by listening only locally, by TLS and authentication, or not at all.
 //!
-//! Whoever reaches an address that other machines reach can read and change everything unless something keeps
-//! them from it. So such an address is refused unless there are certificates, or the operator says
-//! `--insecure`, because the network itself is trusted.
+//! Any host that reaches an unprotected address can read and change everything. So a non-local
+//! address is refused unless there are certificates, or the operator passes `--insecure` because
+//! the network is trusted.
 
 use core::net::SocketAddr;
 

@@ -13,13 +13,13 @@ use core::time::Duration;
 
 use crate::base::watch::{Watch, wall_clock};
 
-/// A wall clock that is off by no more than so many milliseconds is followed.
+/// The wall clock is followed if it is off by at most this many milliseconds.
 const LEAP_MIN: u64 = 1000;
 
-/// And no more than one millisecond in so many that have elapsed.
+/// The drift tolerated in addition: one millisecond per this many elapsed.
 const DRIFT_SHARE: u64 = 1000;
 
-/// For so many milliseconds, the wall clock alone is read.
+/// Milliseconds for which only the wall clock is read.
 const MOMENT: u64 = 100;
 
 /// A point in time, in milliseconds since the Unix epoch.
@@ -118,7 +118,7 @@ mod tests {
     const DAY: u64 = 86_400_000;
     const START: u64 = 20_000 * DAY;
 
-    /// Reads clocks: the wall clock, so many milliseconds after the start, and what the log has.
+    /// Takes a reading from the wall clock, the milliseconds since the start, and the log's time.
     fn read(latest: &mut Option<Reading>, wall: u64, elapsed: u64, told: u64) -> (u64, i64) {
         let [wall, told] = [wall, told].map(Timestamp);
         let reading = Reading::new(*latest, wall, Duration::from_millis(elapsed), told);

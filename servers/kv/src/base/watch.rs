@@ -31,7 +31,7 @@ pub fn wall_clock() -> Duration {
     }
 }
 
-/// Sets the wall clock, for this process alone, so many milliseconds ahead of that of the machine.
+/// Sets this process's wall clock `millis` milliseconds ahead of the machine's.
 pub fn set_wall_clock_ahead(millis: i64) {
     WALL_CLOCK_AHEAD.store(millis, Ordering::Relaxed);
 }

@@ -70,16 +70,15 @@ pub struct Options {
     pub protocol: Protocol,
     /// The file whose lines are written; the text files around if there is none.
     pub input: Option<PathBuf>,
-    /// At least so many writes.
+    /// The minimum number of writes.
     pub writes_min: usize,
     /// For at least so long.
     pub time_min: Duration,
-    /// So many connections.
+    /// The number of connections.
     pub connections: usize,
-    /// At most so many writes in flight on each.
+    /// The maximum number of writes in flight per connection.
     pub window: usize,
-    /// At most so many writes per second, if there is a limit: everything written stays in memory three
-    /// times.
+    /// An optional limit on writes per second: everything written stays in memory three times.
     pub rate: Option<u32>,
 }
 

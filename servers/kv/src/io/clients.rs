@@ -51,7 +51,7 @@ pub struct Client {
 /// How far a request to subscribe has come that could not be served at once.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Subscribing {
-    /// So many of its names are subscribed to.
+    /// How many of its names are already subscribed to.
     pub(crate) done: usize,
     /// Since when it has waited for this node to catch up.
     pub(crate) since: Option<Instant>,

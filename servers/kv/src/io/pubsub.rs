@@ -1,11 +1,13 @@
-//! Publish and subscribe, and notifications of changed keys.
+//! Publish/subscribe and keyspace notifications.
 //!
-//! A published message is an entry of the log. Each node tells its own subscribers about the entries that it applies. So all
-//! subscribers hear the same in the same order, nothing that is not committed, and those of a follower cost the leader nothing.
+//! A published message is a log entry, and each node notifies its own subscribers as it applies
+//! entries. So all subscribers see the same committed messages in the same order, and a follower's
+//! subscribers cost the leader nothing.
 //!
-//! A watcher subscribes to `__changes@PLACE__:KEY`. It hears each change of the key after that [`Place`], with the place of the change.
-//! After a broken connection it names the last place that it heard, at any node. It gets what it missed from the history of that
-//! node, or is told that the history does not reach so far.
+//! A watcher subscribes to `__changes@PLACE__:KEY`, and receives each change of the key after that
+//! [`Place`], together with the change's position. After a disconnect it resumes from the last
+//! position it saw, at any node. That node replays the missed changes from its history, or reports
+//! that the history does not reach back far enough.
 
 mod history;
 mod matching;
@@ -70,7 +72,7 @@ type Named<T> = HashMap<Box<[u8]>, T>;
 struct Tables([Named<Named<Rc<Topic>>>; Table::COUNT], Matching);
 
 impl Hub {
-    /// The hub of a node whose log may take so many bytes.
+    /// Creates the hub of a node whose log window holds `window_len` bytes.
     pub fn new(window_len: usize) -> Rc<Self> {
         Rc::new(Self(RefCell::new(Inner {
             tables: Tables::default(),

@@ -1,8 +1,8 @@
-//! What is queued for each peer, and what is known of it. [`node_io::peer`] carries the frames.
+//! Per-peer send queues and connection state. [`node_io::peer`] carries the frames.
 //!
-//! A node dials every member and sends only on the connections that it has dialled. A peer that is
-//! not connected, or has not taken what was sent, is not [ready](Links::ready), so no messages are
-//! made for it: what is due to it gathers in the engine, and is up to date when it leaves.
+//! A node dials every member and sends only on connections that it dialled. A peer that is
+//! disconnected or backed up is not [ready](Links::ready), and no messages are built for it. Its
+//! pending work accumulates in the engine, so it is up to date when it is finally sent.
 //!
 //! On a [congested](Link::is_congested) link, votes and heartbeats overtake the other frames.
 
@@ -242,7 +242,7 @@ pub struct Links {
     version: Version,
 }
 
-/// Links to nodes that are no members: those who wait to be let in, or think that they are members.
+/// The limit on links to non-members: nodes that wait to join, or believe that they are members.
 pub const STRANGERS_MAX: usize = 16;
 
 impl Links {

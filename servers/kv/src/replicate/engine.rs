@@ -1,22 +1,22 @@
-//! The engine: drives the Raft node and applies what it commits. [`paxos`](crate::replicate::paxos) is its sibling.
+//! The Raft engine: drives the node and applies committed entries. See also
+//! [`paxos`](crate::replicate::paxos).
 //!
-//! Connections hand requests to the engine, which proposes them; peers hand it frames, the storage thread
-//! its reports. None of them acts at once on what comes of that. They only mark the engine as due, and
-//! [`Engine::pump`] runs after all that was ready has been taken in: so the writes of many clients leave as one
-//! message per peer and one write to the disk, without any timer. All of it is one thread: nothing is
-//! locked, and no request changes threads on its way.
+//! Client requests, peer frames and storage completions only mark the engine as due.
+//! [`Engine::pump`] runs once all ready input has been taken in, so the writes of many clients are
+//! batched into one message per peer and one disk write, without a timer. Everything runs on one
+//! thread, with no locks.
 //!
-//! - `requests`: what clients want.
+//! - `requests`: client reads and writes.
 //! - `pending`: writes that wait for their entry to be applied.
-//! - `reads`: reads that wait for proof that this node still leads.
-//! - `members`: who is let in, promoted, and removed; `newcomer`: who is not let in.
-//! - `office`: handing over the office.
+//! - `reads`: reads that wait for leadership to be confirmed.
+//! - `members`: membership changes; `newcomer`: joins that are refused.
+//! - `office`: leadership transfer.
 //! - `catch_up`, `format`: the log before the window, and snapshots, for members that lag.
-//! - `slow_links`: heartbeats and contact while entries are on their way.
+//! - `slow_links`: heartbeats while entries are in transit.
 //! - `amnesia`: members that have lost acknowledged entries.
 //! - `readiness`: whether clients should be sent here.
-//! - `events`, `status`: what is told about all that, to the log and to clients.
-//! - `replica`: all of it as the server around it wants it.
+//! - `events`, `status`: logging and status reports.
+//! - `replica`: the interface to the rest of the server.
 
 mod amnesia;
 mod catch_up;
@@ -251,7 +251,7 @@ impl Engine {
         let (term, applied) = (self.raft.term(), self.applied);
         self.common.readiness.tick(term, applied, committed);
         if self.answer_reads() {
-            // Whoever gathered behind them can be asked about now.
+            // Reads that queued behind them can be confirmed now.
             self.transmit(now)?;
         }
         self.office.tick(&self.raft);
@@ -321,7 +321,8 @@ impl Engine {
         is_heard
     }
 
-    /// Sends the reads of a lost office away, unless who leads now will be known in a moment.
+    /// Rejects pending reads after a loss of leadership, unless the new leader is about to be
+    /// known.
     fn dismiss_reads(&mut self) {
         let is_proof_possible = self.raft.is_leader() && self.reads.term() == self.raft.term();
         let is_over = !is_proof_possible && !self.office.is_vacant(&self.raft);

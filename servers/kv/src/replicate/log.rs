@@ -1,4 +1,4 @@
-//! The log on disk and its snapshots: when the map is saved, what is kept, and what a member gets.
+//! The on-disk log and its snapshots: when to snapshot, what to retain, and what to send a member.
 //!
 //! A snapshot is due when the log since the last one is as large as that snapshot, so the bytes written
 //! stay in proportion to the bytes stored, `[Ongaro14 §5.1.2]`. Writes do not wait for it, because the
@@ -22,7 +22,8 @@ use crate::state::store::Store;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A snapshot counts as being sent for this long after each chunk.
 const SENDING_TIME: Duration = Duration::from_secs(2);
-/// The log before the latest snapshot is kept up to the size of so many snapshots, or so many windows.
+/// The log before the latest snapshot is retained up to this multiple of the snapshot or window
+/// size.
 const RETAINED_SNAPSHOTS: u64 = 4;
 const RETAINED_WINDOWS: u64 = 16;
 

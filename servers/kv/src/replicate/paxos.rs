@@ -1,20 +1,22 @@
-//! The engine of a group that agrees by Paxos: drives the machine and applies what is decided.
+//! The Multi-Paxos engine: drives the state machine and applies decided slots.
 //!
-//! The sibling of [`engine`](crate::replicate::engine), behind the same [`Replica`](crate::replicate::replica::Replica): requests, frames and
-//! reports only mark it as due, and [`pump`](crate::replicate::replica::Replica::pump) runs after all that was ready was taken in.
-//! Writes and reads that wait, and whether the node is ready, are kept by the same code. What differs is the log:
+//! Like [`engine`](crate::replicate::engine), it implements
+//! [`Replica`](crate::replicate::replica::Replica): input only marks it as due, and
+//! [`pump`](crate::replicate::replica::Replica::pump) runs once all ready input has been taken in.
+//! The two share the code for pending writes, reads and readiness. They differ in the log:
 //!
-//! - `batch`: a slot of it holds all writes that came while the ones before were on their way.
-//! - `state`: a change of members ends an epoch, and the next one begins with a cut.
-//! - `machine`, `format`, `message`: how the machine is made, what it stores, and what it sends.
+//! - `batch`: a slot holds all writes that arrived while earlier slots were in flight.
+//! - `state`: a membership change ends an epoch, and the next one begins with a cut.
+//! - `machine`, `format`, `message`: construction, stored records and messages.
 //! - `catch_up`, `transfer`: the log before the window, and snapshots, for members that lag.
-//! - `hear`, `turn`, `speak`: what happened, what follows from it, and what the others are told.
+//! - `hear`, `turn`, `speak`: input, processing and output.
 //! - `amnesia`: members that have lost acknowledged slots.
-//! - `members`, `requests`, `status`: what operators and clients want.
+//! - `members`, `requests`, `status`: operator and client requests.
 //!
-//! A write is known again by the ballot and the slot that it was first proposed in, so it is acknowledged whoever
-//! completed it, and never by mistake. Its [`EntryId`] has the round of that ballot for a term if it is this node's own,
-//! else zero, and its place among all writes for an index.
+//! A write is identified by the ballot and slot in which it was first proposed, so it is
+//! acknowledged whichever leader completed it, and never by mistake. In its [`EntryId`], the term
+//! is that ballot's round if the ballot is this node's, and otherwise zero. The index is its
+//! position among all writes.
 
 mod amnesia;
 mod batch;
@@ -68,7 +70,8 @@ const ELECTION_DELAY: clocks::Duration = clocks::Duration::from_millis(1000);
 /// What a message has around a frame of the machine.
 const ENVELOPE_BYTES: usize = 16;
 
-/// How long clients wait for a leader after a change of members or of the office, before they hear that there is none.
+/// How long clients wait for a leader after a change of members or leader, before they get an
+/// error.
 const VACANCY_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// A leader that was not heard for so long has gone.
@@ -92,10 +95,10 @@ pub struct Engine {
     loans: Loans,
     /// In which ballot this node leads, if it does; as it was when it last looked.
     office: Option<Ballot>,
-    /// The office in which this node has looked what the log needs to be read.
+    /// The ballot in which this node last checked which version the log requires.
     versions_known_in: Option<Ballot>,
     gathering: Gathering,
-    /// What it has proposed in this office and not applied yet, for scripts to see.
+    /// Batches proposed in this ballot and not yet applied, which scripts have to see.
     proposed: VecDeque<(Slot, Batch)>,
     /// How often writes were taken back.
     withdrawals: u64,
@@ -212,7 +215,8 @@ impl Engine {
         self.vacancy_end = Some(Clock::now() + VACANCY_TIME_MAX);
     }
 
-    /// Notices when this node comes into office or leaves it. What was gathered and not proposed will never take place.
+    /// Detects gaining or losing leadership. Writes that were batched but not proposed never take
+    /// effect.
     fn follow_office(&mut self) {
         let ballot = self.machine.ballot();
         let office = ballot.filter(|_| self.machine.role() == Role::Leader);
@@ -238,7 +242,7 @@ impl Engine {
         self.members.unsay();
     }
 
-    /// The name of a write of this node's office that is gathered now.
+    /// The id of a write in the batch that this leader is collecting.
     fn name(&self, office: Ballot, number: u64) -> EntryId {
         let index = place(self.machine.window().end, number);
         EntryId::new(index, term_of(office))
@@ -249,7 +253,7 @@ impl Engine {
         member.is_some_and(|member| self.state.seats.voters().contains(member))
     }
 
-    /// Whether this life of this node is a member there.
+    /// Whether this incarnation of the node is a member of `seats`.
     fn is_seated(&self, seats: &Seats) -> bool {
         let seat = seats.find(self.own.node);
         seat.is_some_and(|seat| seat.incarnation == self.own.incarnation.value())

@@ -1,8 +1,8 @@
-//! What a server wants of a replica, whichever protocol makes the members agree.
+//! The interface between the server and a replica, independent of the consensus protocol.
 //!
-//! Connections hand it requests, the transport frames, the storage thread its reports; the loop in
-//! [`node`](crate::run::node) lets it take its turns. [`engine`](crate::replicate::engine) does all that with Raft,
-//! [`paxos`](crate::replicate::paxos) with Paxos.
+//! A replica takes client requests, peer frames and storage completions, and the loop in
+//! [`node`](crate::run::node) drives it. [`engine`](crate::replicate::engine) implements it with
+//! Raft, and [`paxos`](crate::replicate::paxos) with Paxos.
 
 use core::fmt::Debug;
 use std::rc::Rc;
@@ -117,8 +117,8 @@ pub trait Replica: Debug {
 
     // ----- for clients -----
 
-    /// Why an operation of this version must not enter the log now, if so. This is the only place that lets in what is
-    /// later than anything in the log.
+    /// Why an operation of this version must not enter the log now, if so. Only this check admits a
+    /// version newer than any in the log.
     fn objection(&mut self, version: Version) -> Option<String> {
         if version <= self.links().version() {
             return None;

@@ -1,4 +1,4 @@
-//! The data directory of a new node: founding a group, joining one, and finding a node again.
+//! Sets up a node's data directory: bootstrapping a group, joining one, or reopening a node.
 
 mod admission;
 
@@ -62,7 +62,7 @@ pub async fn join(
     let undo = |_: &anyhow::Error| made.undo();
     let group = ask_group(member, access).await;
     let (group, protocol) = group.inspect_err(undo)?;
-    // Before anybody hears of this life of the node, it is on the disk.
+    // The incarnation is durable before any peer learns of it.
     let incarnation = match protocol {
         Protocol::Raft => join_by_raft(&made, settings, group),
         Protocol::Paxos => paxos::setup::join(&made, settings, group, seed()),

@@ -1,9 +1,13 @@
 //! One client's connection: requests in, replies out.
 //!
-//! All requests that have arrived are taken at once, and all replies that are known leave in one piece. No more
-//! are taken while more than [`WAITING_MAX`] of a client's requests are unanswered, or [`KEPT_BYTES_MAX`] of reads. A client
-//! that sends without reading has its replies kept, as long as there is [room](crate::base::backlog::BACKLOG_BYTES_MAX). Where a password is set, a stranger gets less, and is cut off if it does not give the password in
-//! time: whoever reaches the port could else take all the room there is for clients, and the memory.
+//! All requests that have arrived are processed together, and all ready replies are sent together.
+//! Reading pauses while more than [`WAITING_MAX`] of a client's requests, or [`KEPT_BYTES_MAX`] of
+//! reads, are unanswered. Replies that a client does not read are buffered while there is
+//! [room](crate::base::backlog::BACKLOG_BYTES_MAX).
+//!
+//! If a password is set, an unauthenticated client has lower limits and is disconnected unless it
+//! authenticates in time. Otherwise any host that reaches the port could exhaust connections and
+//! memory.
 
 mod waiting;
 

@@ -1,12 +1,13 @@
 //! The port for monitoring: `/metrics`, `/livez` and `/readyz` over HTTP/1.
 //!
-//! - `/livez` answers as long as the one thread turns that serves clients and peers: who gets no answer may
-//!   start the process anew.
-//! - `/readyz` says whether to send clients here; if not, 503 and why in one line.
-//! - `/metrics` is what Prometheus reads.
+//! - `/livez` responds as long as the thread that serves clients and peers runs. If it does not
+//!   respond, the process may be restarted.
+//! - `/readyz` says whether to send clients here; if not, it returns 503 and a one-line reason.
+//! - `/metrics` is for Prometheus.
 //!
-//! Whoever reaches this port can learn how the node fares and nothing of what it stores. Bounds: so many
-//! connections at a time, one request and so much time for each, a head of so many bytes, no body.
+//! The port exposes the node's health but no stored data. It limits concurrent connections, the
+//! time for each and the size of the request head, and takes one request per connection, with no
+//! body.
 
 use core::convert::Infallible;
 use core::time::Duration;

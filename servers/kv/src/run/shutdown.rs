@@ -1,10 +1,10 @@
-//! The end of a server: nobody new is let in, and who waits is answered first.
+//! Graceful shutdown: stop accepting requests, and answer the pending ones first.
 //!
-//! Told to end, a node takes no more requests and goes on until those it has taken are answered: a write by
-//! the majority's word, a read by proof. That takes as long as a write does. Where it takes longer there is no
-//! majority or no disk; then each of them is told that its write is uncertain, or that its read was not
-//! answered. A leader then hands over its office, so that the others need not wait until they miss it. A second
-//! signal ends the process at once, which is as safe as a crash.
+//! Pending writes wait for their commit, and reads for confirmation of leadership, which takes as
+//! long as one write. If it takes longer, the quorum or the disk is unavailable, and clients are
+//! told that their write is uncertain or their read unanswered. A leader then transfers leadership,
+//! so that the others need not wait for an election timeout. A second signal exits immediately,
+//! which is as safe as a crash.
 
 use core::time::Duration;
 use std::process::exit;

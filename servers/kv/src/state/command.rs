@@ -1,8 +1,8 @@
-//! What a client asks for, once its words are understood.
+//! Parsed client commands.
 //!
-//! Parsing is separate from doing: [`parse`] turns the arguments of a request into a [`Command`] or into
-//! the very error text Redis gives, and knows neither the map nor the cluster. The enum groups commands
-//! by what has to happen, which is what the server branches on:
+//! Parsing is separate from execution: [`parse`] turns a request's arguments into a [`Command`] or
+//! into Redis's exact error text, and knows neither the map nor the cluster. The enum groups
+//! commands by how the server executes them:
 //!
 //! - [`Command::Write`] becomes an operation and goes through the log;
 //! - [`Command::Read`] needs proof that this node is up to date, unless the client said `READONLY`;
@@ -269,7 +269,7 @@ pub enum Raft<'a> {
     },
     /// `RAFT.TRANSFER_LEADER [id]`.
     Transfer {
-        /// Who is to lead; whoever is closest if nobody is named.
+        /// The new leader, or `None` for the most up-to-date member.
         to: Option<u64>,
     },
     /// `RAFT.INFO`.

@@ -87,7 +87,7 @@ pub enum Lifetime {
     Absent,
     /// For ever.
     Persistent,
-    /// For so many milliseconds from the `now` that was asked about.
+    /// Milliseconds remaining from the given `now`.
     Millis(u64),
 }
 

@@ -120,7 +120,7 @@ pub(crate) trait ValueType: Clone + Default + Footprint {
         0
     }
 
-    /// The value moves to a shard whose clock is so many milliseconds ahead.
+    /// Adjusts times for a move to a shard whose clock is ahead by the given milliseconds.
     fn shift_times(&mut self, _millis: i64) {}
 
     /// A number that tells values apart, in constant time. Saving and loading keep it.

@@ -12,7 +12,7 @@ use crate::support::{Client, Node};
 const MEMORY_MEBIBYTES: usize = 400;
 /// The CPU time of one case in an unoptimised build, in ticks of 10 ms. The worst takes about 25.
 const TICKS_MAX: u64 = 500;
-/// So many large values exceed the memory.
+/// Enough large values to exceed the memory.
 const REPEATS: usize = 450;
 const KEYS: [&str; 8] = ["z", "l", "e", "s", "n", "h", "x", "q"];
 

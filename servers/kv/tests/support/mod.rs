@@ -354,8 +354,8 @@ pub fn is_excuse(answer: &str) -> bool {
     words.iter().any(|word| answer.starts_with(word))
 }
 
-/// What the leader answers, whichever node that is by now: with Paxos a change of members is followed by an election.
-/// That can also end a term while a write is under way, so a write may take place twice.
+/// The reply of the current leader. With Paxos an election follows a membership change. That can
+/// end a term while a write is in flight, so a write may be applied twice.
 #[track_caller]
 pub fn ask_leader(nodes: &[Node], words: &[&str]) -> String {
     wait_for("an answer of the leader", || {

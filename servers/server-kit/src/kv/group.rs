@@ -1,6 +1,6 @@
-//! The three server processes: founded, started, killed without warning, started again, and cleaned up.
+//! The three server processes: bootstraps, starts, kills, restarts and cleans up after them.
 //!
-//! Everything goes through the command line that people use; nothing here knows how a node works inside.
+//! Everything goes through the public command line; nothing here knows a node's internals.
 //! The processes are started by [`process::spawn`], so none outlives its parent.
 
 use core::net::SocketAddr;
@@ -221,7 +221,7 @@ impl Group {
         Ok(())
     }
 
-    /// Sets the wall clock of a node so many milliseconds ahead.
+    /// Sets a node's wall clock `ahead` milliseconds ahead.
     ///
     /// # Errors
     /// The process does not hear of it.

@@ -1,8 +1,8 @@
-//! Connections of which nobody knows yet whose they are, oldest first.
+//! Unauthenticated connections, oldest first.
 //!
-//! Whoever reaches a port can take all its places without saying a word. If a newcomer were refused then, a few
-//! connections a second would keep everybody out. So it is the oldest unproven connection that has to go: who
-//! belongs here proves it at once, and keeps its place from then on.
+//! Any host that reaches a port can fill it with silent connections. If new ones were then refused,
+//! a few connections a second would lock out all clients. So the oldest unauthenticated connection
+//! is evicted instead: a legitimate client authenticates at once, and is safe from then on.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -97,12 +97,13 @@ impl Outbox {
         taken
     }
 
-    /// Whether the reply that has so many [waiting](Self::waiting) before it is still to be written.
+    /// Whether the reply with `before` replies [waiting](Self::waiting) ahead of it is still
+    /// pending.
     pub fn is_reserved(&self, before: usize) -> bool {
         matches!(self.0.borrow().slots.get(before), Some(Slot::Waiting(_)))
     }
 
-    /// A request has cost so many steps that no reservation covers.
+    /// Charges steps that no reservation covers.
     pub fn spend(&self, steps: usize) {
         self.0.borrow().share.backlog().spend(steps);
     }

@@ -22,7 +22,7 @@ pub struct Screen {
 }
 
 impl Screen {
-    /// A screen for so many nodes.
+    /// A screen for `nodes` nodes.
     pub fn new(nodes: usize) -> Self {
         let bars = MultiProgress::new();
         // The templates are constants; a wrong one shows the default instead.

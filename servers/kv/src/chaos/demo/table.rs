@@ -37,7 +37,7 @@ pub struct Summary {
     pub acknowledged: usize,
     /// How long writes were sent.
     pub elapsed: Duration,
-    /// At most so many were sent per second.
+    /// The limit on writes per second, if there was one.
     pub rate: Option<u32>,
     /// Writes whose answer was lost.
     pub unknown: usize,

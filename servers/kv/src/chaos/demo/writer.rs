@@ -1,9 +1,8 @@
-//! Streams writes at whoever leads, many in flight on each of several connections.
+//! Streams pipelined writes to the leader over several connections.
 //!
-//! Each writer has one connection and keeps up to a window of requests on it unanswered. When a node says
-//! `MOVED`, the writer lets the connection run dry, since the answers to what is in flight are still
-//! worth having, and goes where it was told. When the connection breaks, what is in flight is unknown, and
-//! the writer tries the next node.
+//! Each writer has one connection, with up to a window of requests in flight. On `MOVED` it drains
+//! the outstanding replies and then follows the redirect. If the connection breaks, the outcome of
+//! the writes in flight is unknown, and the writer tries the next node.
 
 use core::net::SocketAddr;
 use core::sync::atomic::{AtomicUsize, Ordering};
@@ -37,7 +36,7 @@ pub struct Load {
     /// No write is begun from this number on.
     end: AtomicUsize,
     window: usize,
-    /// At most so many writes per second, if there is a limit.
+    /// An optional limit on writes per second.
     rate: Option<u32>,
     start: Instant,
 }
@@ -106,8 +105,8 @@ impl Load {
         }
     }
 
-    /// Starts so many writers. They end after [`Load::stop`], when all they have begun has a fate; dropping
-    /// the set ends them at once.
+    /// Starts the writers. They exit after [`Load::stop`], once each of their writes has an
+    /// outcome. Dropping the set aborts them.
     pub fn start(self: &Arc<Self>, writers: usize) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         for _ in 0..writers {

@@ -1,4 +1,4 @@
-//! The clients: each asks for one thing at a time, wherever the leader is said to be, and notes what it was told.
+//! The test clients. Each sends one request at a time to the presumed leader and records the reply.
 
 use core::net::SocketAddr;
 use core::sync::atomic::{AtomicUsize, Ordering};
@@ -26,7 +26,7 @@ use crate::io::client::{Connection, Lost};
 const PATIENCE: Duration = Duration::from_millis(1200);
 /// Between two tries.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// At most so many milliseconds between two errands.
+/// The longest pause between two requests, in milliseconds.
 const REST_MILLIS: u64 = 4;
 
 /// What happened so far.
@@ -87,7 +87,8 @@ impl Clients {
         }
     }
 
-    /// Starts so many. They end after [`Histories::finish`], when everything was read once more, or at the first contradiction.
+    /// Starts `count` clients. They exit after [`Histories::finish`] and the final reads, or at the
+    /// first violation.
     pub fn start(self: &Arc<Self>, count: usize, seed: u64) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         for client in 0..count {
@@ -111,7 +112,7 @@ impl Clients {
         self.tally.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Nanoseconds since the storm began.
+    /// Nanoseconds since the run began.
     pub fn now(&self) -> u64 {
         u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }

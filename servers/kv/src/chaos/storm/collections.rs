@@ -1,11 +1,11 @@
-//! Hashes and streams in the storm: what clients ask of them, and what a plain model answers.
+//! Requests on hashes and streams, and their reference model.
 
 use std::collections::BTreeMap;
 
 use super::model::{count, flag};
 
-/// `H` is a hash and `Q` a stream, `F` one of two fields and `U` one of two consumers; the other letters are those of
-/// [`REQUESTS`](super::requests::REQUESTS).
+/// `H` is a hash, `Q` a stream, `F` one of two fields and `U` one of two consumers. The other
+/// placeholders are those of [`REQUESTS`](super::requests::REQUESTS).
 pub const COLLECTION_REQUESTS: [&str; 32] = [
     "HGETALL H",
     "HGETALL H",

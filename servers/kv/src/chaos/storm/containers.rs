@@ -1,6 +1,7 @@
-//! Lists, sets and sorted sets under faults: what clients ask of them, and what a plain model answers.
+//! Requests on lists, sets and sorted sets, and their reference model.
 //!
-//! `E` is one of a few members. The other letters are those of [`REQUESTS`](super::requests::REQUESTS).
+//! `E` is one of a few members. The other placeholders are those of
+//! [`REQUESTS`](super::requests::REQUESTS).
 
 use std::collections::BTreeMap;
 

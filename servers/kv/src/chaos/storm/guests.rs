@@ -1,4 +1,4 @@
-//! Other programs that use the group during a storm, such as a client library with its locks.
+//! External programs that use the group during a run, such as a client library with its locks.
 
 use core::net::SocketAddr;
 use std::process::Stdio;

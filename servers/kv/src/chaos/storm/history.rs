@@ -1,9 +1,10 @@
-//! What clients did and were told, and whether one order of all of it explains that.
+//! Records the clients' histories for the linearizability check.
 //!
-//! *Problem.* Some commands and all transactions change several keys, and to look for an order takes the longer the more is in
-//! it. *Idea.* Three keys are an object. A few objects are in use at a time; after `DEEDS_MAX` deeds an object rests, and much
-//! later it is read once more as a whole, removed, and its history is checked: so nothing that was confirmed may be lost
-//! later, the histories are short, and memory is bounded, however long the storm lasts.
+//! Some commands and all transactions change several keys, and the check gets slower as a history
+//! grows. So keys are grouped into objects of three, and only a few objects are active at a time.
+//! After `DEEDS_MAX` operations an object is retired. Much later it is read once more in full and
+//! deleted, and its history is checked. This catches late losses of acknowledged writes, keeps
+//! histories short, and bounds memory however long the run lasts.
 
 use std::collections::BTreeMap;
 
@@ -14,18 +15,19 @@ use super::model::{EXPIRED, Request, Together, is_read};
 use super::requests::{Names, Wish};
 use super::shards::TAGS;
 
-/// So many objects are in use at a time.
+/// The number of objects that are active at a time.
 const LIVE: usize = 4;
-/// So many deeds are begun on each.
+/// The number of operations started on each object.
 const DEEDS_MAX: usize = 60;
-/// After so many of which nobody knows whether they took place an object rests: each doubles the work of the check.
+/// An object is retired after this many operations of unknown outcome: each doubles the work of the
+/// check.
 const UNKNOWN_MAX: usize = 6;
-/// So many objects rest before the first of them is read again.
+/// The number of retired objects at which the oldest is read again.
 const RESTING_MAX: usize = 1000;
 /// Clocks of servers count milliseconds, so a time may be over a little early.
 const EARLY: u64 = 2_000_000;
 
-/// One transaction, or one request, and its time in nanoseconds since the storm began.
+/// One transaction or request, timed in nanoseconds since the run began.
 pub type Done = Timed<Together>;
 
 /// What a client is to do next.
@@ -108,7 +110,7 @@ impl Histories {
             .filter(|_| self.is_sharded)
     }
 
-    /// What a client does next; nothing once the storm is over and all objects were read again.
+    /// A client's next request, or `None` once the run is over and all objects were read again.
     pub fn begin(&mut self, now: u64, chance: &mut Random) -> Option<Errand> {
         if self.is_over || self.is_restless || self.objects.len() > RESTING_MAX + LIVE {
             let rests =

@@ -1,4 +1,4 @@
-//! What clients ask for: every command that changes keys, and some that read them.
+//! The generated requests: every command that changes keys, and some that read them.
 
 use proof_kit::Random;
 
@@ -93,7 +93,7 @@ const KINDS: [Kind; 7] = [
 /// Releases a lock as client libraries do.
 const RELEASE: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
 
-/// So many values are remembered, to be asked for.
+/// The number of values remembered for use in later requests.
 const VALUES: usize = 4;
 /// Values lie so far apart, because some are counted up.
 const VALUE_STEP: u64 = 100;
@@ -104,7 +104,7 @@ const SOON_MILLIS: u64 = 40;
 pub struct Wish {
     /// Its words.
     pub words: Vec<String>,
-    /// After so many milliseconds its key goes away.
+    /// The key's time to live, in milliseconds.
     pub lifetime: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Whether one order explains a history, and if not, what of it suffices to see that.
+//! Checks a history for linearizability, and shrinks it to a small counterexample if it fails.
 
 use proof_kit::linear::search::explain;
 use proof_kit::linear::{Deed, Timed};
@@ -8,9 +8,9 @@ use super::history::Done;
 use super::history::together;
 use super::model::EXPIRED;
 
-/// The check of one object may take so many steps.
+/// The step limit for checking one object.
 const STEPS_MAX: u64 = 300_000;
-/// And each look whether less says the same so many.
+/// The step limit for each check while a counterexample is shrunk.
 const SHORTENING_STEPS_MAX: u64 = 5_000;
 
 /// What became of a check.

@@ -1,14 +1,15 @@
-//! The latest changes of keys, for watchers that come back.
+//! Recent key changes, for watchers that reconnect.
 //!
-//! The log itself does not say what an entry changed: a condition may have failed, and keys expire on the way. So each node notes
-//! the changes while it applies the log, in a few bytes besides their keys.
+//! The log does not say what an entry changed: a condition may have failed, and keys expire along
+//! the way. So each node records the changes as it applies the log, at a few bytes plus the key
+//! each.
 
 use core::fmt;
 use std::collections::VecDeque;
 
 use raft_core::LogIndex;
 
-/// The history is kept and forgotten in pages of about so many bytes.
+/// The approximate size of a page, the unit in which history is kept and dropped.
 const PAGE_BYTES: usize = 32 * 1024;
 
 /// Where a change stands in the log. It is the same on every node of a group.
@@ -34,7 +35,7 @@ impl Place {
         Some(Self { index, number })
     }
 
-    /// The place of the next change, so many entries later.
+    /// The position of the next change, `entries` entries later.
     fn step(self, entries: u64) -> Self {
         let number = if entries == 0 { self.number + 1 } else { 1 };
         let index = self.index + entries;
@@ -87,7 +88,7 @@ impl History {
         }
     }
 
-    /// Begins anew: nothing is known up to this place.
+    /// Resets the history: nothing is known up to `last`.
     pub(super) fn restart(&mut self, last: Place) {
         let len_max = self.len_max;
         *self = Self {
@@ -104,7 +105,7 @@ impl History {
         key: Option<&'a [u8]>,
     ) -> Record<'a> {
         let bytes = key.unwrap_or_default();
-        // Three numbers have at most so many bytes.
+        // Three numbers take at most 30 bytes.
         let len = bytes.len() + 30;
         let has_room = |page: &Page| page.bytes.len() + len <= page.bytes.capacity();
         if !self.pages.back().is_some_and(has_room) {

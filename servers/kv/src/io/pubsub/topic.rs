@@ -1,4 +1,4 @@
-//! The subscribers of one name, and how messages reach many of them at little cost.
+//! The subscribers of one channel or pattern, and cheap fan-out to them.
 
 use core::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -16,7 +16,7 @@ use crate::base::outbox::Outbox;
 pub const UNREAD_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// What is unread beyond this takes of the room that all clients share. A subscriber that finds none is cut off.
 const OWN_BYTES_MAX: usize = 32 * 1024;
-/// Messages are handed on when so many bytes have come together.
+/// A batch of messages is delivered when it reaches this size.
 const BATCH_BYTES_MAX: usize = 16 * 1024;
 
 /// A connection that hears messages.
@@ -35,7 +35,7 @@ impl Listener {
         load.held + load.unread
     }
 
-    /// Counts what it has not read and so many bytes more. Says whether there is room for that.
+    /// Accounts for its unread bytes plus `more`. Returns whether there is room for them.
     pub(super) fn weigh(&self, more: usize) -> bool {
         let unread = self.unread() + more;
         let surplus = unread.saturating_sub(OWN_BYTES_MAX);

@@ -1,8 +1,8 @@
-//! The map as it will be once all of the leader's log is applied.
+//! The map as it will be once the leader's whole log is applied.
 //!
-//! It consists of the applied map and of copies of the keys that entries on their way will change. A key is copied only when a script
-//! needs it; until then its operations are just noted. Everything is forgotten when those entries are applied, so a node without
-//! scripts pays nothing.
+//! It is the applied map plus copies of the keys that pending entries will change. A key is copied
+//! only when a script needs it; until then its operations are only recorded. All of this is dropped
+//! when those entries are applied, so a node without scripts pays nothing.
 
 use std::collections::HashMap;
 
@@ -13,7 +13,7 @@ use crate::base::timestamp::Timestamp;
 use crate::state::operation::{Change, Operation};
 use crate::state::store::{Outcome, Store};
 
-/// Room for so many keys is kept between two rounds of entries.
+/// The capacity, in keys, that is kept between two rounds of entries.
 const KEPT_MAX: usize = 1024;
 
 /// How far the log of a leader reaches.

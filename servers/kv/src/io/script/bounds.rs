@@ -1,4 +1,4 @@
-//! What one run of a script may take.
+//! Resource limits for one run of a script.
 
 use core::cell::Cell;
 use core::fmt;
@@ -47,7 +47,7 @@ impl fmt::Display for Excess {
 
 impl core::error::Error for Excess {}
 
-/// Watches the run that is under way.
+/// Enforces the limits on the current run.
 #[derive(Debug)]
 pub(super) struct Bounds {
     looked: Cell<Instant>,
@@ -129,7 +129,7 @@ impl Bounds {
         done
     }
 
-    /// Fails if so many bytes are too many for something that is made outside of Lua's memory.
+    /// Fails if `len` bytes are too many to allocate outside Lua's memory.
     pub(super) fn fit(&self, len: usize) -> mlua::Result<()> {
         match len > MEMORY_BYTES_MAX {
             true => Err(self.exceed(Excess::Memory)),

@@ -1,4 +1,4 @@
-//! The interpreter: Lua 5.1 with the globals of `prelude.lua`, and the way from `redis.call` to an attempt.
+//! The Lua 5.1 interpreter with the globals of `prelude.lua`, and the dispatch of `redis.call`.
 
 use core::cell::Cell;
 use std::hash::{BuildHasher, RandomState};
@@ -17,16 +17,16 @@ use super::{Attempt, bit, convert, json, msgpack, sha1, strings};
 use crate::state::answer::accepted;
 use crate::state::command::{self, Call, Command, CommandError, Session};
 
-/// The time is checked after so many instructions. One of them may copy all the memory of a script.
+/// Instructions between time checks. A single one may copy all of a script's memory.
 const CHECK_INTERVAL: u32 = 32;
 
 /// Garbage counts as memory, so it is collected after a run that leaves more than this.
 const GARBAGE_BYTES_MAX: usize = MEMORY_BYTES_MAX / 8;
 
-/// Most requests and replies of a script fit so many bytes.
+/// A buffer size that fits most requests and replies of a script.
 const BUFFER_BYTES: usize = 512;
 
-/// The time is checked after so many bytes of a script are compiled.
+/// Bytes of source that are compiled between time checks.
 const PIECE_BYTES: usize = 512;
 /// What error messages call a script.
 const SOURCE: &str = "@user_script";
@@ -46,7 +46,7 @@ pub(super) struct Interpreter {
     collected: Cell<usize>,
 }
 
-/// What is known of the run that is under way.
+/// The state of the current run.
 #[derive(Debug, Default)]
 struct Run {
     /// In which version the script gets the replies of commands.

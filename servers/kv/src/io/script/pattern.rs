@@ -1,7 +1,8 @@
-//! The patterns of Lua 5.1, with a bound on time and depth.
+//! Lua 5.1 patterns, with limits on time and recursion depth.
 //!
-//! Lua's own matcher cannot be interrupted, and recurses without a limit: a short pattern would stop the leader for hours, and a long
-//! one would end it. This one means the same, and checks the time of the script.
+//! Lua's own matcher cannot be interrupted and recurses without limit: a short pattern could stall
+//! the leader for hours, and a long one could crash it. This matcher has the same semantics, and
+//! checks the script's time limit.
 
 use core::ops::Range;
 
@@ -12,7 +13,7 @@ use super::bounds::Bounds;
 /// How many captures and repetitions may be open at a time, as in Lua 5.2.
 const DEPTH_MAX: usize = 200;
 const CAPTURES_MAX: usize = 32;
-/// The time is checked after about so many bytes of text and pattern.
+/// Approximate bytes of text and pattern between time checks.
 const CHECK_INTERVAL: usize = 4096;
 
 /// What stands between parentheses.

@@ -1,9 +1,9 @@
 //! The order in which blocked pops of lists and sorted sets are served.
 //!
-//! Each key has a line of clients, by arrival. The first one proposes its pop when the key has more
-//! items than the pops in flight will take, and that lets the next one look. So many pops are in
-//! flight at once, in the order of the line, and a push wakes one client however many wait. A client
-//! whose item went to a plain pop returns to its old place.
+//! Each key has a FIFO queue of clients. The first proposes its pop when the key has more items
+//! than the pops in flight will take, and then wakes the next. Many pops can thus be in flight, in
+//! queue order, and a push wakes one client however many wait. A client whose item went to a
+//! non-blocking pop returns to its old position.
 
 use core::cell::{Cell, RefCell};
 use core::task::Waker;

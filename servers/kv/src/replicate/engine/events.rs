@@ -1,4 +1,4 @@
-//! What happened in the Raft node: for the log, and what follows from it.
+//! Logs the Raft node's events and reacts to them.
 
 use raft_core::{DropReason, Event, Role};
 use tracing::{debug, error, info, warn};
@@ -72,7 +72,7 @@ impl Engine {
         }
     }
 
-    /// A leader that was let go leaves its office once that is decided, and hears no more of the others.
+    /// A removed leader steps down once its removal commits, and hears no more from the others.
     pub(super) fn follow_membership(&mut self) {
         let leads = self.raft.is_leader();
         if core::mem::replace(&mut self.has_led, leads) && !leads {
@@ -104,7 +104,7 @@ impl Engine {
         }
     }
 
-    /// Begins to hand over to whoever is closest; says whether anybody will lead instead.
+    /// Starts a leadership transfer to the most up-to-date member. Returns whether there is one.
     pub fn hand_over(&mut self) -> bool {
         let now = self.now();
         self.raft.transferring_to().is_some()

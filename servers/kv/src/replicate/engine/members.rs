@@ -1,9 +1,9 @@
-//! Who belongs to the group: adding, promoting, removing, and where everybody listens.
+//! Membership changes: adding, promoting and removing nodes, and recording their addresses.
 //!
-//! An operator's wish takes several steps of the log: the address first, so that everybody can reach the
-//! newcomer, then the change itself, one at a time. Each turn of the engine tries what is possible now.
-//! A newcomer gets no vote before it has nearly caught up: until then it would count in the majority and
-//! could not help it.
+//! An operator's request takes several log entries: first the address, so that all nodes can reach
+//! the new one, then the configuration changes, one at a time. Each engine turn attempts the next
+//! possible step. A new node becomes a voter only when it has nearly caught up; before that it
+//! would raise the quorum without helping to reach it.
 
 use core::time::Duration;
 use std::time::Instant as Clock;
@@ -24,7 +24,7 @@ use crate::io::transport::Links;
 use crate::state::operation::{Change as Applied, Operation};
 use crate::state::store::Store;
 
-/// A newcomer gets a vote when it lacks at most so many entries.
+/// A new node is promoted to voter when it lags by at most this many entries.
 const PROMOTION_LAG_MAX: u64 = 1000;
 
 /// How long an operator waits for an answer.
@@ -64,7 +64,7 @@ enum Step {
     Refused(String),
 }
 
-/// The wishes that are not fulfilled yet.
+/// Pending membership requests.
 #[derive(Debug, Default)]
 pub(super) struct Members {
     tasks: Vec<Task>,
@@ -350,8 +350,8 @@ fn send_address(
     propose(raft, store, Applied::Address { node, peer, client })
 }
 
-/// Forgets where those listen who are no members: the leader that removed them may have lost its office
-/// before it could, and a recovered group has lost all others.
+/// Drops the addresses of non-members. The leader that removed them may have lost leadership before
+/// it could, and a recovered group has lost all its other members.
 fn forget_strangers(raft: &mut Machine, store: &Store) {
     let is_member = |node: u64| {
         let mut members = raft.members();

@@ -1,7 +1,8 @@
-//! Who is not let in: a second life of a node that answers, and a node at another member's address.
+//! Refuses two kinds of join: a new incarnation of a node that still responds, and a node at
+//! another member's address.
 //!
-//! Both are slips of the hand. The first one would advise to remove a healthy member, the second one would leave a
-//! member that nobody can reach.
+//! Both are operator mistakes. The first would lead to advice to remove a healthy member, and the
+//! second would leave an unreachable member.
 
 use core::time::Duration;
 
@@ -20,7 +21,7 @@ pub(crate) fn answers(links: &Links, node: NodeId) -> bool {
     contact.is_some_and(|contact| contact < SILENCE_MAX)
 }
 
-/// A node that an operator wants to let in.
+/// A node that an operator wants to add.
 pub(crate) struct Newcomer<'a> {
     pub(crate) identity: Identity,
     /// Where it listens for other nodes, and for clients.

@@ -1,7 +1,7 @@
-//! Handing over the office: by an operator's wish, and before this node ends.
+//! Leadership transfer, on an operator's request or before shutdown.
 //!
-//! Writes that come meanwhile wait. The successor asks for votes before it can say that it leads, so for a moment
-//! after that this node knows no leader: requests wait on, because they would get nothing but an error.
+//! Writes wait during the transfer. The successor requests votes before it can announce itself, so
+//! this node briefly knows no leader. Requests keep waiting through that gap instead of failing.
 
 use std::time::Instant as Clock;
 
@@ -29,7 +29,7 @@ pub(super) struct Office {
     waiting: Vec<Waiting>,
     /// Whom this node has handed over to, or tried to.
     heir: Option<NodeId>,
-    /// Until when clients wait if this node loses its office now, while it hands over, and after.
+    /// Until when clients wait if this node loses leadership, during and after a transfer.
     vacancy_end: Option<Clock>,
 }
 
@@ -83,7 +83,7 @@ impl Office {
         self.vacancy_end = self.vacancy_end.map(|end| end.min(Clock::now()));
     }
 
-    /// Looks whether the office changes hands; says whether clients that waited for that can go on.
+    /// Tracks a leadership transfer. Returns whether the clients that waited for it can proceed.
     pub(super) fn follow(&mut self, raft: &Machine) -> bool {
         if let Some(heir) = raft.transferring_to() {
             self.heir = Some(heir);

@@ -1,9 +1,9 @@
-//! Writes that wait for their entry.
+//! Writes that wait for their log entry to be applied.
 //!
-//! A write is decided when an entry is applied at its index: with its term, it is this write, and it has
-//! taken place; with another term, another leader's entry stands in its place, and it never will. That an
-//! entry was overwritten on this node alone decides nothing, since a third node may still have it and lead
-//! later: then nobody can say, and the client is told that.
+//! A write is resolved when an entry is applied at its index. If the term matches, the write took
+//! effect; otherwise another leader's entry replaced it, and it never will. An entry that was only
+//! overwritten on this node resolves nothing, since a third node may still hold it and become
+//! leader. The client is then told that the outcome is unknown.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -274,7 +274,7 @@ mod tests {
         pending.settle(Some(Term::new(3)), start + PAST);
         assert_eq!((earlier.waiting(), later.waiting()), (0, 1));
         assert_eq!(pending.deadline(), None);
-        // It loses this office too.
+        // It loses leadership again.
         pending.settle(None, start + PAST);
         pending.settle(None, start + PAST * 2);
         assert_eq!(later.waiting(), 0);

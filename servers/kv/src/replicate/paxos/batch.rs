@@ -1,8 +1,9 @@
-//! What a slot of the log decides here: all writes that came while the ones before were on their way.
+//! The value of a Paxos slot: all writes that arrived while earlier slots were in flight.
 //!
-//! A slot costs a round of messages, a share of a sync, and a place in the window, whatever it holds. So a leader
-//! proposes few slots at a time and gathers meanwhile. A batch begins with the ballot that it was first proposed in:
-//! with the slot that names it, so whoever proposed it knows it again, also if another leader completed it.
+//! A slot costs a round of messages, part of a sync and room in the window, whatever it holds. So a
+//! leader keeps few slots in flight and batches meanwhile. A batch begins with the ballot in which
+//! it was first proposed. That and the slot identify it, so its proposer recognises it even if
+//! another leader completed it.
 
 use core::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! How members come and go: what the leader does for that, and where everybody listens.
+//! The leader's side of membership changes, and the members' addresses.
 
 use std::time::Instant as Clock;
 
@@ -14,7 +14,7 @@ use crate::replicate::replica::Replica as _;
 use crate::state::operation::{Change, Operation};
 
 impl Engine {
-    /// Why a wish cannot be fulfilled now, or had better not be.
+    /// Why a request is impossible or unwise right now, if it is.
     pub(super) fn objection_to(&self, wish: &Wish) -> Option<String> {
         let seats = &self.state.seats;
         if let Wish::Add(seat, peer, client) = wish {
@@ -116,7 +116,7 @@ impl Engine {
         }))
     }
 
-    /// Answers an operator whose wish has come true, or cannot. Says whether it did.
+    /// Replies to the operator if the request has succeeded or failed. Returns whether it replied.
     fn conclude(&mut self, task: &Task) -> bool {
         let Task { wish, asker, end } = task;
         let seats = &self.state.seats;

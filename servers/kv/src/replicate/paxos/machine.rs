@@ -1,4 +1,4 @@
-//! The Paxos machine of a server, and how it comes into being.
+//! The server's Paxos state machine and its construction.
 
 use std::panic::resume_unwind;
 use std::thread;
@@ -18,8 +18,8 @@ use crate::replicate::engine::machine::MEMBERS_MAX;
 /// The slots of the window. A slot holds many writes.
 pub(super) const SLOTS: usize = 16 * 1024;
 
-/// For how long whoever has accepted something keeps to its leader: a leader that answers reads by its clock counts on that, and
-/// whether one does is its own affair.
+/// How long an acceptor stays with its leader after accepting. Lease reads rely on this, and each
+/// leader decides for itself whether to use them.
 const LEASE: Duration = Duration::from_micros(3 * PATIENCE.as_micros());
 
 /// Enough for some copies of a machine, which is moved while it is made.

@@ -1,7 +1,7 @@
-//! Who is to belong to the group, as operators want it.
+//! Membership changes that operators have requested.
 //!
-//! Each change ends the epoch, and the next one begins with the other members. A newcomer is told
-//! everything and decides nothing until it has caught up: then a change of its own gives it its vote.
+//! Each change ends the epoch, and the next one begins with the new members. A new node is a
+//! learner until it has caught up; a separate change then makes it a voter.
 
 use std::time::{Duration, Instant as Clock};
 
@@ -13,13 +13,13 @@ use super::state::{Seat, Seats, Standing};
 use crate::base::outbox::Asker;
 use crate::replicate::engine::machine::MEMBERS_MAX;
 
-/// A newcomer gets a vote when it lacks at most so many slots.
+/// A new node is promoted to voter when it lags by at most this many slots.
 pub(super) const PROMOTION_LAG_MAX: u64 = 64;
 
 /// How long an operator waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// How often to look whether a wish came true.
+/// How often to check whether a request has completed.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What an operator wants.
@@ -44,7 +44,7 @@ pub(super) struct Task {
     pub(super) end: Clock,
 }
 
-/// The wishes that are not fulfilled yet.
+/// Pending membership requests.
 #[derive(Debug, Default)]
 pub(super) struct Members {
     pub(super) tasks: Vec<Task>,
@@ -75,7 +75,7 @@ impl Members {
     }
 }
 
-/// The members that a wish asks for.
+/// The membership that a request asks for.
 ///
 /// # Errors
 /// Why they cannot be had.

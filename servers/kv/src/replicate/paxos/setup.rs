@@ -1,5 +1,7 @@
-//! The data directory of a Paxos node. Its journal holds what one of Raft does, and each record begins with the state
-//! that a restart needs first: the members, and the snapshot that was received last.
+//! The data directory of a Paxos node.
+//!
+//! Its journal holds the same as a Raft node's. Each record begins with the state that a restart
+//! needs first: the members, and the last snapshot received.
 
 use anyhow::{Context, anyhow};
 use clocks::Instant;
@@ -69,7 +71,7 @@ pub fn join(
     Ok(life)
 }
 
-/// A number that another life of the same id hardly has.
+/// A number that another incarnation of the same id is unlikely to have.
 fn incarnation(seed: u64) -> u32 {
     let [.., a, b, c, d] = seed.to_be_bytes();
     u32::from_be_bytes([a, b, c, d]).max(1)

@@ -1,4 +1,4 @@
-//! A turn of a Paxos node: everything that is due, in an order in which nothing has to wait for the next one.
+//! One turn of a Paxos node: all due work, ordered so that none has to wait for the next turn.
 
 use std::time::Instant as Clock;
 
@@ -192,7 +192,8 @@ impl Engine {
         self.reads.answer_proven(applied, now, &self.common.store);
     }
 
-    /// Sends the reads of a lost office away, unless who leads now will be known in a moment.
+    /// Rejects pending reads after a loss of leadership, unless the new leader is about to be
+    /// known.
     pub(super) fn dismiss_reads(&mut self) {
         let is_proof_possible = self.office.is_some() && self.reads.term() == self.term();
         if !self.reads.is_empty() && !is_proof_possible && !self.is_vacant() {
@@ -230,7 +231,7 @@ impl Engine {
         let Some(write) = write else {
             return Ok(());
         };
-        // Whoever leads next sends this on, applied or not.
+        // The next leader replicates this, applied or not.
         let versions = write.slots().map(|(_, _, entry)| batch::version(entry));
         self.common
             .links

@@ -1,4 +1,4 @@
-//! How a new node asks a group to let it in.
+//! A new node's request to join a group.
 
 use core::time::Duration;
 use std::io;
@@ -15,11 +15,11 @@ use crate::io::access::Access;
 use crate::io::settings::Settings;
 use resp::reply::Reply;
 
-/// How long a new node asks to be let in.
+/// How long a new node keeps trying to join.
 const PATIENCE: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Why a node was not let in.
+/// Why a join was refused.
 pub(super) enum Denied {
     Refused(String),
     Unknown(String),

@@ -1,7 +1,7 @@
 //! How long clients have kept the thread busy since the engine's last turn.
 //!
-//! Each script is short, but a thousand of them in a row would cost a leader its office. So requests that may take long wait for the next
-//! turn once this one has had its share.
+//! Each script is short, but a thousand in a row would cost a leader its leadership. So once a turn
+//! has used its time, potentially slow requests wait for the next one.
 
 use core::cell::Cell;
 use core::time::Duration;

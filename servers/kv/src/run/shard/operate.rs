@@ -21,7 +21,7 @@ use crate::state::command::{self, Command, Shard, SlotList};
 use crate::state::operation::{Plan, ShardChange};
 use crate::state::store::{ALL_SLOTS, View, ranges};
 
-/// So many commands may wait for the one that is being carried out.
+/// The number of commands that may queue behind the running one.
 const ORDERS_MAX: usize = 64;
 
 #[derive(Debug, Default)]

@@ -20,7 +20,7 @@ use crate::state::operation::Layout;
 
 /// Messages for a shard are dropped while this much waits for it.
 const QUEUED_BYTES_MAX: usize = 4 << 20;
-/// So many messages enter the log before other tasks have a turn.
+/// The number of messages proposed before yielding to other tasks.
 const TURN_MAX: usize = 256;
 
 /// The entry, the channel and the text.

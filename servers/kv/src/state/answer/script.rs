@@ -1,7 +1,8 @@
-//! What a transaction answers: one reply to each of its commands, in their order.
+//! The reply to a transaction: one reply per command, in order.
 //!
-//! The log has only what changes the map. What else a client asks between `MULTI` and `EXEC` concerns nobody but the node
-//! that serves it, which answers when it applies the entry: a read sees the changes before it and none after it.
+//! The log holds only the writes. Other commands between `MULTI` and `EXEC` concern only the
+//! serving node, which answers them as it applies the entry: a read sees the writes before it and
+//! none after.
 
 use core::ops::Range;
 use std::sync::Arc;
@@ -25,7 +26,8 @@ const ACCEPTED: Limits = Limits {
 /// How to answer the commands of a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Script {
-    /// So many changes come first, each answered by what it comes to. Most transactions have nothing else.
+    /// The number of leading changes, each answered by its outcome. Most transactions have nothing
+    /// else.
     changes: usize,
     rest: Option<Arc<Rest>>,
 }

@@ -1,11 +1,11 @@
-//! The commands that give a key what it holds, in any server that takes them.
+//! The commands that recreate a key's value on any server that supports them.
 
 use std::io;
 
 use crate::base::timestamp::Timestamp;
 use crate::state::types::{Say, Value};
 
-/// A key and a value of so many bytes fit one log entry, with room for its header.
+/// The combined size of key and value that fits one log entry, with room for its header.
 const WRITE_BYTES_MAX: usize = 1023 * 1024;
 
 /// Says the commands for one key. They replace whatever it held.

@@ -17,7 +17,7 @@ pub struct Selection<'a> {
     pub is_normal: bool,
     /// Whether subscribers are meant.
     pub is_subscriber: bool,
-    /// Connected for so many seconds at least.
+    /// The minimum age of the connection, in seconds.
     pub age_min: u64,
     /// All but the client that asks.
     pub skips_self: bool,

@@ -1,8 +1,8 @@
 //! All commands, one row each, and what `COMMAND` says about them.
 //!
-//! Cluster clients read this table when they connect: the flags tell them what may go to a replica, the
-//! key positions where to find the keys whose slot decides the node. So it is one table that both the
-//! parser and `COMMAND` go by; they cannot disagree.
+//! Cluster clients read this table when they connect: the flags say what may go to a replica, and
+//! the key positions locate the keys that determine the slot. The parser uses the same table as
+//! `COMMAND`, so they cannot disagree.
 
 use std::sync::LazyLock;
 
@@ -134,7 +134,7 @@ impl Keys {
 pub struct Specification {
     /// Its name in lower case.
     pub name: &'static str,
-    /// How many arguments it takes, its name included; at least so many if negative.
+    /// The number of arguments, including the name. A negative value is a minimum.
     pub arity: i64,
     /// What it is about.
     pub group: Group,
@@ -161,7 +161,7 @@ impl Specification {
         }
     }
 
-    /// Whether a request of so many arguments can be this command.
+    /// Whether `args_len` arguments satisfy this command's arity.
     pub fn accepts(&self, args_len: usize) -> bool {
         let args_len = i64::try_from(args_len).unwrap_or(i64::MAX);
         match self.arity {
@@ -354,7 +354,7 @@ pub fn commands() -> &'static [&'static Specification] {
 
 /// The command of a name in any case.
 pub fn find(name: &[u8]) -> Option<&'static Specification> {
-    /// By the first letter in either case, and by the length.
+    /// Hashes a name by its first character, ignoring case, and its length.
     fn bucket(name: &[u8]) -> usize {
         name.first().map_or(0, |first| usize::from(first % 32) * 8) + name.len() % 8
     }

@@ -136,7 +136,7 @@ impl Gathered {
         place.map(|place| place + self.bytes.len() - end)
     }
 
-    /// Makes room for so many bytes.
+    /// Reserves capacity for `len` bytes.
     pub(super) fn reserve(&mut self, len: usize) {
         self.bytes.reserve(len);
     }

@@ -1,9 +1,9 @@
-//! Changes that take place together, or not at all.
+//! Changes that are applied atomically.
 //!
-//! A transaction is one entry of the log, so no replica ever holds a half of it. Its client may have watched keys. That
-//! nothing touched them until it was proposed the leader knows by itself; but what stood before it in the log may still
-//! change them, or another leader may complete that differently. So a transaction says what each of these keys has to
-//! hold, by a fingerprint, and every replica finds the same when it applies it.
+//! A transaction is one log entry, so no replica ever holds half of it. The leader knows that no
+//! watched key was touched before the proposal, but earlier log entries may still change those
+//! keys, or another leader may complete the log differently. So a transaction carries a fingerprint
+//! of each watched key's expected value, and every replica reaches the same verdict on applying it.
 //!
 //! # Encoding
 //!
@@ -70,7 +70,7 @@ fn change(bytes: &[u8]) -> Result<Change<'_>, DecodeError> {
     }
 }
 
-/// The changes of most transactions fit so many bytes.
+/// An initial capacity that fits the changes of most transactions.
 const ROOM_AT_FIRST: usize = 512;
 
 /// A transaction that is being made.

@@ -1,7 +1,8 @@
 //! Sorts the entries of a map by their keys, for a snapshot.
 //!
-//! To compare two keys is to wait twice for memory. So eight bytes of each key lie beside the pointer to its entry, and the list
-//! is sorted by those. Only entries that agree in them are looked at again, for their next eight bytes.
+//! Comparing two keys costs two cache misses. So eight bytes of each key are stored beside the
+//! pointer to its entry, and the list is sorted by those. Only ties are sorted again, by their next
+//! eight bytes.
 
 use super::entry::Entry;
 
@@ -10,7 +11,7 @@ const STEP: usize = size_of::<u64>();
 /// The entries in ascending order, each behind a number that means nothing any more.
 pub(super) fn by_key<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<(u64, &'a Entry)> {
     let mut list: Vec<_> = entries.map(|entry| (0, entry)).collect();
-    // Parts of the list whose keys agree in so many bytes.
+    // Ranges of the list, each with the length of its keys' common prefix.
     let mut open = vec![(0..list.len(), 0)];
     while let Some((range, depth)) = open.pop() {
         let (mut start, part) = (range.start, &mut list[range]);

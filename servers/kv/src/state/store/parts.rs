@@ -1,11 +1,12 @@
-//! A hash table in many small parts.
+//! A hash table split into many small partitions.
 //!
-//! A key always lies in the same part, as long as the process runs. So `SCAN` goes through one part after the other, with any pause
-//! between them, and finds each key that is there all the time exactly once. And where a large table would stop everything while
-//! it grows, here only one part grows at a time.
+//! A key stays in the same partition for as long as the process runs. So `SCAN` can visit the
+//! partitions in turn, with any pause between them, and returns each key that exists throughout
+//! exactly once. Only one partition is resized at a time, which avoids long rehashing stalls.
 //!
-//! The first part gets twice as many keys as the last one. Equal parts would all double at the same number of keys, and then be more
-//! than half empty. These double one after the other, and each can use the memory that another one has left.
+//! The first partition gets twice as many keys as the last. Equal ones would all double at the same
+//! key count, and then be more than half empty. These double one after another, and each can reuse
+//! the memory that another has freed.
 //!
 //! A shard has one such table for each slot. It begins as a single part, and is split once it has many keys.
 
@@ -66,7 +67,7 @@ fn part_of(hash: u64, width: usize) -> usize {
 }
 
 impl Parts {
-    /// A table with so many parts.
+    /// A table with `width` partitions.
     pub(super) fn new(width: usize) -> Self {
         let count = if width > 1 { width } else { 0 };
         Self {

@@ -64,7 +64,7 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
         items.get(place.ok()?)
     }
 
-    /// The item that has so many before it.
+    /// The item at the zero-based `rank`.
     pub(crate) fn nth(&self, rank: usize) -> Option<&(K, V)> {
         let (items, place) = self.root.as_ref()?.leaf(ByRank(rank));
         items.get(place.ok()?)
@@ -134,7 +134,7 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
         self.take(ByRank(rank))
     }
 
-    /// Removes so many of the least keys.
+    /// Removes the `count` smallest keys.
     pub(crate) fn remove_first(&mut self, count: usize) {
         self.remove_range(0..count);
     }

@@ -1,8 +1,8 @@
 //! A hash: fields with values, in the order in which the fields were added.
 //!
-//! Most hashes are small. Their fields lie one after the other in one piece of memory, which is searched from the start. In a large
-//! hash each field gets a number when it is added. The numbers are the same on all replicas, so the cursor of `HSCAN` holds across
-//! a change of the leader.
+//! Most hashes are small. Their fields are packed into one allocation, which is searched linearly.
+//! In a large hash each field gets a sequence number when it is added. The numbers are the same on
+//! all replicas, so an `HSCAN` cursor survives a change of leader.
 
 mod answer;
 mod command;
@@ -101,7 +101,7 @@ impl Hash {
         }
     }
 
-    /// The field that has so many before it, and its value.
+    /// The field at the zero-based `rank`, and its value.
     pub fn nth(&self, rank: usize) -> Option<(&[u8], &[u8])> {
         match &self.0 {
             Form::Small(bytes) => unpack(bytes).nth(rank),

@@ -7,7 +7,7 @@ use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::Input;
 use crate::state::store::member::Member;
 
-/// An exported command has about so many bytes of members, or a single longer member.
+/// The approximate bytes of members per exported command. A single member may be longer.
 const BATCH_BYTES_MAX: usize = 16 * 1024;
 
 /// Appends their number (8 bytes), and each behind its length.

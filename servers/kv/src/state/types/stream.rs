@@ -36,7 +36,7 @@ pub use operation::{
 /// This never changes, as all replicas have to agree on it.
 pub const BATCH_LEN_MAX: usize = 10_000;
 
-/// A read ends with the entry that takes it beyond so many bytes. This never changes either.
+/// A read ends with the entry that takes it beyond this size. This never changes either.
 const BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Entries in order, and the groups that read them.
@@ -293,7 +293,7 @@ impl Entries {
         self.up_from(id).skip_while(move |(other, _)| *other == id)
     }
 
-    /// What one read hands out that wants so many entries behind an id.
+    /// The entries that one read of up to `count` entries after `behind` returns.
     pub fn batch(&self, behind: Id, count: u64) -> Vec<Item> {
         let entries = self.behind(behind);
         batch(

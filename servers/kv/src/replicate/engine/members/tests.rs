@@ -83,7 +83,7 @@ fn add() -> Task {
     }
 }
 
-/// Steps until the wish is fulfilled; never may that be while the address is not known.
+/// Steps until the request completes, which must never happen while the address is unknown.
 #[track_caller]
 fn fulfil(rig: &mut Rig, task: &mut Task) {
     for _ in 0..10 {

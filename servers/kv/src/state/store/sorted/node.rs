@@ -10,7 +10,7 @@ use super::{Footprint, Item};
 pub(super) const WIDTH_MAX: usize = if cfg!(test) { 8 } else { 48 };
 /// A narrower node is merged with a neighbour.
 const WIDTH_MIN: usize = WIDTH_MAX / 4;
-/// A leaf grows by so many items at a time. Doubling would leave a third of the memory unused.
+/// A leaf grows by this many items at a time. Doubling would leave a third of the memory unused.
 const GROWTH_MAX: usize = 8;
 
 /// A node, and what its parent knows of it.

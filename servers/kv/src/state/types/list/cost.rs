@@ -8,7 +8,7 @@ use crate::state::store::{Estimate, VALUE_BYTES_MAX, total_len};
 
 /// The steps for passing an item in a search, which mostly compares only lengths.
 const PASS: usize = VISIT / 8;
-/// So many bytes are compared in one step.
+/// The number of bytes compared in one step.
 const COMPARED_PER_STEP: usize = 16;
 /// The most steps that pops pay for items of unknown length, and for measuring a list instead.
 const GUESS_MAX: usize = STEPS_MAX / 4;

@@ -12,7 +12,7 @@ use crate::state::operation::integer;
 use crate::state::store::{Store, WrongType};
 use crate::state::types::sample::ranks;
 
-/// Redis keeps a set of at most so many integers in ascending order, and some programs rely on it.
+/// Redis keeps integer sets up to this size in ascending order, and some programs rely on it.
 const INTSET_LEN_MAX: usize = 512;
 
 /// A question about one set, or about several.

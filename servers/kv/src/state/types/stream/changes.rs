@@ -9,7 +9,7 @@ use crate::base::timestamp::Timestamp;
 use crate::state::operation::Layout;
 use crate::state::store::{Audience, Effect, Outcome, Store, count};
 
-/// With `~`, so many entries are trimmed together or not at all.
+/// With `~`, entries are trimmed only in whole blocks of this size.
 const ROUGH_STEP: usize = 100;
 
 const KEY_REQUIRED: &str = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the \

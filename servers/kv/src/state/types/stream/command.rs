@@ -51,14 +51,14 @@ pub enum StreamRead<'a> {
         group: &'a [u8],
         /// Which entries.
         span: Span,
-        /// Only those delivered at least so many milliseconds ago.
+        /// The minimum time since delivery, in milliseconds.
         idle_min: u64,
         /// Only those of this consumer.
         consumer: Option<&'a [u8]>,
     },
     /// `XINFO STREAM`.
     Info,
-    /// `XINFO STREAM … FULL`, with at most so many items in each list.
+    /// `XINFO STREAM … FULL`, with the maximum number of items in each list.
     FullInfo(u64),
     /// `XINFO GROUPS`.
     Groups,

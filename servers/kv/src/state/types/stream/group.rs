@@ -11,7 +11,7 @@ use crate::base::timestamp::Timestamp;
 use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::{Footprint, Input, Outcome, Sorted};
 
-/// `XAUTOCLAIM` looks at so many pending entries for each one that it may take.
+/// The number of pending entries that `XAUTOCLAIM` scans for each one that it may claim.
 pub(super) const LOOKS_PER_CLAIM: usize = 10;
 
 /// A group of consumers that share the entries of a stream.
@@ -225,7 +225,7 @@ impl Group {
         }
     }
 
-    /// Keeps the idle times under a clock that is so many milliseconds ahead.
+    /// Preserves idle times under a clock that is `millis` milliseconds ahead.
     pub(super) fn shift_times(&mut self, millis: i64) {
         for consumer in self.consumers.values_mut() {
             consumer.seen = consumer.seen.saturating_add(millis);

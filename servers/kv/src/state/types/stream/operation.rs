@@ -169,7 +169,7 @@ pub enum GroupChange<'a> {
 pub struct Trim {
     /// What stays.
     pub keep: Keep,
-    /// With `~`: entries go by the hundred, and at most so many at once.
+    /// With `~`: entries are trimmed by the hundred, and at most this many at once.
     pub roughly: Option<u64>,
 }
 
@@ -202,7 +202,7 @@ pub struct Position {
 pub struct Claim<'a> {
     /// Its name.
     pub consumer: &'a [u8],
-    /// It takes only what was delivered at least so many milliseconds ago.
+    /// Claims only entries that have been idle for at least this many milliseconds.
     pub idle_min: u64,
     /// It is told the ids alone, which does not count as a delivery (`JUSTID`).
     pub is_id_only: bool,
@@ -213,7 +213,7 @@ pub struct Claim<'a> {
 pub enum Delivered {
     /// Before the change (`IDLE`).
     Ago {
-        /// By so many milliseconds.
+        /// The amount, in milliseconds.
         millis: u64,
     },
     /// At a point in time (`TIME`).

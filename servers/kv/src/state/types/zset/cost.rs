@@ -121,7 +121,7 @@ fn split(estimate: &Estimate<'_>, key: &[u8], interval: Interval<'_>) -> [usize;
     }
 }
 
-/// So many of the longest members that a key has before the entry.
+/// The size of the `len` longest members that a key has before the entry.
 fn longest(estimate: &Estimate<'_>, key: &[u8], len: usize) -> Size {
     let set = estimate.held::<SortedSet>(key);
     set.map(|set| set.lengths.longest(len)).unwrap_or_default()

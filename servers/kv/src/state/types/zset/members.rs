@@ -10,9 +10,9 @@ use crate::state::store::Footprint;
 use crate::state::store::member::{Hashed, Member};
 use crate::state::store::sorted::Sorted;
 
-/// A set of at most so many members is searched from the start, and needs no index.
+/// Sets up to this size are searched linearly, and need no index.
 const UNINDEXED_MAX: usize = 16;
-/// As in Redis, a scan returns a set of at most so many members whole and in order.
+/// As in Redis, a scan returns a set up to this size whole and in order.
 const SCANNED_WHOLE_MAX: usize = 128;
 /// What a member takes in the index, which shares long members with the other tree.
 const INDEX_BYTES: usize = 48;

@@ -15,7 +15,7 @@ const CLASSES: [usize; 8] = [
     VALUE_BYTES_MAX,
 ];
 
-/// At most so many members, with so many bytes.
+/// An upper bound on the number of members and on their bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Size {
     pub(super) len: usize,
