@@ -1,9 +1,10 @@
-//! What every contender is asked to do, and how it proves that it did it.
+//! The workload that every benchmarked implementation (contender) runs, and the check of its
+//! result.
 //!
-//! A *batch* is `window` proposals at the leader, after which messages are carried until no node has anything
-//! left to say. Everything that this takes on every node, encoding and decoding included where the contender
-//! says `wire`, is what a cell measures; divided by the proposals it is the cost of one committed entry for the
-//! whole cluster.
+//! A *batch* is `window` proposals at the leader, after which messages are delivered until none is
+//! left. A cell measures all of this work on all nodes, including encoding and decoding for
+//! contenders marked `wire`. Divided by the number of proposals, that is the cluster-wide cost of
+//! one committed entry.
 
 /// What stays in the log when it is cut back.
 pub(crate) const LOG_ENTRIES_KEPT: usize = 64;
@@ -104,10 +105,10 @@ impl Registered {
 /// Bytes at the start of a payload that hold the entry's place in the sequence.
 pub(crate) const STAMP_BYTES: usize = 8;
 
-/// Places in the sequence before it begins anew.
+/// The number of distinct payload stamps before the sequence repeats.
 ///
-/// The payloads are made once: a stamp written just before the payload is copied would stall that copy, and
-/// add to every contender a few nanoseconds that the cheap ones would feel most.
+/// The payloads are built in advance. Writing a stamp just before the payload is copied would stall
+/// the copy and add a few nanoseconds to every contender, which would distort the fastest most.
 const STAMPS: u64 = 16;
 
 /// The proposals of one run: each payload carries its number.

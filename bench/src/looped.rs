@@ -1,13 +1,13 @@
-//! Contenders that do one small thing, again and again.
+//! Microbenchmarks that repeat one small operation in a loop.
 //!
-//! An operation that takes a nanosecond or so takes less than calling it through a pointer. So such a contender is a
-//! loop around the operation, compiled as one, and the floor is the same loop around the bare arithmetic.
+//! An operation of about a nanosecond is cheaper than an indirect call. So the operation is
+//! compiled into the loop, and the baseline is the same loop around the bare arithmetic.
 
 use core::hint::black_box;
 
 use crate::contender::{Contender, Load};
 
-/// The load of such a contender, whose operation is about so many members.
+/// The load of a looped contender whose operation involves `members` members.
 pub(crate) const fn load(members: usize) -> Load {
     Load {
         members,
@@ -40,7 +40,8 @@ impl<S, F: FnMut(&mut S, u64)> Contender for Looped<S, F> {
     }
 }
 
-/// A contender that does `step` with the number of the operation, and whose state must be right after so many.
+/// A contender that calls `step` with each operation's index. Its final state is checked against
+/// the number of operations.
 pub(crate) fn looped<S: 'static>(
     load: Load,
     state: S,

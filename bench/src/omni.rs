@@ -264,7 +264,7 @@ impl Contender for Heartbeats {
     }
 
     fn verify(&self, _: usize) {
-        // The first ticks hand the leadership to the highest ballot, whoever led before.
+        // The first ticks move leadership to the highest ballot, regardless of the previous leader.
         assert!((0..self.0.nodes.len()).any(|at| self.0.is_leader(at)));
     }
 }

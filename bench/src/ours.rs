@@ -61,7 +61,7 @@ pub(crate) const ELECTIONS: &[Registered] = &[Registered {
 const MEMBERS_MAX: usize = 5;
 const FRAME_BYTES_MAX: usize = 1 << 20;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
-/// Beyond the stickiness period, so that the others help a new leader into office.
+/// Longer than the leader stickiness period, so that the other nodes vote for a new leader.
 const LONG_SILENCE: Duration = Duration::from_millis(2_000);
 
 type Machine = Raft<Vec<u8>, MEMBERS_MAX>;
@@ -82,7 +82,8 @@ impl Node {
         }
     }
 
-    /// One acknowledged write may be the reason of another: a vote, then an office, then its first entry.
+    /// Completing one write can trigger another: a vote leads to leadership, and that to the term's
+    /// first entry.
     #[inline(always)]
     fn persist(&mut self, now: Instant) {
         while let Some(write) = self.raft.poll_persist() {

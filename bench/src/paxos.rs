@@ -1,4 +1,4 @@
-//! `paxos-core` of this workspace: a log with its leader, and a register without either.
+//! This workspace's `paxos-core`: a leader-based log and a leaderless register.
 //!
 //! Every message is a frame, as those of `raft-core` are, and a write is acknowledged as soon as it is offered.
 //! The log also builds the record of each write, as `raft-core` does.
@@ -17,7 +17,7 @@ pub(crate) use register::REGISTERS;
 
 const PATIENCE: Duration = Duration::from_millis(100);
 
-/// The member at `at` of so many.
+/// The configuration of member `at` in a group of `members`.
 fn config(at: usize, members: usize) -> Config<Majority, Majority> {
     let majority = Majority::new(MemberSet::first(members));
     Config {

@@ -1,9 +1,10 @@
-//! What becomes of an entry if the messages about it are lost?
+//! Liveness checks: is an entry still decided after its messages are lost?
 //!
-//! A protocol that is proved can still stop for ever in a program: when a message that nobody repeats is lost, or when a
-//! repeated one is counted twice. So each case here does one such thing to a group, and then leaves it alone for a long time
-//! on a network that loses nothing. Whatever its leader has in its log must be decided in the end. Each case is run with many
-//! seeds: they say how many entries came before, and which messages are lost.
+//! An implementation of a proven protocol can still stall forever, if a lost message is never
+//! retransmitted or a duplicate is counted twice. Each case injects one such fault and then runs
+//! the group for a long time on a lossless network. Every entry in the leader's log must eventually
+//! be decided. Each case runs with many seeds, which determine the number of earlier entries and
+//! which messages are lost.
 
 mod omni;
 mod ours;
@@ -33,11 +34,12 @@ enum Case {
     LastAccept,
     /// The answers to them are.
     LastAccepted,
-    /// Of a thousand messages so many are, while a hundred entries are proposed.
+    /// Messages are lost at this rate, per thousand, while a hundred entries are proposed.
     Loss(u64),
     /// Nothing, but the nodes are numbered from 6 on, and the log is to be cut back.
     Numbers,
-    /// The links between all but one node are cut. Answers to heartbeats come so many times.
+    /// All links are cut except those of one node. The value is the number of copies of each
+    /// heartbeat response.
     QuorumLoss(u64),
 }
 
@@ -140,7 +142,7 @@ fn end<S: Subject>(case: Case, seed: u64, patience: u64) -> End {
             };
         }
         Case::QuorumLoss(copies) => {
-            // Whoever leads is not the one that still reaches everybody.
+            // The node that stays connected to all others is not the leader.
             world.bridge = Some((leader + 1) % ids.len());
             world.answer_copies = copies;
             world.pass(50);

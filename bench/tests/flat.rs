@@ -1,13 +1,14 @@
-//! The price of an entry does not depend on how many went before it, nor on how full the window is.
+//! The cost of an entry depends neither on the number of earlier entries nor on how full the log
+//! window is.
 //!
-//! Counted are instructions, under callgrind, so no neighbour of a busy machine can make it fail; where
-//! there is no valgrind the test says so. `bench flatness` prints longer histories.
+//! The test counts instructions under callgrind, so machine load cannot make it fail. It reports if
+//! valgrind is missing. `bench flatness` prints results for longer histories.
 
 use std::process::{Command, Stdio};
 
 const CONTENDER: &str = "raft-core, explicit commit";
 
-/// Instructions of a run of so many batches of `window` entries, three nodes, 16 bytes.
+/// The instruction count of `batches` batches of `window` 16-byte entries on three nodes.
 fn counted(window: usize, batches: usize) -> u64 {
     let profile = std::env::temp_dir().join(format!("flat-{}-{batches}.out", std::process::id()));
     let output = Command::new("valgrind")

@@ -1,4 +1,4 @@
-//! Stamps and versions that a stranger wrote: read, compared, joined, and answered by an honest clock.
+//! Untrusted timestamps and versions: parsed, compared, joined, and fed to a correct clock.
 
 use std::fmt::Debug;
 use std::num::NonZeroU64;
@@ -82,7 +82,7 @@ where
     Some((one, other))
 }
 
-/// What two strangers say is related in one way only, and whoever joins it knows both.
+/// Any two untrusted values have exactly one causal relation, and their join covers both.
 fn joins<T: Clone + PartialEq + Debug, E>(
     (one, other): &(T, T),
     causality: impl Fn(&T, &T) -> Causality,

@@ -1,7 +1,8 @@
-//! One node with what its driver keeps for it, and the rules that hold for a node whatever its peers say.
+//! One node with its driver state, and the invariants that hold whatever its peers send.
 //!
-//! The drivers of the simulator do all that a machine wants, in one order, after each input. Here the bytes of the
-//! input decide on every part of a step, and each part is checked for itself: what would be shared is the calls.
+//! The simulator's drivers do all pending work in a fixed order after each input. Here the fuzz
+//! input schedules each part of a step, and each part is checked separately, so only the calls
+//! themselves could be shared with the simulator.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +37,7 @@ struct Record {
     is_torn: bool,
 }
 
-/// How much of a write is on the medium when it did not end well.
+/// How much of a failed or interrupted write reached storage.
 #[derive(Clone, Copy)]
 pub enum Torn {
     /// Nothing.
@@ -56,7 +57,7 @@ pub enum Storing {
     Later,
 }
 
-/// What was seen of a node in this life: none of it may move back.
+/// Values observed since the node last started. None of them may regress.
 #[derive(Clone, Copy, Default)]
 struct Seen {
     term: Term,
@@ -78,7 +79,7 @@ pub struct Reading {
 pub struct Host {
     /// Its name.
     pub id: u64,
-    /// This life of it; kept over a crash, because the medium is.
+    /// The node's identity, including its incarnation. It survives a crash, as the storage does.
     pub identity: Identity,
     /// The machine, while it is up.
     pub raft: Machine,
@@ -92,7 +93,7 @@ pub struct Host {
     window: usize,
     starts: u64,
     journal: Vec<Record>,
-    /// What the medium holds behind the last good record.
+    /// The bytes in storage after the last intact record.
     tail: Option<Vec<u8>>,
     taken: Option<Taken>,
     seen: Seen,
@@ -114,7 +115,7 @@ pub fn config(id: u64) -> Config {
 }
 
 impl Host {
-    /// The founder, or a node that waits to be let into `group`.
+    /// Creates the bootstrap node, or a node that waits to be added to `group`.
     pub fn new(id: u64, window: usize, group: Option<GroupId>, now: Instant) -> Self {
         let (config, memory) = (config(id), vec![0; window]);
         let raft = match group {
@@ -141,7 +142,7 @@ impl Host {
         }
     }
 
-    /// Takes what is to be written, unless a write is under way.
+    /// Starts the next write, unless one is in flight.
     pub fn persist_begin(&mut self) {
         let Some(write) = self.raft.poll_persist() else {
             return;
@@ -161,7 +162,7 @@ impl Host {
         });
     }
 
-    /// The write under way, if there is one, is on the medium.
+    /// Completes the write in flight, if any.
     pub fn persist_end(&mut self, now: Instant) -> bool {
         let Some(Taken {
             ticket,
@@ -205,7 +206,7 @@ impl Host {
         self.persist_end(now)
     }
 
-    /// The write under way failed, and the medium holds some of it.
+    /// Fails the write in flight, leaving part of it in storage.
     pub fn persist_fail(&mut self, now: Instant, torn: Torn) {
         let Some(taken) = self.taken.take() else {
             return;
@@ -224,8 +225,8 @@ impl Host {
         };
     }
 
-    /// Loses what is not on the medium, and comes back from what is. `is_state_kept` says whether the application's
-    /// state survived as well.
+    /// Drops all volatile state and restarts from storage. `is_state_kept` says whether the
+    /// application's state survives too.
     pub fn crash(&mut self, now: Instant, torn: Torn, is_state_kept: bool) {
         if let Some(taken) = self.taken.take() {
             self.tear(&taken.record, torn);
@@ -361,7 +362,7 @@ impl Host {
     }
 }
 
-/// What a node has on its medium when it speaks.
+/// Checks what a node has persisted by the time it sends a message.
 pub struct Rules {
     identity: Identity,
     promised: HardState,

@@ -1,12 +1,12 @@
 #![forbid(unsafe_code)]
-//! Can a peer's bytes, a spoiled journal, or a driver's odd order of calls, hurt a node?
+//! Fuzz targets for untrusted peer input, corrupt journals, and driver calls in unusual orders.
 //!
-//! A target is an ordinary function of bytes, so that what a fuzzer found replays anywhere:
+//! Each target is an ordinary function of bytes, so a fuzzer's findings can be replayed anywhere:
 //!
 //! | target | what the bytes are | what must hold |
 //! |---|---|---|
-//! | [`raft_messages`] | operations on a running group | the rules of every node; the group's while nobody lies |
-//! | [`driver_letters`] | letters, clients and time for nodes of `raft-driver` | no node stops, and each client has one outcome |
+//! | [`raft_messages`] | operations on a running group | per-node invariants; group invariants until a frame is forged |
+//! | [`driver_letters`] | driver messages, clients and time for nodes of `raft-driver` | no node stops, and each client has one outcome |
 //! | [`server_frames`] | frames, forwarded commands and snapshot files for a cluster of `raft_driver::server` | no node panics, spins or floods its peers |
 //! | [`wire_decode`] | a frame | decoding is total, and accepts one encoding of each message |
 //! | [`raft_restore`] | a journal | it is refused or taken, and what is taken works |
@@ -14,7 +14,7 @@
 //! | [`raft_values`] | a value, or settings | it comes back; what is accepted works |
 //! | [`service_calls`] | rules, then what becomes of calls to a service | nothing is sent too late, no timer runs for ever, what is shared says the same |
 //! | [`coordination_calls`] | what happens to locks, transactions, elections, sagas and deadlocks | what is refused changes nothing; no decision is taken back, no timer runs for ever |
-//! | [`replica_exchanges`] | changes, states and deltas of CRDTs; frames of a reconciliation | joins keep their laws; what is refused changes nothing; honest frames give exactly the difference |
+//! | [`replica_exchanges`] | changes, states and deltas of CRDTs; frames of a reconciliation | joins are commutative, associative and idempotent; what is refused changes nothing; honest frames give exactly the difference |
 //! | [`replication_calls`] | what happens to quorum registers, a chain and a causal broadcast | what is refused changes nothing; no timer runs for ever, no machine says more than its bound |
 //! | [`session_table`] | a table, and commands of sessions | nothing is executed twice, or for another's nonce; a snapshot changes nothing, an enlarged table no answer |
 //! | [`paxos_frames`] | operations on a group that agrees on a log | nobody panics or talks without end; an honest group decides the same |
@@ -25,9 +25,9 @@
 //! | [`pbft_frames`] | operations on a group of four in which one member lies, and damaged journals | the honest members agree all the same; what is refused changes nothing |
 //! | [`chain_calls`] | forks, votes and damaged messages for proof of work and Casper FFG | a refusal changes nothing; events lead to the head; no final checkpoint is left; a voter signs no evidence |
 //! | [`slot_handoffs`] | steps of moves between shards | a refused step changes nothing; no claim goes back; a snapshot restores the same state |
-//! | [`quorum_sets`] | voters, votes, indexes | counting on fingers says the same |
+//! | [`quorum_sets`] | voters, votes, indexes | a naive count agrees |
 //! | [`clock_stamps`] | stamps and versions | they are read or refused, have one form, and spoil no clock |
-//! | [`clock_values`] | operations on clocks | numbers of unlimited size say the same |
+//! | [`clock_values`] | operations on clocks | a model without overflow agrees |
 //! | [`swim_frames`] | operations on a group whose members watch each other | no frame changes what refuses it; an honest group finds itself again |
 //! | [`time_servers`] | operations on an NTP client, and answers | what it refuses changes nothing; it believes no more than it may |
 //! | [`journal_files`] | calls of node-io's journal and faults of its disk, then damage or a forged field | no acknowledged batch is missing without an error; what is refused is unchanged |
@@ -42,14 +42,14 @@
 //! | [`kv_resp`] | what a client sends to the servers in `examples` | pieces mean what the whole means, in bounded memory |
 //! | `kv_entries`, `kv_snapshots`, `kv_backups`, `kv_scripts`, `kv_shards`, with `--features kv` | log entries, files and Lua for kv; see `kv::chaos::fuzz` | they are refused, or leave replicas equal and a map that can be saved and loaded |
 //!
-//! [`raft_messages`] reads its
-//! input as a list of operations on a running group of three: deliver a frame, a damaged one or an invented one, let
-//! time pass, write, fail to write, crash, come back, propose, read, hand over, change the membership, compact. After every operation
-//! the touched node is checked against the rules that hold whatever the others say. As long as nobody lied, the group
-//! as a whole is checked too.
+//! [`raft_messages`] reads its input as a list of operations on a running group of three: deliver a
+//! valid, corrupt or forged frame, advance time, complete or fail a write, crash, restart, propose,
+//! read, transfer leadership, change the membership, compact. After every operation the affected
+//! node is checked against the invariants that hold whatever its peers send. Until a frame is
+//! forged, the group-wide invariants are checked too.
 //!
-//! A frame that was made up is a lie. A node that believes its peers can then commit what they did not agree on; it
-//! must still not panic, stop, or break a promise of its own.
+//! A forged frame is a Byzantine fault. A node that trusts its peers may then commit an entry that
+//! they did not agree on, but it must still not panic, stop, or violate its local invariants.
 //!
 //! ```text
 //! mkdir -p fuzz/corpus-work/raft_messages                              new inputs go there, where git ignores them
@@ -58,8 +58,8 @@
 //! cargo run --release --manifest-path fuzz/Cargo.toml --bin raft_messages -- FILE ...      replay these
 //! ```
 //!
-//! Inputs in the corpus whose name is in words are histories in which a fault of raft-core, once found or
-//! seeded, showed: `tests/hostile.rs` of that crate tells most of them.
+//! Corpus inputs with descriptive names reproduce bugs that were found or planted in raft-core.
+//! That crate's `tests/hostile.rs` describes most of them.
 
 // Code that is built for fuzzing calls libFuzzer, so the tests have to link it too.
 #[cfg(fuzzing)]

@@ -1,4 +1,4 @@
-//! Members of paxos-core that hear anything, and journals that nobody wrote.
+//! Members of paxos-core, given arbitrary messages and arbitrary journals.
 
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::multi::{Entry, Multi, Recovered, Slot, Write};
@@ -13,7 +13,7 @@ use crate::Bytes;
 const MEMBERS: usize = 3;
 const WINDOW: usize = 4;
 const OPERATIONS_MAX: usize = 400;
-/// More letters than that on their way are lost.
+/// The maximum number of messages in flight. Further ones are dropped.
 const LETTERS_MAX: usize = 64;
 
 type Node = Multi<u16, Threshold, Threshold, MEMBERS, WINDOW>;

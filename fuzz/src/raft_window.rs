@@ -1,7 +1,8 @@
-//! The log window through the machine that owns it, against a list.
+//! Checks the log window, through the Raft state machine that owns it, against a list.
 //!
-//! A leader of many terms appends, overwrites and commits on one follower, which writes, delivers, compacts, takes
-//! snapshots and restarts: the ring comes round in every phase. The model is a list of terms and payloads.
+//! Over many terms, a leader appends, overwrites and commits entries on one follower, which
+//! persists, delivers, compacts, takes snapshots and restarts. The ring buffer wraps around in
+//! every phase. The model is a list of terms and payloads.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -14,7 +15,7 @@ use crate::Bytes;
 use crate::host::{MEMBERS, Machine, config};
 
 const OPERATIONS_MAX: usize = 300;
-/// Two voters of the first life, the shortest stickiness.
+/// An encoded configuration: two voters in their first incarnation, with minimum stickiness.
 const SEATS: [u8; 9] = [1, 0, 2, 1, 1, 1, 2, 1, 1];
 
 struct Model {

@@ -16,7 +16,8 @@ const KEY: usize = 3;
 ///
 /// # Panics
 ///
-/// When a refusal changes a state, a join breaks a law, or a session over an honest network misses or invents a difference.
+/// If a rejected input changes state, a join violates a semilattice property, or a session over a
+/// fault-free network misses a difference or reports a false one.
 pub fn replica_exchanges(data: &[u8]) {
     let bytes = &mut Bytes::new(data);
     match bytes.below(4) {

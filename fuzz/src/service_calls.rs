@@ -1,4 +1,4 @@
-//! Calls to a service that does anything, while clocks show anything.
+//! Calls to a service with arbitrary outcomes and arbitrary clock readings.
 
 use clocks::atomic::Words32;
 use resilience_core::atomic::{AtomicBreaker, AtomicBucket, AtomicSteadyClock};
@@ -13,18 +13,20 @@ const OPERATIONS_MAX: usize = 400;
 /// Later than this, places and waiting times end with time itself.
 const LATE: u64 = 1 << 50;
 
-/// A call that is under way.
+/// A call in flight.
 struct Errand {
     call: Call,
     deadline: Deadline,
     latest: Option<Attempt>,
 }
 
-/// Reads `data` as rules, then as what happens to a client, and to a breaker and a bucket that others share.
+/// Reads `data` as policies, then as events for a client and for a shared circuit breaker and token
+/// bucket.
 ///
 /// # Panics
 ///
-/// When something is sent too late, too much is under way, a timer never ends, or what is shared says something else than what is not.
+/// If a request is sent too late, too many are in flight, a timer never ends, or the shared and
+/// unshared variants disagree.
 pub fn service_calls(data: &[u8]) {
     let mut bytes = Bytes::new(data);
     let rules = rules(&mut bytes);

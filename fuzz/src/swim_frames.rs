@@ -1,4 +1,4 @@
-//! Three members of a group that know each other by gossip, and whatever calls itself a frame.
+//! Three SWIM members, given arbitrary bytes as frames.
 
 use clocks::{Duration, Instant};
 use membership_core::swim::{Config, Event, Swim};
@@ -82,7 +82,7 @@ impl World {
     fn settle(&mut self) {
         for me in 0..MEMBERS {
             let contact = u8::try_from((me + 1) % 3).expect("few members");
-            // Whoever has left comes back.
+            // A member that has left rejoins.
             self.members[me].join(self.now, contact).expect("a member");
         }
         for _ in 0..200 {

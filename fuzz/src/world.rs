@@ -1,4 +1,4 @@
-//! Three members and a newcomer, the frames between them, and everything that can happen to them.
+//! A simulated cluster of three members and a joining node, with its network and all operations.
 
 mod application;
 mod reads;
@@ -21,7 +21,7 @@ const WINDOWS: [usize; HOSTS] = [2048, 2048, 1300, 2048];
 const FRAMES_MAX: usize = 48;
 /// More than any state of so small a window can owe.
 const TRANSMITS_MAX: usize = 2000;
-/// More than follow from what can be under way and owed while time stands still.
+/// Exceeds the deliveries that in-flight and pending messages can cause while time is frozen.
 const DELIVERIES_MAX: usize = 2000;
 
 /// A frame on its way.
@@ -48,7 +48,7 @@ pub struct World {
 }
 
 impl World {
-    /// A group of three in which node 1 leads, and a fourth node that has not been let in.
+    /// A group of three led by node 1, and a fourth node that has not been added yet.
     pub fn trio() -> World {
         static TRIO: OnceLock<World> = OnceLock::new();
         TRIO.get_or_init(World::form).clone()
@@ -302,7 +302,7 @@ impl World {
         }
     }
 
-    // ----- the medium -----
+    // ----- storage -----
 
     fn persist_now(&mut self, place: usize) {
         let now = self.now;
@@ -339,7 +339,7 @@ impl World {
         self.hosts[place].check();
     }
 
-    /// A node loses what is not on its medium and comes back.
+    /// Crashes a node and restarts it from storage.
     pub fn crash(&mut self, bytes: &mut Bytes<'_>) {
         let (now, place, torn) = (self.now, self.pick(bytes), torn(bytes));
         let is_state_kept = bytes.one_in(2);

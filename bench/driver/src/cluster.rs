@@ -77,7 +77,7 @@ pub(crate) fn wait_until(what: &str, mut is_done: impl FnMut() -> Result<bool>) 
 }
 
 impl Cluster {
-    /// Nodes 1 to 3, of which node 1 leads. Commands go through so many keys.
+    /// Starts nodes 1 to 3, with node 1 as leader. Commands cycle through `keys` keys.
     pub(crate) fn start(driver: Driver, parent: &Path, keys: u64) -> Result<Self> {
         let mut cluster = Cluster {
             nodes: BTreeMap::new(),

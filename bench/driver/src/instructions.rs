@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::child;
 
-/// Runs so many commands with so many in flight, and checks the result.
+/// Runs a workload and checks the result. Takes the total and the in-flight number of commands.
 type Cell = fn(usize, usize) -> Result<()>;
 
 /// The others are compared with the first two.

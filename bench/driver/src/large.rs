@@ -61,8 +61,8 @@ struct Mark {
     written_bytes: u64,
 }
 
-/// Waits until each node has begun a snapshot, and then so many more. Returns the marks of each
-/// node, and the node that was the last.
+/// Waits until each node has started one snapshot and then `cycles` more. Returns each node's
+/// marks, and the node that finished last.
 fn run_cycles(cluster: &mut Cluster, cycles: u64) -> Result<([Vec<Mark>; 3], u64)> {
     let (mut marks, mut begun, mut last) = (<[Vec<Mark>; 3]>::default(), [None; 3], 1);
     let is_complete = |marks: &Vec<Mark>| marks.len() as u64 > cycles;

@@ -1,4 +1,4 @@
-//! The least that a durable write by two of three processes can cost.
+//! Baseline: the minimum cost of a durable write by two of three processes.
 //!
 //! The leader sends a request to both followers, writes it itself, and answers the client after the
 //! first acknowledgement. A write is one sector, written directly and synchronously into a zeroed
@@ -15,7 +15,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 
 const FILE_BYTES: u64 = 16 << 20;
 const ALIGNMENT: usize = 4096;
-/// So many requests fit the buffer of a follower that has fallen behind.
+/// The number of requests that a lagging follower's buffer can hold.
 const REQUESTS_MAX: usize = 64;
 
 struct Disk<const REQUEST_BYTES: usize> {

@@ -1,7 +1,7 @@
-//! kv with a large map, beside itself with a small one.
+//! Compares kv with a large map against kv with a small one.
 //!
-//! The large map is filled, and then gets as many random writes as it has keys. Their log is larger than
-//! a snapshot, so they pay for a whole one.
+//! The large map is filled, and then gets as many random writes as it has keys. Those writes
+//! produce more log than the size of a snapshot, so their cost includes a full snapshot.
 
 use std::time::Instant;
 
@@ -54,7 +54,7 @@ pub(crate) fn measure(options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Writes so many keys, says what that has cost the leader, and returns the rate.
+/// Writes the given number of keys, prints the cost on the leader, and returns the rate.
 fn write(
     name: &str,
     cluster: &Cluster,

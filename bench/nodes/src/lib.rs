@@ -18,7 +18,7 @@ pub const COMMAND_BYTES: usize = 16;
 const MEMBERS: usize = 3;
 const FRAME_BYTES_MAX: usize = 1 << 16;
 const CLIENTS_MAX: usize = 4096;
-/// So many steps of 10 ms are enough to form the cluster.
+/// The number of 10 ms steps allowed for the cluster to form.
 const FORMING_STEPS: usize = 500;
 
 /// Counts the commands that come in their order.
@@ -188,7 +188,7 @@ impl Nodes {
         }
     }
 
-    /// Gives the leader so many commands, and runs until all nodes have applied them.
+    /// Submits `commands` commands to the leader, and runs until all nodes have applied them.
     pub fn execute(&mut self, commands: usize) {
         let outbox = &mut self.outboxes[self.leader];
         let leader = &mut self.nodes[self.leader];
@@ -204,7 +204,7 @@ impl Nodes {
     ///
     /// # Panics
     ///
-    /// Unless so many commands were answered, and applied in their order by every node.
+    /// Unless `commands` commands were answered, and every node applied them in order.
     pub fn verify(&self, commands: usize) {
         for node in &self.nodes {
             assert_eq!(node.state().0, commands as u64, "applied in order");

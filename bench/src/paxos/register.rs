@@ -1,6 +1,6 @@
-//! The register: each change adds one to the number that it finds, so a change that is lost or made twice shows.
+//! The Paxos register. Each change increments the value, which exposes lost or duplicated changes.
 //!
-//! Whoever changed the value last needs one round trip for the next change, anybody else two.
+//! The member that made the last change needs one round trip for the next; any other needs two.
 
 use clocks::{Canonical, Instant};
 use paxos_core::register::{Outcome, Register, State};

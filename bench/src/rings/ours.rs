@@ -26,7 +26,7 @@ pub(super) fn ring(nodes: u32, points: u32) -> Points {
     Ring::new(memory, points.expect("some points"), 0..nodes).expect("room")
 }
 
-/// With so many entries for each node, or as many as `entries` says.
+/// A Maglev table of size `entries`, or by default of the size recommended for the node count.
 pub(super) fn maglev(nodes: &[u16], entries: Option<usize>) -> Maglev<u16, Vec<u16>> {
     let entries = entries.unwrap_or_else(|| maglev::entries(nodes.len()));
     let mut scratch = vec![0; maglev::scratch(nodes.len(), entries)];

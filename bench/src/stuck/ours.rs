@@ -1,4 +1,4 @@
-//! `paxos-core`: its log with its election. Numbers of nodes are indexes of members.
+//! The `paxos-core` log with its leader election. Node numbers are member indexes.
 
 use std::collections::VecDeque;
 
@@ -10,7 +10,7 @@ use quorum::{Majority, Member, MemberSet};
 
 use super::world::{Sent, Subject};
 
-/// A tick, and a patience that lets each round of the election end with it.
+/// The tick length, and a timeout short enough that each election round ends within one tick.
 const ROUND: Duration = Duration::from_millis(100);
 const PATIENCE: Duration = Duration::from_millis(80);
 

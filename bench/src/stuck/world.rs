@@ -1,7 +1,7 @@
-//! Nodes, and a network that does to their messages what it is told.
+//! A simulated cluster with scripted network faults.
 //!
-//! Time goes in rounds: everybody's clock moves on, then messages are carried until nobody has anything left to say. Between two
-//! nodes they arrive in the order in which they were sent.
+//! Time advances in rounds: every clock ticks, then messages are delivered until none is left. Each
+//! link is FIFO.
 
 use std::collections::VecDeque;
 
@@ -63,7 +63,7 @@ pub(super) enum End {
 pub(super) struct World<S: Subject> {
     pub(super) subject: S,
     pub(super) random: Random,
-    /// Of a thousand messages so many are lost.
+    /// Message loss, per thousand.
     pub(super) loss: u64,
     /// The only node that reaches others, if the others do not reach each other.
     pub(super) bridge: Option<usize>,
@@ -95,7 +95,7 @@ impl<S: Subject> World<S> {
         (0..self.nodes).find(|at| self.subject.leads(*at))
     }
 
-    /// So many rounds go by.
+    /// Runs `rounds` rounds.
     pub(super) fn pass(&mut self, rounds: u64) {
         for _ in 0..rounds {
             for at in 0..self.nodes {
@@ -105,7 +105,7 @@ impl<S: Subject> World<S> {
         }
     }
 
-    /// So many entries, one in each round in which somebody leads.
+    /// Proposes `entries` entries, one in each round that has a leader.
     pub(super) fn propose_each_round(&mut self, entries: u64) {
         let mut left = entries;
         while left > 0 {

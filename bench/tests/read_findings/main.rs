@@ -1,10 +1,10 @@
-//! Three ways in which a read was answered with what had been overwritten, as scripts that run on
-//! raft-rs 0.7 and on this workspace's machine: the peer fails all three, ours holds.
+//! Three stale-read scenarios, run against raft-rs 0.7 and `raft-core`. raft-rs fails all three,
+//! and `raft-core` passes.
 //!
-//! Both groups have three voters on clocks that tick together, ten ticks to the shortest election
-//! timeout, pre-vote and check-quorum on. Nothing is wrong with any clock or disk; frames are late
-//! or come twice, which networks do. A script returns the index at which a read was answered and
-//! the index that was committed, and known to be, before that read began.
+//! Both clusters have three voters with synchronized ticks, a minimum election timeout of ten
+//! ticks, and pre-vote and check-quorum enabled. Clocks and disks are fault-free; frames are only
+//! delayed or duplicated. Each script returns the index at which a read was served, and the index
+//! that was known to be committed before the read began.
 
 mod ours;
 mod peer;
@@ -108,7 +108,8 @@ impl<G: Group> Stage<G> {
         }
     }
 
-    /// The second node comes into office and commits a command: the index is known from now on.
+    /// The second node becomes leader and commits a command. Returns the index now known to be
+    /// committed.
     fn second_leads(&mut self, campaigns: bool) -> u64 {
         if campaigns {
             self.group.campaign(1);
@@ -163,8 +164,8 @@ fn question_comes_twice<G: Group>() -> bool {
     stage.is_stale(committed)
 }
 
-/// the leader trusts an answer that is older than the others' patience. `ticks` pass before
-/// it is cut off: how long ago it has last counted answers is different each time.
+/// the leader relies on a response older than the followers' election timeout. It is
+/// partitioned after `ticks` ticks, which varies the time since its last quorum check.
 fn lease_is_too_long<G: Group>(ticks: usize) -> bool {
     let mut stage = Stage::<G>::found(true);
     stage.pass(20 + ticks, &[0, 1, 2]);

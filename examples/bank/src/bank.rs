@@ -1,4 +1,4 @@
-//! A bank: it promises and keeps its part in transactions, and does and takes back steps of sagas.
+//! A bank: a participant in two-phase commit, which also executes and compensates saga steps.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,7 +12,7 @@ use coordination_core::{Duration, Instant, Member, MemberSet};
 use crate::book::{Book, Stage, is_saga};
 use crate::packet::{COORDINATOR, Packet, Peer, Role, Work, write};
 
-/// At most so many transactions are under way.
+/// The maximum number of transactions in flight.
 const TRANSACTIONS: usize = 64;
 
 /// One of the two banks.

@@ -1,4 +1,4 @@
-//! The process that conducts transfers: it decides transactions and drives sagas.
+//! The coordinator of transfers: it decides transactions and drives sagas.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::packet::{Order, Packet, Peer, Role, Way, write};
 
-/// At most so many transactions are under way.
+/// The maximum number of transactions in flight.
 const TRANSACTIONS: usize = 64;
 
 /// A bank that does not answer is asked so often. Then the transfer is undone.
@@ -28,7 +28,7 @@ struct Journal {
     starts: u32,
     /// Committed, and not confirmed by both banks yet.
     commits: BTreeSet<u64>,
-    /// Under way.
+    /// The sagas in progress.
     sagas: BTreeMap<u32, (Order, State)>,
     /// What came of each order. A repeated one is answered as before.
     outcomes: BTreeMap<u32, bool>,

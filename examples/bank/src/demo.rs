@@ -1,4 +1,5 @@
-//! Shows what transfers between two banks go through when processes are killed, by two-phase commit and then by saga.
+//! The demo: transfers between two banks while processes are killed, first with two-phase commit
+//! and then with sagas.
 
 mod cast;
 mod clients;
@@ -35,7 +36,7 @@ const KILLS_MAX: usize = 8;
 /// How often the books are looked at while they have to settle.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Books in which nothing has changed for so many looks will not settle any more: a minute.
+/// Books that are unchanged for this many polls (one minute) are considered stuck.
 const LOOKS_MAX: usize = 300;
 
 /// What became of the transfers of one protocol.

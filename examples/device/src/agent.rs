@@ -1,13 +1,15 @@
 //! A node for deterministic tests on emulated boards: a test program controls its clock, network
 //! and power.
 //!
-//! To see several devices agree, one has to lose their frames, pull their plugs and wait; to see it twice, time must not be the real one.
-//! So all that a device hears comes as an [`Order`], time included, and all that it does is a [`Report`]: the same orders give the same
-//! reports, on every processor. Frames leave as they would on a serial line, so that damage on their way is the device's own affair.
+//! Testing agreement between devices takes lost frames, power cuts and waiting, and reproducing a
+//! run takes simulated time. So every input, including time, is an [`Order`], and every output is a
+//! [`Report`]. The same orders produce the same reports on every target. Frames are encoded as for
+//! a serial line, so the device itself must detect corruption.
 //!
-//! So a Cortex-M0, a Cortex-M4, a RISC-V and a process of the host can be compared by two numbers. An emulator in real
-//! time is as fast as its host, and a failure there is seen once. Price: such a board says nothing about interrupts.
-//! `firmware/meter` does, and is not compared.
+//! Runs on a Cortex-M0, a Cortex-M4, a RISC-V and the host can therefore be compared by two
+//! numbers. A real-time emulator, by contrast, depends on the speed of its host, and its failures
+//! cannot be reproduced. The drawback is that interrupts are not exercised. `firmware/meter`
+//! exercises them, and is not part of the comparison.
 
 mod fuse;
 mod tally;
@@ -61,10 +63,10 @@ pub enum Order<'a> {
     Admit {
         /// Its name.
         node: u64,
-        /// Its life.
+        /// The node's incarnation.
         incarnation: u32,
     },
-    /// Power will fail in the operation of the flash after so many others.
+    /// Cuts the power during a flash operation, after this many others have completed.
     FailPower(u32),
 }
 
@@ -78,7 +80,7 @@ pub enum Report<'a> {
     Started {
         /// Its group.
         group: u64,
-        /// Its life.
+        /// The node's incarnation.
         incarnation: u32,
     },
     /// It sends.
@@ -181,7 +183,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, F: NorFlash> Agent<B, F> {
             Order::Time(_) => node.handle_timeout(self.now)?,
             Order::Start { .. } => {
                 let (group, identity) = (node.raft().group(), node.raft().identity());
-                // A name that is not stored yet must not be let in.
+                // Persist the node's identity before it can be added to the cluster.
                 serve(node, self.now, report)?;
                 report(Report::Started {
                     group: group.value(),

@@ -1,9 +1,10 @@
 //! An example application: a small Raft cluster that replicates meter readings.
 //!
-//! Beside the frames of the machine such devices have two things to say to each other: *let me in*, to whoever leads, and *this is my
-//! reading*. A [`Letter`](Member::handle_letter) is one of the three. Both are said again and again, so neither needs an answer.
+//! Besides Raft frames, devices exchange two messages: a join request to the leader, and a meter
+//! reading. A [`Letter`](Member::handle_letter) is a message of any of these three kinds. Join
+//! requests and readings are resent periodically, so neither needs a response.
 //!
-//! The same member runs on a board between two sleeps, as a task of embassy, and in a server under tokio.
+//! The same code runs in a bare-metal sleep loop, as an embassy task, and in a tokio server.
 
 mod readings;
 
@@ -30,7 +31,7 @@ pub const ALL: u8 = 0;
 pub(crate) const FRAME_BYTES: usize = 127;
 const HELLO_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What a letter is, in its first byte.
+/// Message types, stored in the first byte.
 const FRAME: u8 = 0;
 const HELLO: u8 = 1;
 const READING: u8 = 2;
@@ -110,14 +111,16 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, F: NorFlash> Member<B, F> {
                     self.admit(Identity::new(id, incarnation));
                 }
             }
-            // Only the leader can take it; whoever sent it to another sends the next one.
+            // Only the leader accepts it. A sender that reached another node will send a new
+            // reading.
             Some((&READING, command)) => _ = self.node.raft().propose(command),
             Some(_) | None => {}
         }
         Ok(())
     }
 
-    /// Lets a device in, if this member leads. An earlier life of it has to go first: it has lost what it promised.
+    /// Adds a device to the cluster, if this member is leader. An earlier incarnation of the device
+    /// is removed first, because it has lost its persistent state.
     fn admit(&mut self, newcomer: Identity) {
         let raft = self.node.raft();
         let known = raft
@@ -128,7 +131,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, F: NorFlash> Member<B, F> {
             Some(_) => Change::Remove(newcomer.node),
             None => Change::AddVoter(newcomer),
         };
-        // Refused while another change is under way: the device asks again.
+        // Rejected while another membership change is pending. The device will retry.
         let _ = raft.force_change(&[change]);
     }
 
@@ -143,7 +146,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, F: NorFlash> Member<B, F> {
         }
     }
 
-    /// Lets time pass, and does what there is to do. `send` gets an address, or [`ALL`], and a letter in two parts.
+    /// Advances time and does all pending work. `send` receives an address, or [`ALL`], and a
+    /// message in two parts.
     ///
     /// # Errors
     ///
@@ -159,7 +163,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, F: NorFlash> Member<B, F> {
             Output::Applied { .. } => {}
             Output::Event(event) => log(event),
         })?;
-        // After the first write: nobody must be let in under a name that he may forget.
+        // This follows the first write: a node must not join under an identity that a crash could
+        // lose.
         if now >= self.next_hello && !self.node.raft().is_voter() {
             self.next_hello = now.saturating_add(HELLO_INTERVAL);
             let incarnation = self.node.raft().identity().incarnation.value();
@@ -178,7 +183,7 @@ fn log(event: Event) {
 #[cfg(not(feature = "defmt"))]
 fn log(_: Event) {}
 
-/// Members were let in by their address, so it is that of their name.
+/// Members join with their address as node id, so the id gives the address.
 #[expect(
     clippy::cast_possible_truncation,
     reason = "the id was made from an address"

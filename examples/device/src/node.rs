@@ -1,7 +1,7 @@
-//! The driver of a node: what `raft-core` asks of whoever embeds it, on a flash and without an allocator.
+//! The node driver: it meets the requirements of `raft-core` on flash, without an allocator.
 //!
-//! Elections without commits write records and leave nothing to compact. So compaction alone does not
-//! bound the journal: when it has no room it is written anew (`Raft::rewrite`).
+//! Elections without commits write records but leave nothing to compact, so compaction alone does
+//! not bound the journal. A full journal is rewritten (`Raft::rewrite`).
 
 mod snapshot;
 

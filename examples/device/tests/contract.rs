@@ -1,4 +1,4 @@
-//! The driver of a device, examined: power fails in every operation of its flash.
+//! Conformance tests for the device driver, with a power cut in every flash operation.
 
 use std::collections::VecDeque;
 
@@ -101,7 +101,8 @@ impl Rig for Board {
 
     fn handle(&mut self, input: Input<'_>, now: Instant) {
         let Some(node) = &mut self.node else { return };
-        // What is refused is refused in vain, and whoever has stopped says so when it serves.
+        // Errors can be ignored: a rejected input has no effect, and a stopped node reports it on
+        // the next `serve`.
         match input {
             Input::Frame(from, frame) => drop(node.handle_frame(now, from, frame)),
             Input::Time => drop(node.handle_timeout(now)),

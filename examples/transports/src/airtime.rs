@@ -1,8 +1,9 @@
 //! LoRa time on air: how long a frame takes, in whole microseconds.
 //!
-//! LoRa buys range with time: each step of the spreading factor doubles the length of a symbol, and a frame of 64 bytes takes 0.1 to
-//! 2.8 seconds. Everything that shares the medium is planned in these times: when the next member may answer, and how much the law
-//! allows. All symbols last a whole number of microseconds, so no rounding is needed.
+//! LoRa trades time for range: each step of the spreading factor doubles the symbol time, and a
+//! 64-byte frame takes 0.1 to 2.8 seconds. Time on air determines both the response slots on the
+//! shared channel and how much the legal duty cycle allows. Every symbol time is a whole number of
+//! microseconds, so no rounding is needed.
 //!
 //! Source: Semtech, *LoRa Modem Designer's Guide*, AN1200.13, section 4, for frames with a header and a checksum.
 
@@ -88,7 +89,7 @@ impl Modulation {
         self.symbol_time().as_micros() > 16_000
     }
 
-    /// How long a frame of so many bytes is on the air.
+    /// The time on air of a frame of `bytes` bytes.
     pub const fn airtime(&self, bytes: usize) -> Duration {
         let factor = self.spreading_factor as u64;
         let bits_each = if self.has_long_symbols() {

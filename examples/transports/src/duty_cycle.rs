@@ -1,11 +1,12 @@
 //! A duty cycle limiter: the share of each hour in which a radio may transmit.
 //!
-//! In many bands a sender may be on the air for one percent of the time, or a thousandth: over any hour, wherever it begins
-//! (ETSI EN 300 220-1, duty cycle). To wait after each frame until the share is met would keep a group from answering
-//! quickly for no reason; to fill a bucket by and by lets twice the share through in the hour after a silence. So the account
-//! remembers the last hour, minute by minute.
+//! In many bands a sender may transmit for only 1% or 0.1% of any one-hour window (ETSI EN 300
+//! 220-1, duty cycle). Pausing after each frame would delay responses needlessly, and a token
+//! bucket would allow twice the limit in the hour after an idle period. So the limiter records the
+//! last hour's airtime, minute by minute.
 //!
-//! Bounds: 264 bytes; what a frame used comes back at most a minute and two frames late. The station sends one frame at a time.
+//! It takes 264 bytes. A frame's airtime is returned to the budget at most one minute and two
+//! frames late. The station sends one frame at a time.
 
 use clocks::{Duration, Instant};
 
@@ -26,7 +27,8 @@ pub struct DutyCycle {
 }
 
 impl DutyCycle {
-    /// One that allows so many thousandths of each hour: 10 or 1 in most of the European band at 868 MHz.
+    /// A limiter that allows `share` thousandths of each hour. The limit is 10 or 1 in most of the
+    /// European 868 MHz band.
     pub const fn per_mille(share: u16) -> Self {
         DutyCycle {
             hourly: Duration::from_millis(3_600 * share as u64),

@@ -1,11 +1,13 @@
 //! A wake-up flag from an interrupt handler to the main loop, without compare-and-swap.
 //!
-//! A processor that sleeps must not miss what came while it was falling asleep. The handler first hands over its data, in a queue or a
-//! buffer, then [sets](Signal::set) the signal. The main loop first [takes](Signal::take) the signal, then looks at the data, and sleeps
-//! only if the signal is not set again, with interrupts masked between that look and the sleep.
+//! The CPU must not miss an event that arrives while it is going to sleep. The handler first
+//! publishes its data in a queue or buffer, then [sets](Signal::set) the signal. The main loop
+//! first [takes](Signal::take) the signal, then reads the data. It sleeps only if the signal has
+//! not been set again, with interrupts masked between that check and the sleep.
 //!
-//! There is no compare-and-swap on a Cortex-M0, so taking is a look and a write, between which the handler may set the signal again. Then
-//! one signal is lost, and nothing else: the fences make sure that its data is seen. `tests/loom_signal.rs` tries every interleaving.
+//! A Cortex-M0 has no compare-and-swap, so taking the signal is a load followed by a store, and the
+//! handler may set it in between. That signal is lost, but the fences guarantee that its data is
+//! visible. `tests/loom_signal.rs` checks every interleaving.
 
 #[cfg(loom)]
 use loom::sync::atomic::{AtomicBool, Ordering, fence};
@@ -25,7 +27,7 @@ impl Signal {
         Signal(AtomicBool::new(false))
     }
 
-    /// What was handed over before is seen by whoever takes the signal.
+    /// Sets the signal. Data written before this call is visible to the code that takes the signal.
     pub fn set(&self) {
         fence(Ordering::SeqCst);
         self.0.store(true, Ordering::Release);

@@ -2,26 +2,30 @@
 //!
 //! # The problem
 //!
-//! On a channel that all share, one frame reaches everybody, and two at a time reach nobody; whoever sends hears nothing; and each
-//! frame takes a part of the second that is allowed in a minute or two. A driver that sends to each member what is due to it spends two
-//! to four times what is needed, and the acknowledgements collide.
+//! On a shared channel every frame reaches all nodes, overlapping frames reach none, and a node
+//! cannot receive while it transmits. The duty cycle allows only about one second of airtime every
+//! minute or two. A driver that sends to each member separately uses two to four times the
+//! necessary airtime, and the acknowledgements collide.
 //!
 //! # The idea
 //!
-//! - *One frame for all.* What a leader has to say to several members, it says once.
-//! - *Answers take turns.* A frame says whom it is for. They answer in the order of their places in the configuration, each in a slot as
-//!   long as an acknowledgement, and whoever asked is silent until the last slot is over. Nothing need be agreed: everybody has heard the
-//!   end of the same frame.
-//! - *A commit travels with the next frame.* Of what is due to all, a frame that says nothing but that an entry is committed is left out:
-//!   the next entry or heartbeat says so too. So an entry takes one frame, and one more from each follower.
-//! - *Whoever speaks unasked listens first*, and if the channel is busy tries again later, each member after another time.
+//! - *Broadcast.* The leader sends a message for several members only once.
+//! - *Slotted responses.* A frame names its recipients. They respond in configuration order, each
+//!   in a slot as long as an acknowledgement, and the sender stays silent until the last slot ends.
+//!   The slots need no negotiation, because all nodes time them from the end of the same frame.
+//! - *Piggybacked commits.* A broadcast that would only advance the commit index is dropped,
+//!   because the next entry or heartbeat carries that index too. So an entry takes one frame, plus
+//!   one from each follower.
+//! - *Listen before talk.* A node checks the channel before an unsolicited frame. If it is busy,
+//!   the node backs off for a time that differs between members.
 //!
-//! What gets lost all the same is repeated by the machine, as on any network.
+//! Raft retransmits any frames that are still lost, as on any network.
 //!
 //! # Bounds
 //!
-//! Two bytes in front of each frame, the names of sender and receiver; members are those with ids up to 254. Memory: a frame, and the
-//! account of the duty cycle. The station neither waits nor sends: it is driven, like the machine.
+//! Each frame has a two-byte header with the sender and receiver, so node ids go up to 254. The
+//! station holds one frame and the duty cycle limiter. Like the Raft state machine it is sans-IO:
+//! it neither waits nor sends.
 
 use clocks::{Duration, Instant};
 use quorum::{MemberSet, NodeId};
@@ -43,9 +47,10 @@ const ACK_BYTES: usize = 36;
 /// air: [`HEADER_BYTES`] more than the node's
 /// [`frame_bytes_max`](raft_core::ConfigBuilder::frame_bytes_max).
 ///
-/// - *Something happened*: [`handle_frame`](Station::handle_frame), [`handle_sent`](Station::handle_sent),
+/// - *Inputs*: [`handle_frame`](Station::handle_frame), [`handle_sent`](Station::handle_sent),
 ///   [`handle_busy`](Station::handle_busy).
-/// - *The station needs, until met*: [`poll_frame`](Station::poll_frame), [`poll_timeout`](Station::poll_timeout).
+/// - *Outputs, repeated until acted on*: [`poll_frame`](Station::poll_frame),
+///   [`poll_timeout`](Station::poll_timeout).
 #[doc(alias = "MAC")]
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -1,4 +1,4 @@
-//! The account of what was sent, beside one that remembers every frame.
+//! Checks the duty cycle limiter against a model that records every frame.
 
 use clocks::{Duration, Instant};
 use proptest::prelude::*;
@@ -50,7 +50,8 @@ fn traffic() -> impl Strategy<Value = Vec<(u64, u64)>> {
 }
 
 proptest! {
-    /// Whoever sends as soon as it may stays within its share in every hour, and is not kept waiting.
+    /// A sender that transmits as early as allowed stays within the limit in every hour, and is not
+    /// delayed needlessly.
     #[test]
     fn no_hour_has_too_much_and_no_frame_waits_in_vain(traffic in traffic(), share in 1..100_u16) {
         let hourly = u64::from(share) * HOUR / 1000;

@@ -1,4 +1,4 @@
-//! What an interrupt handler and the main loop hand over, in every interleaving.
+//! Checks the handoff from an interrupt handler to the main loop in every interleaving.
 //!
 //! `RUSTFLAGS="--cfg loom" cargo test --release -p transports --test loom_signal`
 #![cfg(loom)]
@@ -16,7 +16,7 @@ struct Line {
     received: AtomicUsize,
 }
 
-/// Whoever falls asleep with bytes in the queue sleeps until the next one, which may never come.
+/// A loop that sleeps with bytes queued wakes only for the next byte, which may never arrive.
 #[test]
 fn nobody_sleeps_while_a_byte_waits() {
     const BYTES: usize = 3;

@@ -1,5 +1,6 @@
-//! Reads and handovers, at any node and at any time: each read ends once, in the life in which it
-//! began, and as long as nobody lied it sees all that was applied anywhere before it began.
+//! Reads and leadership transfers, at any node and any time. Each read completes once, with no
+//! restart in between. Unless a frame was forged, it sees everything that any node had applied
+//! before it began.
 
 use raft_core::{LogIndex, ReadOutcome};
 
@@ -9,7 +10,7 @@ use super::{HOSTS, World};
 use crate::Bytes;
 use crate::host::Reading;
 
-/// Reads under way at a node, at most.
+/// The maximum number of pending reads per node.
 const READS_MAX: usize = 12;
 
 impl World {

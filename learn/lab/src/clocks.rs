@@ -1,8 +1,8 @@
-//! Lamport, vector and hybrid clocks side by side, and what each can say about the same events.
+//! Compares Lamport, vector and hybrid logical clocks on the same events.
 //!
-//! A Lamport clock never puts an effect before its cause, but it also puts into an order what has none; a vector clock
-//! knows the difference and pays with a counter for each process; a hybrid clock is a Lamport clock that stays close to
-//! physical time.
+//! A Lamport clock never orders an effect before its cause, but it also orders concurrent events. A
+//! vector clock detects concurrency, at the cost of one counter per process. A hybrid clock is a
+//! Lamport clock that stays close to physical time.
 
 mod judge;
 mod picture;
@@ -54,7 +54,7 @@ pub(crate) struct Arguments {
     log: Option<PathBuf>,
 }
 
-/// Events of a story from which numbers are taken.
+/// The number of events in each run that is used for statistics.
 const EVENTS: usize = 200;
 
 /// Runs it.
@@ -107,7 +107,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// One story: its table, its diagram, its picture. Returns its tally.
+/// Shows one run as a table, a text diagram and a picture. Returns its tally.
 fn show<const N: usize>(arguments: &Arguments) -> Result<Tally> {
     let events = world::live::<N>(Setting {
         events: arguments.events as usize,
@@ -206,7 +206,7 @@ fn seconds(micros: u64) -> String {
     format!("{}.{:06}", micros / 1_000_000, micros % 1_000_000)
 }
 
-/// Many stories of `N` processes, judged.
+/// Checks many runs of `N` processes and sums their tallies.
 fn tally<const N: usize>(arguments: &Arguments, messages: u64, drift: u64) -> Result<Tally> {
     let mut tally = Tally::default();
     for seed in 1..=arguments.stories {

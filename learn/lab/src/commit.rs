@@ -1,7 +1,9 @@
-//! Two banks and a payment: who waits when the coordinator is gone, and who decides differently when the network is cut?
+//! Atomic commit of a payment between two banks: which protocols block when the coordinator fails,
+//! and which decide inconsistently in a partition?
 //!
-//! Two-phase commit `[Gray78]` waits for its coordinator. Three-phase commit `[Skeen81]` does not, and takes whoever does not answer for
-//! dead. Paxos Commit `[Gray06]` has several coordinators that agree by Paxos, and needs more than half of them.
+//! Two-phase commit `[Gray78]` blocks on its coordinator. Three-phase commit `[Skeen81]` does not,
+//! but treats an unresponsive node as crashed. Paxos Commit `[Gray06]` has several coordinators
+//! that agree by Paxos, and needs a majority of them.
 
 mod banks;
 

@@ -1,6 +1,8 @@
-//! The same trouble for a log kept by Raft and one kept by Paxos: how long is nothing decided, and what does it take?
+//! Raft and Paxos logs under the same faults: how long do decisions stall, and what does recovery
+//! cost?
 //!
-//! Clients hand a command to whoever believes to lead, all the time. So a pause between two decisions is the protocol's own.
+//! Clients continuously submit commands to any node that believes it is leader, so a gap between
+//! two decisions is caused by the protocol alone.
 
 use std::path::PathBuf;
 
@@ -40,7 +42,7 @@ pub(crate) struct Arguments {
 /// Clients ask this often, in microseconds.
 const ASK: u64 = 10_000;
 
-/// So many election timeouts one looks on.
+/// The observation period, in election timeouts.
 const SPAN: u64 = 20;
 
 /// What befalls a group. All five nodes are up before it.
@@ -201,7 +203,7 @@ impl Log for Group {
 struct Course {
     /// The longest time without a decision.
     pause: u64,
-    /// Nodes that came into office.
+    /// The number of nodes that became leader.
     leaders: u64,
     messages: u64,
     /// When there were how many decisions.

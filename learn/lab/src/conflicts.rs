@@ -1,10 +1,11 @@
-//! Several people edit one document on replicas that do not always reach each other. What is lost, and what must
-//! somebody decide?
+//! Several users edit one document on replicas that are sometimes partitioned. Which edits are
+//! lost, and which conflicts need manual resolution?
 //!
-//! Whoever keeps the version with the latest time loses edits, and not only those made at once: a clock that is ahead
-//! beats people who had read what it stamped. A version vector notices that two people did not know of each other. If
-//! the replicas count, since there are too many people to give each an entry, it does not say which of the versions one
-//! of them had read, and all of them stay. One dot for each version is what is missing, `[Preguica10]`, `[Almeida14]`.
+//! Last-writer-wins loses edits, and not only concurrent ones: a write stamped by a fast clock
+//! beats later writes by users who had read it. A version vector detects concurrent writes. But if
+//! there are too many users for an entry each, and the vector has one per replica, it cannot tell
+//! which versions a user had read, so all of them stay as siblings. Adding one dot per version
+//! fixes that, `[Preguica10]`, `[Almeida14]`.
 
 mod document;
 mod group;

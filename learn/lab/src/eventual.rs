@@ -1,8 +1,9 @@
-//! A register service that always answers: every node takes writes and reads alone, and they tell each other later.
+//! An eventually consistent register service: every node serves reads and writes locally, and
+//! replicates them later.
 //!
-//! Writes carry a stamp (a Lamport clock and the node's number, `[Lamport78]`), the largest stamp wins, and nodes
-//! send their whole state to each other now and then, so all of them end with the same state. What they said until
-//! then may be old, and of two writes that did not know of each other one is gone.
+//! Each write has a timestamp (a Lamport clock and the node's number, `[Lamport78]`), and the
+//! largest wins. Nodes periodically exchange their whole state, so they converge. Until then reads
+//! may be stale, and one of two concurrent writes is lost.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +46,7 @@ pub(crate) struct Eventual {
     replicas: Vec<Replica>,
     /// States on their way: when they arrive, from where, where.
     letters: Vec<(Moment, usize, usize, Replica)>,
-    /// When each node writes its next letter.
+    /// When each node next sends its state.
     next: Vec<Moment>,
     side: Vec<bool>,
     latency: (Duration, Duration),

@@ -1,8 +1,10 @@
-//! A lock that is lent for a while, and a holder that is paused beyond its end: what does the file see?
+//! What happens to a file when the holder of its lock is paused past the end of its lease?
 //!
-//! Several clients read a file, think, and write it back. The lock keeps them apart as long as nobody is paused. A holder that is paused
-//! between its last look at the clock and its write comes too late, whatever it checks, `[Burrows06]`. So the file compares tokens.
-//! Where it cannot, STONITH ("shoot the other node in the head") powers the old holder off instead.
+//! Several clients read, modify and write a file. The lock gives mutual exclusion as long as no
+//! client is paused. A holder that is paused between its last clock check and its write can write
+//! after the lease has expired, whatever it checks, `[Burrows06]`. So the file checks fencing
+//! tokens. Where it cannot, STONITH ("shoot the other node in the head") powers the old holder off
+//! instead.
 
 use std::path::PathBuf;
 
@@ -41,7 +43,7 @@ pub(crate) struct Arguments {
     output: PathBuf,
 }
 
-/// Of a thousand turns so many have a pause.
+/// The rates of paused turns, per thousand.
 const PAUSED: [u64; 5] = [0, 10, 50, 100, 200];
 /// How often a client writes in a history.
 const TURNS: u32 = 250;

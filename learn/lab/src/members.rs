@@ -1,6 +1,7 @@
-//! Heartbeats are lost and late, processes pause, links are cut: who notices a crash how soon, and how often is that wrong?
+//! Failure detectors under lost and late heartbeats, process pauses and partitions: how fast do
+//! they detect a crash, and how often are they wrong?
 //!
-//! The two depend on each other: whoever waits longer is wrong more seldom. So detectors can only be compared by both.
+//! A longer timeout gives fewer false positives, so detectors must be compared on both measures.
 
 mod group;
 mod watch;
@@ -58,7 +59,7 @@ const KINDS: [Kind; 3] = [
         Detector::phi(Phi::new(8), pause)
     }),
 ];
-/// The patience in the table, in tenths of an interval, and that in the picture.
+/// The timeout for the table and the timeouts for the chart, in tenths of a heartbeat interval.
 const SETTING: u32 = 40;
 const SETTINGS: [u32; 7] = [20, 25, 30, 35, 40, 50, 60];
 

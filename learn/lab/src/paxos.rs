@@ -1,8 +1,8 @@
-//! What does it take Paxos to decide something?
+//! The liveness of Paxos.
 //!
-//! Nothing that happens can make it decide two things, so all that can go wrong is that it decides nothing. Three ways to get
-//! there: several processes propose at the same time and cut each other short, `[Lamport01 §2.4]`; the leader that keeps them
-//! from it crashes; or links are cut so that members replace each other for ever, `[Ng23]`.
+//! No fault can make Paxos decide two values, but it can fail to decide. The experiments show three
+//! causes: dueling proposers preempt each other, `[Lamport01 §2.4]`; the leader that prevents such
+//! duels crashes; or a partial partition makes members depose each other forever, `[Ng23]`.
 
 pub(crate) mod agenda;
 mod duel;
@@ -198,7 +198,7 @@ fn fight(first: u64, count: u64, proposers: u64, latency: u64, wait: Wait) -> En
     };
     let duels = seeds(first, count).map(|seed| {
         let mut random = Random::new(seed, Stream::Workload);
-        // While the first phase of the others is under way.
+        // Each proposer starts while the others are still in phase 1.
         let starts = (0..proposers).map(|_| random.below(2 * latency + WRITE));
         let mut duel = Duel::new(setting, &starts.collect::<Vec<_>>(), seed);
         let end = duel.finish(LIMIT);

@@ -1,8 +1,9 @@
-//! A register on several nodes and no consensus: how many of them must take a write, and how many must answer a read?
+//! A replicated register without consensus: how large must the read and write quorums be?
 //!
-//! Every choice pays somewhere. Small quorums are fast and reach somebody even if the network is cut; if those of reads
-//! and writes do not overlap, reads miss what was written, `[Gifford79]`. Overlap is not all: one reader can see a write
-//! in progress and a later one miss it, unless readers write back what they have read, `[Attiya95]`.
+//! Every choice is a trade-off. Small quorums are fast and stay available in a partition, but if
+//! read and write quorums do not overlap, reads can be stale, `[Gifford79]`. Overlap alone is not
+//! enough: one reader can see a write in progress and a later reader miss it, unless readers write
+//! back what they read, `[Attiya95]`.
 
 mod runs;
 mod story;
@@ -251,7 +252,8 @@ fn draw(arguments: &Arguments, setting: &Setting) -> Result<()> {
 mod tests {
     use super::*;
 
-    /// So slow that clients ask again whoever is about to answer, and get some answers twice.
+    /// Slow enough that clients resend just before a response arrives, and so get duplicate
+    /// responses.
     const SETTING: Setting = Setting {
         nodes: 5,
         seeds: 10,

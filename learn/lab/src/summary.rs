@@ -1,4 +1,4 @@
-//! Medians and their like, from whole samples.
+//! Medians and other summary statistics, computed from complete samples.
 
 use clocks::Duration;
 
@@ -55,7 +55,7 @@ impl Summary {
     }
 }
 
-/// So many seeds, beginning with `first`.
+/// `count` consecutive seeds, starting at `first`.
 pub(crate) fn seeds(first: u64, count: u64) -> impl Iterator<Item = u64> {
     (0..count).map(move |step| first.wrapping_add(step))
 }

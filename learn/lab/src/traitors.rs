@@ -28,7 +28,7 @@ pub(crate) struct Arguments {
 
 type Protocol = fn(Camp) -> Outcome;
 
-/// The stories: the protocol, how many generals there are, the title, and the reason of what happens.
+/// The scenarios: protocol, number of generals, title, and explanation of the outcome.
 const STORIES: [(Protocol, u8, &str, &str); 3] = [
     (
         pbft::run,

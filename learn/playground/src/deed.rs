@@ -1,4 +1,4 @@
-//! What a visitor can do: a letter, and the nodes behind it.
+//! A visitor's actions, each encoded as one character followed by node numbers.
 
 use core::fmt;
 
@@ -63,7 +63,7 @@ pub enum Deed {
     Snapshot(usize),
     /// `e`: a node is removed from the group.
     Remove(usize),
-    /// `l`: it is let in again.
+    /// `l`: the node is added to the cluster again.
     Admit(usize),
     /// `t`: the leader hands over to this node.
     Lead(usize),
@@ -74,7 +74,7 @@ pub enum Deed {
 }
 
 impl Deed {
-    /// Reads a letter and the nodes behind it.
+    /// Parses an action character and the node numbers that follow it.
     pub fn parse(text: &str, nodes: usize) -> Option<Deed> {
         let mut chars = text.chars();
         let letter = chars.next()?;

@@ -1,4 +1,4 @@
-//! The only three functions that a page calls. Text goes in and out through two buffers.
+//! The three functions exported to the web page. Text passes in and out through two buffers.
 #![allow(
     unsafe_code,
     unreachable_pub,
@@ -10,7 +10,7 @@ use core::sync::atomic::{AtomicU8, Ordering};
 
 use crate::Play;
 
-/// A line may hold a whole story.
+/// Large enough for a line that holds a whole scenario.
 const INPUT_BYTES: usize = 1 << 20;
 
 /// The page writes here. Atomics, because it does so behind the compiler's back.

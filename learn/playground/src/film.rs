@@ -1,7 +1,7 @@
-//! A story of the simulator, shown as a film: visitors can only watch.
+//! Read-only playback of a simulator scenario.
 //!
-//! In most stories frames arrive and disks write at once, which is too fast to see. So things that happen at the same moment are shown
-//! one after the other.
+//! In most scenarios frames arrive and writes complete instantly, which is too fast to see. So
+//! simultaneous events are shown one after another.
 
 mod read;
 
@@ -45,7 +45,7 @@ pub(crate) struct Film {
 }
 
 impl Film {
-    /// The film of a story. Where the text is none, that is all the film says.
+    /// Builds the playback of a scenario. If `text` is not a scenario, it shows only the error.
     pub(crate) fn new(text: &str) -> Self {
         let (hosts, changes) = read::changes(text);
         let mut film = Film {
@@ -187,7 +187,7 @@ impl Group for Film {
 }
 
 impl Play {
-    /// What the simulator can replay, draw and shorten: the story of this situation up to now.
+    /// The run so far, as a scenario that the simulator can replay, draw and shrink.
     pub(crate) fn told(&self) -> String {
         let story = &self.story;
         match story.kind {

@@ -1,4 +1,4 @@
-//! What a page shows of a group and does to it, whatever its members run.
+//! The protocol-independent interface through which the page observes and controls a group.
 
 /// What a node is.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -29,7 +29,7 @@ pub(crate) struct View {
     /// What its snapshot covers.
     pub(crate) base: u64,
     pub(crate) votes: usize,
-    /// When its patience ends, in ticks.
+    /// When its timeout expires, in ticks.
     pub(crate) deadline: Option<u64>,
 }
 
@@ -99,7 +99,7 @@ pub(crate) trait Group {
     fn end(&self) -> Option<u64> {
         None
     }
-    /// All of it as a story of the simulator, if it was recorded.
+    /// The whole run as a simulator scenario, if it was recorded.
     fn story(&self) -> Option<String> {
         None
     }

@@ -1,4 +1,4 @@
-//! What a page is told. Little enough to be written by hand.
+//! The JSON sent to the page. It is simple enough to be serialized by hand.
 
 use crate::Play;
 use crate::group::Flight;
@@ -7,7 +7,7 @@ use crate::situations::SITUATIONS;
 use crate::story::Kind;
 use crate::version;
 
-/// Entries, wishes and sentences that are shown at most.
+/// The maximum numbers of log entries, client requests and sentences shown.
 const ENTRIES: usize = 24;
 const WISHES: usize = 12;
 const NEWS: usize = 8;

@@ -1,4 +1,4 @@
-//! A group that keeps a log with `paxos-core`: machine, journal, state and network of each node.
+//! A simulated `paxos-core` log: each node's state machine, journal, state and network.
 
 mod group;
 
@@ -227,7 +227,7 @@ impl PaxosGroup {
                 })?;
             }
             Due::Stored(_, ticket, record) => {
-                // Of an earlier life it says nothing.
+                // A ticket from before a restart is rejected.
                 if machine.handle_persisted(now, &ticket).is_ok() {
                     node.journal.push(record);
                 }

@@ -1,4 +1,4 @@
-//! Carrying out what a visitor does, and saying it.
+//! Executes a visitor's actions and describes them.
 
 use crate::Play;
 use crate::deed::{BROKEN, Deed};
@@ -173,7 +173,7 @@ impl Play {
         });
     }
 
-    /// A client writes the next letter at a node.
+    /// Submits a client write at `node`, with the next label as its value.
     pub(crate) fn write(&mut self, node: usize) {
         let label = self.label();
         let proposed = match self.group.is_paused(node) {

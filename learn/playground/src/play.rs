@@ -1,4 +1,4 @@
-//! One situation: a story, and the world to which it has led.
+//! A running scenario: its script, and the resulting state of the simulated cluster.
 
 use crate::deed::Deed;
 use crate::film::Film;
@@ -13,9 +13,9 @@ use crate::version;
 
 /// A play ends after ten minutes, because a world of the simulator ends after a million steps.
 pub(crate) const TICKS_MAX: u64 = 6_000_000;
-/// Steady clients write once in so many ticks.
+/// The interval between the writes of steady clients, in ticks.
 const STEADY: u64 = 2_000;
-/// Within so many ticks something is bound to happen.
+/// Some event is certain to occur within this many ticks.
 const QUIET_MAX: u64 = 5_000;
 
 /// What became of something that a client wanted.
@@ -25,7 +25,7 @@ pub(crate) enum Fate {
     Refused,
     /// A write that somebody took, and of which nothing is decided.
     Waits(Place),
-    /// A write that will never be lost; after so many ticks.
+    /// The write was committed, after the given number of ticks.
     Committed(Place, u64),
     /// Another entry has its place.
     Lost,
@@ -50,7 +50,7 @@ pub(crate) struct Wish {
 /// A situation.
 pub struct Play {
     pub(crate) story: Story,
-    /// How many deeds of the story are done.
+    /// The number of the scenario's actions executed so far.
     done: usize,
     pub(crate) now: u64,
     pub(crate) group: Box<dyn Group>,
@@ -81,7 +81,7 @@ impl Default for Play {
 }
 
 impl Play {
-    /// The situation at the beginning of a story: a group that follows a leader.
+    /// The initial state of a scenario: a group with an established leader.
     pub fn new(story: Story) -> Play {
         let (nodes, seed) = (story.nodes, story.seed);
         let group: Box<dyn Group> = match story.kind {
@@ -92,7 +92,7 @@ impl Play {
         Play::with(story, group)
     }
 
-    /// The same situation of a Raft group, while its story is written down.
+    /// The same initial state for a Raft group, with the run being recorded.
     pub(crate) fn recorded(story: Story) -> Play {
         let group = Box::new(RaftGroup::recorded(&story));
         Play::with(story, group)

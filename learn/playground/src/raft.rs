@@ -1,4 +1,4 @@
-//! A group of `raft-core`, on the hosts, disks and network of the simulator, with its oracles looking on.
+//! A `raft-core` group on the simulator's hosts, disks and network, checked by its oracles.
 
 use clocks::Duration;
 use raft_core::{EntryId, EntryKind, LogIndex, Role as RaftRole, Term};
@@ -42,7 +42,7 @@ impl RaftGroup {
         group
     }
 
-    /// The same group, and it can tell its [`story`](Group::story). Its messages are not seen.
+    /// The same group, recording its run for [`story`](Group::story). Its messages are not shown.
     pub(crate) fn recorded(story: &Story) -> Self {
         RaftGroup::begin(
             story,

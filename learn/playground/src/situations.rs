@@ -1,8 +1,8 @@
-//! Situations that the page offers to watch.
+//! The preset scenarios that the page offers.
 //!
-//! Each is a plan, not a recording: it acts *when* two nodes lead, and not after 312 ms. It is tried with one seed after the other
-//! until it works out, which gives a story like any other. So a situation shows what its name says even when timing in the code
-//! changes.
+//! Each is a script that waits for conditions, such as two nodes being leader, instead of fixed
+//! times. Seeds are tried in turn until the script succeeds, which yields an ordinary scenario. So
+//! a preset still shows what its name says when the protocol's timing changes.
 
 mod eight;
 
@@ -96,7 +96,7 @@ pub(crate) const SITUATIONS: [Situation; 11] = [
 ];
 
 impl Situation {
-    /// A story in which it happens.
+    /// Searches for a scenario in which this situation occurs.
     pub(crate) fn story(&self) -> Option<Story> {
         (1..=SEEDS).find_map(|seed| {
             let mut play = Play::new(Story::parse(&format!("{}.{seed}", self.group)));

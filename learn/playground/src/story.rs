@@ -1,4 +1,5 @@
-//! What a link carries: nodes, seed, what the visitor did when; and how far it was played, in which version of the code.
+//! The scenario encoded in a link: node count, seed, the visitor's timed actions, the playback
+//! position and the code version.
 //!
 //! `5.7` is a group of five with seed 7. In `5.7~8000x1~9500w~20000s1` node 1 crashes after 800 ms, a client writes 150 ms later,
 //! and node 1 starts again. Times are tenths of a millisecond. `5.7~8000x1@9000!3f9ac1` shows the moment after 900 ms, and was
@@ -20,12 +21,12 @@ pub enum Kind {
     Narrow,
     /// `paxos-core`.
     Paxos,
-    /// Nothing: a story of the simulator is shown.
+    /// No live protocol: a simulator scenario is played back.
     Told,
 }
 
 impl Kind {
-    /// All of them, with the letters by which links begin.
+    /// Every kind, with its prefix in a link.
     const ALL: [(&'static str, Kind); 4] = [
         ("t", Kind::Told),
         ("p", Kind::Paxos),
@@ -63,7 +64,7 @@ impl Default for Story {
 }
 
 impl Story {
-    /// Reads a story. What cannot be read is left out.
+    /// Parses a scenario, skipping any invalid parts.
     pub fn parse(text: &str) -> Story {
         let mut story = Story::default();
         let mut rest = text;
@@ -121,7 +122,7 @@ impl fmt::Display for Story {
     }
 }
 
-/// Text as an address may have it: all but letters and digits is bytes in hexadecimal.
+/// Escapes text for a URL. Bytes that are not alphanumeric are written in hexadecimal.
 fn encoded(text: &str) -> String {
     let bytes = text.bytes().map(|byte| match byte {
         byte if byte.is_ascii_alphanumeric() => char::from(byte).to_string(),
@@ -144,7 +145,7 @@ fn decoded(text: &str) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// A story, the moment of it that is shown, and the version of the code with which the link was made.
+/// A scenario, the playback position, and the version of the code that made the link.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Link<'a> {
     pub(crate) story: Story,

@@ -1,8 +1,8 @@
-//! Which behaviour a link belongs to.
+//! Identifies the behaviour of the code that made a link.
 //!
-//! A link lists deeds, and what follows from them depends on the code. The number of a release would say too little, because most
-//! changes change no history, and some do between two releases. So the version is a print of a history: the same as long as
-//! one story, in which a bit of everything happens, goes on as it did.
+//! A link lists actions, whose effects depend on the code. A release number would be a poor guide:
+//! most changes affect no run, and some between two releases do. So the version is a fingerprint of
+//! one reference run that exercises a bit of everything, and changes only when that run does.
 
 use std::cell::OnceCell;
 

@@ -1,4 +1,4 @@
-//! Clients that order one transfer after the other, and say everything twice.
+//! Clients that request transfers one at a time, and send every request twice.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_millis(250);
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// One order in so many wants more than there is.
+/// One in this many orders exceeds the available funds.
 const EXCESSIVE: u32 = 16;
 
 /// No order has a number twice.

@@ -1,8 +1,8 @@
-//! Snapshots: made when the window fills, sent to members that lag, taken from a leader.
+//! Snapshots: created when the log window fills, sent to lagging members, installed from a leader.
 //!
-//! A snapshot is stored with the log after it, in one step. Who stores it first and names it later
-//! has states between the two, and has to clean up after them. Here the old journal counts until
-//! the new one is whole. Price: the state has to fit into memory twice.
+//! A snapshot and the log that follows it are stored atomically: the old journal stays valid until
+//! the new one is complete. Storing the snapshot first and referencing it later would leave
+//! intermediate states to clean up. The drawback is that the state must fit in memory twice.
 
 use clocks::Instant;
 use embedded_storage::nor_flash::NorFlash;

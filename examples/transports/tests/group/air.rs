@@ -1,4 +1,4 @@
-//! A channel that all share: one frame at a time reaches everybody who listens, two reach nobody.
+//! A simulated shared channel: a frame reaches every listening radio, unless it overlaps another.
 
 use clocks::{Duration, Instant};
 use proptest::prelude::RngExt;
@@ -112,7 +112,7 @@ impl Air {
     /// Lets time pass until all are quiet, then counts anew.
     pub(crate) fn fall_silent(&mut self) {
         self.run_until(|air| air.hosts.iter().all(|host| host.raft.is_quiet()));
-        // Whoever spoke last still waits for an answer.
+        // The last sender is still waiting for a response.
         self.run(HEARTBEAT);
         self.forget();
     }
@@ -152,7 +152,7 @@ impl Air {
         self.hosts[flight.from].chip.end_sending();
         let hears = |host: &Host| host.chip.hear(&flight.bytes, flight.is_spoiled);
         let called: Vec<bool> = self.hosts.iter().map(hears).collect();
-        // Whoever sent listens again before the preamble of an answer is over.
+        // The sender is back in receive mode before a response's preamble ends.
         self.wake(flight.from, Waker::Radio);
         for (host, is_called) in called.into_iter().enumerate() {
             if is_called {

@@ -1,4 +1,4 @@
-//! A radio chip as its driver sees it: registers, a buffer for a frame, and a mode. The air does the rest.
+//! A model of the radio chip: registers, a frame buffer and a mode. `air.rs` models the channel.
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
@@ -83,7 +83,7 @@ impl Chip {
             _ => registers[usize::from(register)] = value,
         }
         if register == 0x01 {
-            // Whoever stops listening has lost the frame.
+            // Leaving receive mode loses the frame being received.
             self.is_hearing.set(false);
             if value == DETECT_ACTIVITY {
                 registers[0x12] |= 0x04 | u8::from(self.notices(12));

@@ -1,4 +1,5 @@
-//! A group of three on one radio channel, down to the registers of its radios: how many frames an entry takes, and what silence costs.
+//! Three nodes on one radio channel, simulated down to the radio registers. Measures the frames per
+//! entry and the cost of an idle cluster.
 //!
 //! `cargo test -p transports --test group -- --nocapture` prints the counts.
 
@@ -49,7 +50,7 @@ fn entry_takes_one_frame_and_one_acknowledgement_from_each_follower() {
     assert!(air.hosts.iter().all(|host| host.applied.len() == 100));
 }
 
-/// Whoever asked is silent until all have answered, and then says at once what has gathered.
+/// The sender stays silent until all have responded, then sends the accumulated entries together.
 #[test]
 fn entries_gather_while_followers_answer() {
     let mut air = Air::new();

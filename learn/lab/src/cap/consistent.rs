@@ -1,4 +1,5 @@
-//! The workload through the log of a Raft group: reads too, so that every answer has its place in one order.
+//! Runs the workload through a Raft log. Reads go through it too, so all operations are totally
+//! ordered.
 
 use std::collections::BTreeMap;
 
@@ -164,8 +165,9 @@ impl Service {
         last == Some(app.applied) && (0..hosts).all(|host| self.stage.app(host) == app)
     }
 
-    /// Answered writes that are kept. [`is_level`](Self::is_level) says that all nodes have the same state, so whoever
-    /// applied most speaks for all: the others took over snapshots of what they missed.
+    /// Counts the acknowledged writes that survive. [`is_level`](Self::is_level) shows that all
+    /// nodes have the same state, so it is enough to check the node that applied the most entries.
+    /// The others caught up by snapshot.
     fn kept(&self, hosts: usize) -> usize {
         let applied = (0..hosts).map(|host| self.stage.applied(host));
         let applied = applied.max_by_key(|applied| applied.len());

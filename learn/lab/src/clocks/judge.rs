@@ -1,4 +1,4 @@
-//! What happened before what by definition, and what the stamps say about it.
+//! Compares the order of the timestamps with the true happened-before relation.
 
 use anyhow::{Result, ensure};
 use clocks::Causality;
@@ -6,7 +6,7 @@ use clocks::trace::Event;
 
 use super::world::Happened;
 
-/// What is counted in stories.
+/// Counts accumulated over runs.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tally {
     pub(super) pairs: u64,

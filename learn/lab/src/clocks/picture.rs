@@ -4,7 +4,7 @@ use clocks::trace::{Event, History};
 
 use super::world::Happened;
 
-/// The diagram shortens labels that have more letters.
+/// The diagram shortens labels longer than this many characters.
 const LABEL_MAX: usize = 24;
 
 pub(super) fn stamped<const N: usize>(

@@ -1,4 +1,5 @@
-//! Processes that work and write to each other, each with a physical clock that drifts and with three logical ones.
+//! Simulated processes that exchange messages. Each has a drifting physical clock and three logical
+//! clocks.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,7 +10,8 @@ use clocks::vector::Dense;
 use clocks::{Duration, WallTime, hybrid, lamport};
 use simulator::world::random::{Random, Stream};
 
-/// How long ago all physical clocks were right when a story begins, in microseconds.
+/// The time from the last synchronization of the physical clocks to the start of a run, in
+/// microseconds.
 const BEGIN: u64 = 3_600_000_000;
 
 /// How far ahead of the physical clock a hybrid one may be: more than any drift of this laboratory makes it.
@@ -18,13 +20,13 @@ const LIMITS: hybrid::Limits = hybrid::Limits {
     mint_ahead: Duration::from_millis(60_000),
 };
 
-/// What a story is like.
+/// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Setting {
     pub(super) events: usize,
-    /// Of a hundred things that a process does by itself, so many are messages to others.
+    /// The percentage of a process's own actions that are sends.
     pub(super) messages: u64,
-    /// Physical clocks are too fast or too slow by up to so many millionths.
+    /// The maximum drift of a physical clock in either direction, in parts per million.
     pub(super) drift: u64,
     pub(super) seed: u64,
 }
@@ -55,7 +57,7 @@ struct Process<const N: usize> {
     hybrid: hybrid::Clock,
 }
 
-/// Lets `N` processes live until so many events have happened.
+/// Runs `N` processes for the configured number of events.
 pub(super) fn live<const N: usize>(setting: Setting) -> Result<Vec<Event<Happened, N>>> {
     let mut random = Random::new(setting.seed, Stream::Workload);
     let drift = setting.drift as i64;

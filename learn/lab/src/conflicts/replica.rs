@@ -11,7 +11,7 @@ use super::document::Document;
 /// The most replicas there are.
 pub(super) const REPLICAS: usize = 3;
 
-/// How many people may use one replica: so many versions can come from there without knowledge of each other.
+/// The maximum number of users per replica, and so of concurrent versions that it can originate.
 const PEOPLE_EACH: usize = 2;
 
 /// The changes that somebody has seen.

@@ -1,4 +1,4 @@
-//! A group that watches itself by gossip.
+//! A group with gossip-based membership and failure detection.
 
 use anyhow::{Result, ensure};
 use harness::network::{Node, Sent, Weather, World};
@@ -46,7 +46,7 @@ impl Node for Member {
     }
 }
 
-/// Seconds until each member that is up knows so many others.
+/// The seconds until every live member knows `others` other members.
 fn seconds(world: &mut World<Member>, others: usize) -> Result<u32> {
     for second in 0..600 {
         if world
@@ -69,7 +69,7 @@ fn failures(world: &mut World<Member>) -> Vec<u16> {
         .collect()
 }
 
-/// One story: ten minutes with losses, a pause, a crash, a partition.
+/// Prints one run: ten minutes with message loss, a pause, a crash and a partition.
 pub(super) fn tell(len: u16, seed: u64) -> Result<()> {
     let weather = Weather {
         lost: 100,

@@ -1,4 +1,4 @@
-//! What is still to happen, in order of time.
+//! A queue of future events, ordered by time.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ impl<E> Agenda<E> {
         }
     }
 
-    /// `event` happens after so many microseconds.
+    /// Schedules `event` in `delay` microseconds.
     pub(crate) fn add(&mut self, delay: u64, event: E) {
         self.events.insert((self.now + delay, self.added), event);
         self.added += 1;

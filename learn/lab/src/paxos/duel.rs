@@ -1,7 +1,7 @@
 //! Several processes propose a value at the same time.
 //!
-//! They are made of the roles of `paxos-core`, which know no time. So what is left to decide here is how long a proposer waits
-//! after somebody cut it short, and that decides everything.
+//! The proposers and acceptors are the roles of `paxos-core`, which have no timers. This module
+//! adds the backoff of a preempted proposer, which determines the outcome.
 
 use paxos_core::synod::{Acceptor, Learner, Memory, Message, Preparation, Proposer, Vote};
 use paxos_core::{Ballot, Epoch, Ticket};
@@ -31,14 +31,14 @@ pub(super) struct Setting {
     pub(super) latency: u64,
     /// Until a promise or a vote is durable.
     pub(super) write: u64,
-    /// Both of these differ by so many hundredths at most, either way.
+    /// The maximum jitter of both durations above, in percent, in either direction.
     pub(super) spread: u64,
     /// The shortest wait.
     pub(super) patience: u64,
     pub(super) wait: Wait,
 }
 
-/// What happened, for who tells the story.
+/// An event, recorded for the printed trace.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum News {
     Asks(Ballot),
@@ -83,7 +83,7 @@ struct Contestant {
     defeats: u32,
 }
 
-/// Acceptors, proposers, and what is under way between them.
+/// Acceptors, proposers, and the messages in flight between them.
 pub(super) struct Duel {
     setting: Setting,
     rule: ReadWrite<Majority, Majority>,

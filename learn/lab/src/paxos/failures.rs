@@ -1,4 +1,4 @@
-//! What it takes a group to go on: after its leader has crashed, and with links that are cut.
+//! How a group recovers from a leader crash and from cut links.
 
 use anyhow::{Result, bail, ensure};
 
@@ -54,7 +54,7 @@ pub(super) fn recover(setting: Setting, seed: u64) -> Result<Recovery> {
     })
 }
 
-/// Lets whoever leads propose something, until that is decided. Says who led.
+/// Proposes at the current leader until a value is decided. Returns that leader.
 fn decide(group: &mut Group) -> Result<usize> {
     let limit = group.network.now() + LIMIT;
     let mut proposed = None;

@@ -1,4 +1,4 @@
-//! A group that keeps a log with `paxos-core`: machine, medium and network of each node.
+//! A simulated `paxos-core` log: each node's state machine, storage and network.
 
 use clocks::{Duration, Instant};
 use paxos_core::multi::{Multi, Recovered, Role, Slot};
@@ -26,7 +26,7 @@ pub(crate) struct Setting {
 struct Node {
     /// None while it is down.
     machine: Option<Box<Machine>>,
-    /// What its medium holds, and what is being written.
+    /// The persisted records, and the record being written.
     journal: Vec<Vec<u8>>,
     writing: Vec<u8>,
     lives: u64,
@@ -66,7 +66,7 @@ impl Group {
         group
     }
 
-    /// A node begins, or begins again with what its medium holds.
+    /// Starts a node, or restarts it from its storage.
     pub(crate) fn start(&mut self, at: usize) {
         let now = self.now();
         let node = &mut self.nodes[at];
@@ -101,7 +101,7 @@ impl Group {
         self.handle(event);
     }
 
-    /// Lets so many microseconds pass.
+    /// Advances the simulation by `time` microseconds.
     pub(crate) fn advance(&mut self, time: u64) {
         let end = self.network.now() + time;
         while let Some(event) = self.network.next_before(end) {

@@ -30,7 +30,7 @@ pub(crate) enum Event<M, T> {
     Wake(usize),
     /// A message of the first reaches the second.
     Arrive(usize, usize, M),
-    /// A write ended. Of a node that has crashed since, in an earlier life, it says nothing.
+    /// A write completed. It does not count if the node has crashed since the write began.
     Stored(usize, T),
 }
 
@@ -77,7 +77,7 @@ impl<M, T> Network<M, T> {
         }
     }
 
-    /// A write of so many microseconds begins.
+    /// Starts a write that takes `write` microseconds.
     pub(crate) fn store(&mut self, at: usize, write: u64, ticket: T) {
         self.agenda.add(write, Event::Stored(at, ticket));
     }

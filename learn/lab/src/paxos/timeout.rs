@@ -1,7 +1,8 @@
-//! An election by time-outs alone, made of the first phase of Paxos.
+//! Leader election by timeouts alone, built on phase 1 of Paxos.
 //!
-//! Whoever hears of no leader for a while prepares a ballot, and leads with it once a quorum has promised. A leader asks for the
-//! same promise again and again: so its followers know that it is alive, and it learns of later ballots.
+//! A node that hears from no leader for a while prepares a ballot, and becomes leader once a quorum
+//! has promised. The leader repeats the same prepare as a heartbeat, which also tells it of higher
+//! ballots.
 
 use paxos_core::synod::{Acceptor, Memory, Message, Permit, Preparation, Proposer};
 use paxos_core::{Ballot, Epoch, Ticket};

@@ -12,7 +12,7 @@ use crate::summary::seeds;
 const SPAN: u64 = 1_000_000;
 const PAUSE: u64 = 10_000;
 
-/// Of a thousand operations so many are writes.
+/// Writes per thousand operations.
 const WRITES: u64 = 250;
 
 /// How long clients begin to read in a short history, in microseconds, and how often each of them does.
@@ -32,9 +32,9 @@ pub(super) struct Setting {
     pub(super) seed: u64,
     /// The longest way between a client and a node, in microseconds; the shortest takes a tenth.
     pub(super) latency: u64,
-    /// Of a thousand messages so many are lost.
+    /// Message loss, per thousand.
     pub(super) loss: u64,
-    /// So many nodes are cut off from the others, with a client each.
+    /// The number of nodes, each with one client, that are partitioned from the rest.
     pub(super) cut: usize,
 }
 

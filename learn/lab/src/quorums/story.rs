@@ -1,4 +1,4 @@
-//! Two reads during one write, on three nodes of which every two overlap.
+//! Two reads concurrent with one write, on three nodes with quorums of two.
 
 use anyhow::{Result, ensure};
 use simulator::linear::{Action, Operation, Verdict, search};
@@ -23,7 +23,7 @@ const STEPS: [(u64, Action); 3] = [
     (11_000, Action::Read(0)),
 ];
 
-/// The one register of the story.
+/// The only register in this scenario.
 const KEY: u32 = 0;
 
 /// Microseconds for each character of the diagram.

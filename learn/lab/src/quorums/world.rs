@@ -1,7 +1,8 @@
-//! Nodes that keep registers, and clients that wait for the answers of some of them. Nobody else decides anything.
+//! Nodes that store registers, and clients that wait for a quorum of responses. There is no
+//! coordinator.
 //!
-//! Each register has one writer, who counts its values: the larger one is the later one, `[Attiya95]`. Times are
-//! microseconds.
+//! Each register has a single writer, which writes increasing values, so the larger value is the
+//! newer one, `[Attiya95]`. Times are microseconds.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,7 +10,7 @@ use std::fmt;
 use simulator::linear::{Action, Operation};
 use simulator::world::random::{Random, Stream};
 
-/// After so long without enough answers, a client asks again whoever has not answered.
+/// A client without a quorum after this time resends to the nodes that have not responded.
 const RESEND: u64 = 50_000;
 
 /// How long a client waits in all.
@@ -58,9 +59,9 @@ impl fmt::Display for Quorums {
 pub(super) struct Network {
     /// The shortest and the longest way from each client to each node, and back.
     pub(super) latency: Vec<Vec<(u64, u64)>>,
-    /// Of a thousand messages so many are lost.
+    /// Message loss, per thousand.
     pub(super) loss: u64,
-    /// So many clients, and as many nodes, are cut off from the others.
+    /// The number of clients, and also of nodes, that are partitioned from the rest.
     pub(super) cut: usize,
 }
 

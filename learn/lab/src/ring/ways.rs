@@ -1,4 +1,4 @@
-//! The ways to place keys, each built for a number of nodes and for what becomes of them.
+//! The key placement schemes, each built for a node count and a membership change.
 
 use core::num::{NonZeroU16, NonZeroU32};
 
@@ -33,7 +33,8 @@ impl Event {
         }
     }
 
-    /// Who is there afterwards. The last node takes the place of one that goes, as whoever needs numbers without gaps has to do.
+    /// The nodes after the change. The last node takes the position of a removed one, as required
+    /// by schemes that number nodes contiguously.
     fn after(self, nodes: u16) -> Vec<u16> {
         let mut all = Vec::from_iter(0..nodes);
         match self.gone(nodes) {

@@ -1,4 +1,4 @@
-//! From what the simulator kept of a story to what a film shows.
+//! Converts the simulator's trace of a scenario into the changes that the playback shows.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ const WAIT_MAX: u64 = 2_500;
 const MICROS: u64 = 100;
 const LINKS: [u8; 7] = [u8::MAX; 7];
 
-/// How many hosts a story has, and what changes when.
+/// Returns the scenario's number of hosts, and its changes with their times.
 pub(super) fn changes(text: &str) -> (usize, Vec<(u64, Change)>) {
     let scenario = match Scenario::parse(text) {
         Ok(scenario) => scenario,
@@ -45,7 +45,7 @@ pub(super) fn changes(text: &str) -> (usize, Vec<(u64, Change)>) {
 struct Reader {
     now: u64,
     links: [u8; 7],
-    /// Frames under way: where their change stands.
+    /// For each frame in flight, its index in `changes`.
     flights: BTreeMap<u32, usize>,
     changes: Vec<(u64, Change)>,
 }

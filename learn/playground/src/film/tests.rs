@@ -1,4 +1,4 @@
-//! The simulator and the page tell each other stories.
+//! Tests that the simulator and the playground can read each other's scenarios.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Each situation shows what its name says, when its story is played like any other.
+//! Tests that each preset shows what its name says when replayed as an ordinary scenario.
 
 use super::*;
 
