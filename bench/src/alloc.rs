@@ -1,7 +1,7 @@
-//! The system allocator, counting.
+//! A wrapper around the system allocator that counts allocations.
 //!
-//! The counters belong to a thread, so a cell counts only itself. Counting adds a few instructions to each call,
-//! for every contender alike.
+//! The counters are thread-local, so a cell counts only its own allocations. Counting adds the same
+//! few instructions to each call for every contender.
 
 // A global allocator is an unsafe trait: this file, and no other, may implement it. Each method hands its
 // arguments unchanged to the system allocator and returns what that returned.

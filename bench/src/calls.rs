@@ -1,4 +1,5 @@
-//! The calls suite: what it costs to ask a circuit breaker and a rate limit, and to tell the breaker how the call went.
+//! The calls suite: the cost of checking a circuit breaker and a rate limiter, and of recording a
+//! call's outcome.
 
 use core::hint::black_box;
 use core::num::NonZeroU32;

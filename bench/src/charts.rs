@@ -1,4 +1,4 @@
-//! The charts in `bench/charts`, drawn from the tables of the pages, so that a figure stands once.
+//! Draws the charts in `bench/charts` from the Markdown tables, so each figure has a single source.
 
 mod draw;
 mod page;

@@ -1,4 +1,4 @@
-//! The consensus suite: who takes part in which group, and which groups there are.
+//! The consensus suite: its benchmark groups and their contenders.
 
 use crate::contender::Load;
 use crate::suite::{Cell, Group, Shape};

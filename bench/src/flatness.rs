@@ -1,9 +1,10 @@
-//! Does a step cost more when more has happened before it?
+//! Checks that the cost of a step does not grow with the history before it.
 //!
-//! A machine that looks through its log, or lets a table grow, is fast in a short benchmark and slow in the second
-//! month. Here the price of the next entries is measured after histories of very different lengths, and with a
-//! window that is nearly empty or nearly full. It must depend on neither. Instructions decide: they are the same in
-//! each run, and a cache that becomes cold does not show in them; CPU time is told beside them.
+//! An implementation that scans its log or lets a table grow is fast in a short benchmark and slow
+//! in production. This measures the cost of further entries after histories of very different
+//! lengths, and with a nearly empty or nearly full log window. It must depend on neither. The
+//! verdict uses instruction counts, which are reproducible and unaffected by cold caches. CPU time
+//! is also reported.
 
 use std::io;
 

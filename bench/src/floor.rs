@@ -1,10 +1,10 @@
-//! The least that three nodes can do to agree on an entry: the floor.
+//! Baseline: the minimum work for three nodes to agree on an entry.
 //!
-//! It is not a protocol that anyone could run. There are no elections, no flow control, no waiting for a disk and
-//! no repair of a log that differs. What is left is what no replicated log can leave out: per entry one copy of
-//! the payload into the leader's log, one into a message for each follower and one out of it into that follower's
-//! log, each with its bounds check; per message one header written and read, a term compared, the previous
-//! entry compared, room looked for, and a majority counted for each answer.
+//! This is not a usable protocol. It has no elections, flow control, disk waits or log repair, only
+//! what no replicated log can omit. Per entry, the payload is copied into the leader's log, into a
+//! message for each follower, and from there into that follower's log, each time with a bounds
+//! check. Per message, a header is written and read, and the term, the previous entry and the free
+//! space are checked. Each response triggers a majority count.
 //!
 //! Safe Rust over memory that is allocated once. A header is 48 bytes, an entry 12 bytes and its payload; all go
 //! through byte queues, as they would through a socket.

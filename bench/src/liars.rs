@@ -1,9 +1,10 @@
-//! What tolerating a liar adds to an entry: `pbft-core` beside `raft-core`, without the cryptography.
+//! The per-entry cost of Byzantine fault tolerance: `pbft-core` against `raft-core`, excluding
+//! cryptography.
 //!
 //! Both encode every frame and acknowledge each write at once; only Raft builds its record. For
-//! PBFT the count also has the client's request to the primary, the checkpoint after every four
-//! entries, and the replies of all members. Hash, signatures and tags are calls that do next to
-//! nothing; what they cost depends on the scheme and the hardware.
+//! PBFT the count also includes the client's request to the primary, the checkpoint after every
+//! four entries, and the replies of all members. Hashes, signatures and tags are stubs, because
+//! their cost depends on the scheme and the hardware.
 
 use core::hint::black_box;
 

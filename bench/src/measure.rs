@@ -1,9 +1,11 @@
-//! What a cell costs: CPU time and allocations in this process, instructions in a child under callgrind.
+//! Measures a cell: CPU time and allocations in this process, instructions in a child under
+//! callgrind.
 //!
-//! Time is the thread's CPU time, since wall time follows the neighbours of a shared machine. The contenders of a
-//! group take turns, one run of a new cluster each per repeat, so that a slow minute falls on all of them and none
-//! gains or loses by where its memory happens to lie; the median is reported with the extremes. Instructions are the difference between two runs of different length, in which building the
-//! cluster, electing its leader and filling its log cancel out.
+//! Time is the thread's CPU time, since wall time depends on the machine's load. The contenders of
+//! a group are interleaved, with a new cluster for each run, so that a slow period affects all
+//! alike and memory layout favours none. The median, minimum and maximum are reported. The
+//! instruction count is the difference between two runs of different length, which cancels out
+//! building the cluster, electing its leader and filling its log.
 
 use core::hint::black_box;
 use std::io;

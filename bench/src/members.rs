@@ -1,4 +1,4 @@
-//! The members suite: what it costs to know who is there, and how often that is wrong.
+//! The members suite: the cost and the false-positive rate of failure detection.
 
 pub(crate) mod alarms;
 mod cycle;

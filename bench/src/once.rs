@@ -1,4 +1,4 @@
-//! What is done now and then, and takes microseconds or more: each operation is timed by itself and not as a loop in a cell.
+//! Infrequent operations that take microseconds or more. Each is timed individually, not in a loop.
 
 use crate::measure::{Spread, thread_cpu_nanos};
 

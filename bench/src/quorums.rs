@@ -1,4 +1,4 @@
-//! The quorums suite: what it costs to count.
+//! The quorums suite: the cost of quorum checks.
 
 mod counting;
 pub(crate) mod heavy;

@@ -1,4 +1,4 @@
-//! The rings suite: what it costs to find the owner of a key, how even the shares are, and what moves.
+//! The rings suite: the cost of a key lookup, load balance, and key movement.
 
 mod change;
 mod lookup;

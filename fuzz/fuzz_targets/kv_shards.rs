@@ -1,4 +1,5 @@
-//! A target of cargo-fuzz, which SECURITY.md says how to run: see `kv::chaos::fuzz::kv_shards` for what the bytes mean.
+//! A cargo-fuzz target. `kv::chaos::fuzz::kv_shards` describes its input,
+//! and SECURITY.md explains how to run it.
 #![cfg_attr(fuzzing, no_main)]
 
 #[cfg(fuzzing)]

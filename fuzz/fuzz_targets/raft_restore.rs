@@ -1,4 +1,5 @@
-//! A target of cargo-fuzz, which docs/fuzzing.md says how to run: see `raft_fuzz::raft_restore` for what the bytes mean.
+//! A cargo-fuzz target. `raft_fuzz::raft_restore` describes its input,
+//! and docs/fuzzing.md explains how to run it.
 #![cfg_attr(fuzzing, no_main)]
 
 #[cfg(fuzzing)]

@@ -1,4 +1,5 @@
-//! A target of cargo-fuzz, which SECURITY.md says how to run: see `raft_fuzz::slot_handoffs` for what the bytes mean.
+//! A cargo-fuzz target. `raft_fuzz::slot_handoffs` describes its input,
+//! and SECURITY.md explains how to run it.
 #![cfg_attr(fuzzing, no_main)]
 
 #[cfg(fuzzing)]

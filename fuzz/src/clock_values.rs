@@ -1,4 +1,4 @@
-//! Instants, durations, timers, jitter and hardware ticks against numbers of unlimited size.
+//! Checks instants, durations, timers, jitter and hardware ticks against a model without overflow.
 
 use core::num::NonZeroU32;
 

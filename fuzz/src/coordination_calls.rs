@@ -1,4 +1,4 @@
-//! Locks, transactions, elections and deadlocks among members that say anything, while clocks show anything.
+//! Locks, transactions, elections and deadlock detection, with arbitrary messages and clocks.
 
 use clocks::{Duration, Instant};
 use coordination_core::commit::three_phase::{self, Site};

@@ -1,4 +1,5 @@
-//! What a server of files decodes itself: its peers' frames, and chunk files with their names.
+//! The inputs that the `files` server decodes itself: peer frames, and chunk files with their
+//! names.
 
 use std::time::Duration;
 

@@ -362,7 +362,7 @@ impl Host {
     }
 }
 
-/// Checks what a node has persisted by the time it sends a message.
+/// What a node has persisted, against which its outgoing messages are checked.
 pub struct Rules {
     identity: Identity,
     promised: HardState,

@@ -1,4 +1,4 @@
-//! Messages that nobody would send: well formed, with any content.
+//! Generates forged messages: well formed, with arbitrary content.
 
 use raft_core::{
     Ack, Append, Body, Chunk, ChunkAck, ChunkData, Entries, EntryId, Incarnation, LogIndex,

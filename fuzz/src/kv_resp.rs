@@ -1,6 +1,7 @@
-//! The bytes that clients send to the servers in `examples`: whole or in pieces, they mean the same.
+//! Client input to the servers in `examples` must parse the same however it is split.
 //!
-//! The servers themselves stand on tokio, which has no place under a sanitizer; their reader of requests does not.
+//! Only the request parser is fuzzed. The servers depend on tokio, which is unsuited to running
+//! under a sanitizer; the parser does not.
 
 use resp::decode::{Decoder, INLINE_LEN_MAX, Limits, ProtocolError};
 use resp::reply;

@@ -1,6 +1,7 @@
-//! Operations on four members of `pbft-core`, of which member 0 lies: it changes any frame that it has seen, and signs it again.
+//! Operations on four members of `pbft-core`. Member 0 is Byzantine: it alters and re-signs any
+//! frame that it has seen.
 //!
-//! Unlike the other protocols here, this one has to keep agreement all the same.
+//! Unlike the other protocols here, PBFT must preserve agreement even so.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Sets of members and majorities against counting on fingers.
+//! Checks member sets and majorities against naive counting.
 
 use quorum::{Joint, Majority, Member, MemberSet, Outcome};
 

@@ -1,4 +1,4 @@
-//! Journals that nobody wrote: `restore` takes them or says why not, and what it takes works.
+//! Arbitrary journals: `restore` either returns an error or produces a working node.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;

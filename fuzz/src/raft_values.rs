@@ -1,4 +1,4 @@
-//! What is stored and sent beside entries: values through serde, arithmetic, settings.
+//! Values other than entries that are stored or sent: serde round trips, arithmetic and settings.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! Registers, chains and causal broadcast among members that say anything, while clocks show anything.
+//! Registers, chain replication and causal broadcast, with arbitrary messages and clocks.
 
 use clocks::Instant;
 use harness::replication_machines::Machine;

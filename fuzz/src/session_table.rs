@@ -1,4 +1,5 @@
-//! A table of client sessions under committed commands, beside a replica that lives on snapshots.
+//! Applies commands to a client session table, and compares it with a replica restored from
+//! snapshots.
 
 use std::collections::BTreeSet;
 

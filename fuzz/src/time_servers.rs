@@ -1,4 +1,4 @@
-//! A client of time servers, and whatever calls itself an answer.
+//! An NTP client, given arbitrary bytes as responses.
 
 use clocks::sync::ntp::{Header, Leap, Packet, Short, Timestamp};
 use clocks::sync::synchroniser::{Config, Synchroniser};

@@ -1,4 +1,4 @@
-//! Frames: decoding never fails badly, and what it accepts is what encoding makes.
+//! Frame decoding never panics, and accepts only what the encoder produces.
 
 use raft_core::wire::{self, Frame};
 use raft_core::{Body, Broadcast, Chunk, ChunkData, Entries, LogIndex};

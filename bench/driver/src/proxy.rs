@@ -1,7 +1,7 @@
-//! A TCP proxy that puts a node at a distance.
+//! A TCP proxy that simulates a distant node.
 //!
-//! A node sends frames only on connections that it has dialled. So the proxy stands in front of the
-//! distant node, and delays what is sent to it by a whole round trip.
+//! A node sends frames only on connections that it has dialled. So the proxy sits in front of the
+//! distant node, and delays its inbound traffic by a whole round trip.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};

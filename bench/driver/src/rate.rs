@@ -1,4 +1,4 @@
-//! The write rate at a follower, beside that at the leader.
+//! Compares the write rate through a follower with that through the leader.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! A durable append beside a bare write and sync of a zeroed file.
+//! Compares a durable append with a bare write and sync of a zeroed file.
 
 use std::fs::File;
 use std::io::Write as _;

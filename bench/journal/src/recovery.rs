@@ -1,4 +1,4 @@
-//! A start beside a plain read of the same files.
+//! Compares journal recovery at startup with a plain read of the same files.
 
 use std::fs::{self, File};
 use std::hint::black_box;

@@ -1,9 +1,12 @@
-//! The control of `simulator hostile`: another library under the same kind of input must fall.
+//! The control experiment for `simulator hostile`: the same kind of input must crash another
+//! library.
 //!
-//! A generator that breaks nothing may be strong machinery or a weak generator. So raft-rs 0.7 (the crate `raft`),
-//! whose threat model trusts peers, gets the same: a voter of three, well-typed messages, each field drawn by the
-//! [`Draw`] that the simulator uses, timeouts and proposals in between, the ready loop of its documentation. Prints how
-//! many messages and how long the first panic took, and the distinct places; fails if there is none.
+//! If a generator finds no crash, either the code is robust or the generator is weak. So raft-rs
+//! 0.7 (the crate `raft`), whose threat model trusts peers, gets the same treatment: one voter of
+//! three receives well-typed messages, with each field drawn by the simulator's [`Draw`],
+//! interleaved with timeouts and proposals, under its documented ready loop. The program prints the
+//! messages and time until the first panic, and the distinct panic locations. It fails if nothing
+//! panics.
 //!
 //! ```text
 //! cargo run --profile lto -p bench --bin hostile_control -- [EPISODES]

@@ -1,4 +1,4 @@
-//! A thousand members in one world, of us and of foca: who is taken for dead, and is not?
+//! Counts false positives in a simulated cluster of a thousand members, for our SWIM and for foca.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

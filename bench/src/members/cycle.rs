@@ -1,4 +1,4 @@
-//! One member asks another one for a sign of life, and gets it: all that both do for it.
+//! The cost of one probe and its acknowledgement, on both members.
 
 use membership_core::Instant;
 use membership_core::swim::{Config, Swim};

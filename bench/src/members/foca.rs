@@ -1,4 +1,4 @@
-//! Members of foca, with what its documentation asks a driver to be.
+//! Members of foca, driven as its documentation describes.
 
 use foca::{Foca, Identity, NoCustomBroadcast, Notification, PostcardCodec, Runtime, Timer};
 use rand::SeedableRng as _;

@@ -1,4 +1,4 @@
-//! Detectors for one sender. Nobody reads a clock, which would take longer than all else.
+//! Failure detectors for one sender. None reads a clock, since that would dominate the cost.
 
 use std::cell::Cell;
 use std::rc::Rc;

@@ -1,8 +1,8 @@
-//! The log: [`Multi`], its values as long as the payload.
+//! The Paxos log, [`Multi`], with values of the payload's length.
 //!
-//! Everything that a member remembers of its log stands in the machine itself, so its window is a part of its type: as many
-//! slots as the others have entries when they cut their logs. The leader says that something is chosen as soon as it
-//! knows, in a message of its own.
+//! A member keeps its log inside the state machine, so the window size is part of its type. It has
+//! as many slots as the other contenders have entries when they compact. The leader announces each
+//! chosen value immediately, in a separate message.
 
 use core::array;
 

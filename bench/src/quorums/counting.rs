@@ -1,4 +1,4 @@
-//! Questions about sets of members: bit masks, our systems, and the peers' sets of identifiers.
+//! Queries on member sets: plain bit masks, our quorum systems, and other libraries' sets of ids.
 
 use core::hint::black_box;
 use std::collections::BTreeSet;

@@ -1,4 +1,5 @@
-//! What is done once, when a system is chosen: checks and optimal strategies. Milliseconds at the peers.
+//! One-time analysis of a quorum system: checks and optimal strategies. These take milliseconds in
+//! the other libraries.
 
 use core::hint::black_box;
 use std::collections::BTreeSet;

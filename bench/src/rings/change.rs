@@ -1,4 +1,4 @@
-//! One node comes and goes, in a thousand.
+//! The cost of adding and removing one node among a thousand.
 
 use core::hint::black_box;
 

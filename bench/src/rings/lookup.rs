@@ -1,4 +1,4 @@
-//! Whose is this key?
+//! The cost of looking up a key's owner.
 
 use core::hint::black_box;
 

@@ -1,5 +1,5 @@
-//! The peers. Where one lets its user choose the hash function it gets the cheapest sound one, the same that our own keys have
-//! had, so that placement is compared and not hashing.
+//! The other libraries. Where the hash function is configurable, they get the cheapest sound one,
+//! which our own keys also use, so that the comparison measures placement and not hashing.
 
 use std::hash::{BuildHasher, Hasher};
 use std::net::SocketAddr;

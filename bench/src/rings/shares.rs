@@ -1,4 +1,5 @@
-//! How even the shares are, what moves when a node leaves, and how much of it in vain.
+//! Load balance, the keys that move when a node leaves, and how many of those moves are
+//! unnecessary.
 
 use hashring::jump::JumpBack;
 use hashring::rendezvous::Rendezvous;

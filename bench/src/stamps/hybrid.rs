@@ -1,4 +1,5 @@
-//! Hybrid clocks: the bare arithmetic, ours alone and shared, and the peer's.
+//! Hybrid logical clocks: the bare arithmetic, our unshared and shared clocks, and another
+//! library's.
 
 use core::hint::black_box;
 use core::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! Vectors compared and merged: bare arrays, ours, and the peers' maps.
+//! Comparing and merging vector clocks: bare arrays, ours, and other libraries' maps.
 
 use core::cmp::Ordering;
 use core::hint::black_box;

@@ -1,4 +1,5 @@
-//! What the books of both banks say together: whether the promises were kept, and how long money was on its way.
+//! Audits both banks' books together: whether the guarantees held, and how long money was in
+//! transit.
 
 use std::collections::BTreeMap;
 

@@ -7,11 +7,12 @@
 //!                     one kv group                                           a kv group for each
 //! ```
 //!
-//! Each of the three is a process that can be killed at any moment. What it knows is one value in its group. It stores that value before
-//! it says anything that rests on it, and begins with it when it is started again. Messages are datagrams: they may be lost, come twice or
-//! late.
+//! Each of the three is a process that can be killed at any moment. Its state is one value in its
+//! kv group. It persists that value before sending any message that depends on it, and recovers
+//! from it after a restart. Messages are datagrams, which may be lost, duplicated or delayed.
 //!
-//! [`bank`] and [`coordinator`] are pure: no clock, no socket, no storage. [`process`] gives them all three; the tests give them worse ones.
+//! [`bank`] and [`coordinator`] are sans-IO: they have no clock, socket or storage. [`process`]
+//! supplies real ones, and the tests supply faulty ones.
 
 #![forbid(unsafe_code)]
 

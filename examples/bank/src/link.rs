@@ -1,5 +1,5 @@
 //! The network of the processes and their clients: the UDP transport of `node-io`, whose handshake
-//! refuses strangers, other runs, and a second process with a member's number.
+//! rejects non-members, other runs, and a second process with a member's number.
 
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;

@@ -1,4 +1,4 @@
-//! What the processes and their clients say to each other.
+//! The messages between the processes and their clients.
 
 use coordination_core::commit::{Message, Transaction};
 use coordination_core::saga::{Outcome, Task};

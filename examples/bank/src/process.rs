@@ -1,4 +1,4 @@
-//! A bank or the coordinator as a process: it gives them a clock, a link and a store.
+//! Runs a bank or the coordinator as a process, with a clock, a link and a store.
 
 use core::net::SocketAddr;
 use std::io::{Write as _, stdin, stdout};

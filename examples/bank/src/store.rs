@@ -1,7 +1,8 @@
-//! One value in a group of key-value servers, which one process at a time replaces.
+//! A single value in a kv group, updated by one process at a time with compare-and-swap.
 //!
-//! Each version names the one that it replaces (`SET … IFEQ`), and no two are alike. So a request can be repeated when its answer was lost,
-//! and one that a killed process has left on its way comes to nothing as soon as its successor has written.
+//! Each write names the version that it replaces (`SET … IFEQ`), and versions are unique. So a
+//! request can be retried after a lost response, and a delayed request from a killed process fails
+//! once its successor has written.
 
 use core::net::SocketAddr;
 use core::time::Duration;

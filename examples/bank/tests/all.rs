@@ -1,4 +1,4 @@
-//! The demonstration as people run it, and the same processes in a worse world.
+//! Tests of the demo as users run it, and of the same processes under fault injection.
 
 mod books;
 mod demo;

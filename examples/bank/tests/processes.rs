@@ -1,4 +1,4 @@
-//! The three processes on real servers, with stored values that are lost or older, and strangers.
+//! The three processes on real servers, with lost or rolled-back state and unknown senders.
 
 use core::time::Duration;
 use std::io::{BufRead as _, BufReader, Write as _};

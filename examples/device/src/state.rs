@@ -1,4 +1,4 @@
-//! What the nodes of a group have in common: a state that committed commands change.
+//! The replicated state machine, to which committed commands are applied.
 
 use raft_core::{Entry, EntryId};
 

@@ -1,4 +1,5 @@
-//! The flash of two devices that ran the first release: with today's they go on as the members that they were.
+//! Flash images of two devices from the first release: the current code must resume them as the
+//! same members.
 //!
 //! `tests/specimens/README.md` says how the images were made. They never change.
 

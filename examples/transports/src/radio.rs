@@ -1,11 +1,11 @@
 //! A register-level SPI driver for the LoRa radios SX1276, SX1277 and SX1278.
 //!
-//! The chip keeps one frame of up to 255 bytes, either way, and listens whenever it does not send. It raises its pin DIO0 when it has
-//! heard or sent a frame; then, or now and then, the driver calls [`Radio::poll`]. Nothing here waits but the look whether the
-//! channel is free, for a few symbols.
+//! The chip buffers one frame of up to 255 bytes, sent or received, and listens whenever it is not
+//! transmitting. It raises DIO0 when it has received or sent a frame. Call [`Radio::poll`] then, or
+//! periodically. Only the check for a free channel blocks, for a few symbols.
 //!
-//! Frames have a header and a checksum. What comes without a checksum, as from a stranger, counts as damaged, because the chip says nothing
-//! about it.
+//! Frames have a header and a checksum. A frame without a checksum, such as one from a foreign
+//! sender, counts as corrupt, because the chip cannot verify it.
 //!
 //! Source: Semtech, *SX1276/77/78/79*, chapters 4.1 and 6.4, and its errata 2.1 and 2.3.
 

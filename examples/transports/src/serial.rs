@@ -2,17 +2,20 @@
 //!
 //! # The problem
 //!
-//! A serial line carries bytes, not frames, and loses some: a receiver that was busy, a plug that was pulled, noise. A length before each
-//! frame fails with the first byte that is lost, because the next length is read from the middle of something.
+//! A serial line carries bytes, not frames, and loses some to a busy receiver, a pulled plug or
+//! noise. A length prefix fails at the first lost byte, because the next length is then read from
+//! the middle of a frame.
 //!
 //! # The idea
 //!
-//! Frames are written without zeros `[Cheshire99]`, and a zero ends each. Whatever was lost, after the next zero the receiver is in step
-//! again. A CRC-32 behind the frame finds what was damaged between two zeros: `raft-core` wants frames that are as they were sent.
+//! COBS `[Cheshire99]` encodes a frame without zero bytes, and a zero terminates it. After any loss
+//! the receiver resynchronizes at the next zero. A trailing CRC-32 detects corruption within a
+//! frame, since `raft-core` requires intact frames.
 //!
 //! # Bounds
 //!
-//! A frame takes at most one byte more in 254, four for the checksum, and the zero. No allocation: the receiver holds one frame.
+//! The overhead is at most one byte in 254, plus four for the checksum and one for the terminator.
+//! Nothing is allocated: the receiver holds one frame.
 
 use core::fmt;
 

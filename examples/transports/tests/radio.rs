@@ -1,4 +1,5 @@
-//! The radio's driver, byte by byte on its bus. Numbers are those of the data sheet, not the driver's.
+//! Checks the radio driver's SPI traffic byte by byte. Expected values come from the data sheet,
+//! not from the driver.
 
 use embedded_hal_mock::eh1::delay::{CheckedDelay, NoopDelay, Transaction as Wait};
 use embedded_hal_mock::eh1::digital::{Mock as Pin, State, Transaction as Level};

@@ -1,4 +1,4 @@
-//! A resource manager among members that say anything, with restarts and an operator.
+//! A resource manager under arbitrary messages, restarts and operator actions.
 
 use std::collections::BTreeSet;
 

@@ -1,9 +1,9 @@
-//! The same work, answered by a quorum or answered at once, while the network is cut in two.
+//! The CAP theorem: one workload on a consistent and on an available service, during a partition.
 //!
-//! A service that is cut in two can refuse some requests, or give answers that contradict each other; it cannot do
-//! neither, `[Gilbert02]`. Here are both choices under one workload: reads and writes of registers by one client at
-//! each node. The consistent group sends everything through the log of Raft; in the other each node answers alone
-//! and tells the others later.
+//! A partitioned service must either refuse some requests or give inconsistent answers,
+//! `[Gilbert02]`. Both choices run the same workload: register reads and writes by one client per
+//! node. The consistent group sends everything through a Raft log. In the other, each node answers
+//! locally and replicates later.
 
 mod consistent;
 mod workload;

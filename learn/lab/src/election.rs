@@ -1,8 +1,9 @@
-//! The leader dies: how long until there is another one?
+//! How long does it take to elect a new leader after a crash?
 //!
-//! Followers wait for a timeout drawn at random before they stand for election, so that one of them is usually first.
-//! The spread of the timeouts must be large against the latency of the network: when it is not, several stand at
-//! once, votes split, and the group tries again. The experiment is that of `[Ongaro14 §9.3]`, over latencies.
+//! Followers campaign after a randomized timeout, so that one of them is usually first. The range
+//! of timeouts must be large compared with the network latency. Otherwise several campaign at once,
+//! the vote splits, and the election is repeated. This is the experiment of `[Ongaro14 §9.3]`, run
+//! over a range of latencies.
 
 use std::path::PathBuf;
 

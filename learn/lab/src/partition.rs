@@ -1,8 +1,9 @@
-//! The leader is cut off with a minority: what does each side decide, and what becomes of it when the cut heals?
+//! The leader is partitioned with a minority: what does each side commit, and what happens when the
+//! partition heals?
 //!
-//! Each side still has clients, and for a while each side has a leader: the old one does not know yet. What keeps
-//! them from deciding differently is not that there is one leader but that a decision needs a majority, and two
-//! majorities have a member in common, `[Ongaro14 §3.6]`. The old leader notices that no quorum answers and gives way.
+//! Both sides have clients, and for a while both have a leader, because the old one has not noticed
+//! yet. Safety does not rest on having a single leader: a commit needs a majority, and any two
+//! majorities intersect, `[Ongaro14 §3.6]`. The old leader steps down when no quorum responds.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! What an experiment says: sentences, tables, and the answers that its own numbers give.
+//! An experiment's output: text, tables, and conclusions derived from its measurements.
 
 use std::fmt::Display;
 use std::sync::OnceLock;

@@ -1,7 +1,8 @@
-//! Keys are spread over nodes, and nodes come, go and fail: what moves, how even are the shares, and what does it take?
+//! Key placement while nodes join, leave and fail: how many keys move, how even is the load, and at
+//! what cost?
 //!
-//! With `hash(key) % nodes` a single change moves nearly everything. Each of the other ways pays for moving little with memory, with
-//! time, with uneven shares, or with something that all machines have to agree on.
+//! With `hash(key) % nodes` a single change moves nearly every key. The other schemes move few, at
+//! the cost of memory, time, uneven load, or state that all machines must agree on.
 
 mod ways;
 

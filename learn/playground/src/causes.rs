@@ -1,4 +1,4 @@
-//! What can have led to what: happened-before as it is defined, and the stamps that the crate `clocks` gives for it.
+//! Causality: the happened-before relation, and the timestamps that the `clocks` crate assigns.
 
 use std::collections::BTreeMap;
 

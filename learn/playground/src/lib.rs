@@ -1,7 +1,9 @@
-//! A group of real nodes for a page: the page says a line, the answer is a line of JSON.
+//! Runs a group of real nodes for a web page. The page sends a line of text and gets a line of
+//! JSON.
 //!
-//! A [`Story`] is all that a situation depends on: how many nodes, a seed, and what the visitor did when. Going back is playing
-//! again from the beginning, and a link carries the whole situation. The page decides nothing.
+//! A [`Story`] fully determines a run: the node count, a seed, and the visitor's timed actions.
+//! Rewinding replays it from the start, and a link encodes all of it. The page itself decides
+//! nothing.
 
 mod causes;
 mod deed;

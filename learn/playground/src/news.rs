@@ -1,4 +1,4 @@
-//! Noticing what has changed, and saying what matters.
+//! Detects state changes, and describes the important ones to the visitor.
 
 use crate::Play;
 use crate::group::{Answer, Broken, Place, Role};

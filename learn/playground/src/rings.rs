@@ -1,6 +1,7 @@
-//! Keys on a ring: which node has them, and which of them move when a node comes or goes.
+//! Keys on a hash ring: which node owns each, and which keys move when a node joins or leaves.
 //!
-//! The page says `8 1234 12345`: eight points for each node, the nodes before, the nodes now.
+//! In the request `8 1234 12345`, the fields are the points per node, the old nodes and the new
+//! nodes.
 
 use core::num::NonZeroU16;
 

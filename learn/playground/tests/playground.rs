@@ -1,4 +1,4 @@
-//! What the page rests on, without a page.
+//! Tests the behaviour that the page relies on, without a browser.
 
 use playground::{Play, Story};
 

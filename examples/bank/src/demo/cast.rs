@@ -1,4 +1,5 @@
-//! The processes of the coordinator and of the banks: started, killed without warning, cut off, and told where the others are.
+//! Controls the coordinator and bank processes: starts, kills and partitions them, and tells them
+//! each other's addresses.
 
 use core::net::SocketAddr;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! The smallest state that cannot agree by accident.
+//! A minimal state machine whose replicas cannot match by accident.
 
 use hashring::hash::fnv1a64;
 use raft_core::{Entry, EntryId};

@@ -1,7 +1,7 @@
-//! One node: its machine, its station, its radio, and the loop of its driver.
+//! One node: its Raft state machine, station, radio and driver loop.
 //!
-//! The loop is written by hand, because a station gives frames to the machine itself, and a node of `raft-driver` cannot store the pieces
-//! of a snapshot that come that way.
+//! The loop is hand-written because a station passes frames directly to the state machine, and a
+//! `raft-driver` node cannot store snapshot chunks that arrive that way.
 
 use clocks::{Duration, Instant};
 use embedded_hal_mock::eh1::delay::NoopDelay;

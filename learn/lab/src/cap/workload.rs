@@ -1,4 +1,4 @@
-//! What the clients ask, and what became of it.
+//! The clients' requests and their outcomes.
 
 use std::collections::BTreeMap;
 

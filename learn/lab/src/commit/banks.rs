@@ -1,4 +1,4 @@
-//! One payment between two banks, from its beginning until both know what became of it.
+//! Simulates one payment between two banks until both know its outcome.
 
 use clocks::{Duration, Instant};
 use coordination_core::commit::paxos::{Coordinator, Message};

@@ -1,4 +1,4 @@
-//! The document, which is its own judge.
+//! The shared document. Its content records its causal history, which lets the clocks be checked.
 
 /// A document of up to 128 lines, one bit for each.
 ///

@@ -1,4 +1,4 @@
-//! One short history, told with what each way makes of it.
+//! One short history, with its outcome under each versioning scheme.
 
 use anyhow::Result;
 use clocks::Duration;

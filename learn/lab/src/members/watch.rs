@@ -1,4 +1,4 @@
-//! One sender and one watcher.
+//! One heartbeat sender, monitored by one failure detector.
 
 use clocks::Jitter;
 use membership_core::heartbeat::{self, Schedule};

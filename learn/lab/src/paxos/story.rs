@@ -1,4 +1,4 @@
-//! One duel in words: who promised what to whom.
+//! A step-by-step account of one duel between proposers.
 
 use std::fmt::Write as _;
 

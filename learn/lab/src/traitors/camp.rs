@@ -1,4 +1,4 @@
-//! The traitors, the orders that they give, and how it ends.
+//! The traitors, the orders that they give, and the outcome.
 
 use std::ops::Range;
 

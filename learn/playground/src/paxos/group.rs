@@ -1,4 +1,4 @@
-//! What the page sees of a Paxos group, and does to it.
+//! The page's interface to a Paxos group.
 
 use clocks::Instant;
 use paxos_core::multi::{Entry, ReadState, Role as PaxosRole};

@@ -1,7 +1,8 @@
-//! Figure 8 of the Raft paper, which is figure 3.7 of `[Ongaro14]`: an entry that most disks have is overwritten, and rightly so.
+//! Figure 8 of the Raft paper (figure 3.7 of `[Ongaro14]`): an entry stored on a majority is
+//! legitimately overwritten.
 //!
-//! It takes frames that hold one command: in larger ones the old entry and the first one of the new term would travel together,
-//! and then both would count.
+//! The scenario needs frames that hold only one command. In larger frames the old entry would be
+//! sent together with the first entry of the new term, and both would commit.
 
 use crate::Play;
 use crate::deed::Deed;
