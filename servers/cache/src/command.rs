@@ -1,7 +1,8 @@
-//! What a request asks for.
+//! Parsed requests.
 //!
-//! Commands about keys are taken apart into [`Task`]s of one key each, since every key can live on another node. What a
-//! command does to its key is said by [`Operation`]; a node that passes a task on repeats the words of the client.
+//! Commands on keys are split into [`Task`]s of one key each, since each key may live on a
+//! different node. An [`Operation`] is what a command does to its key. A node that forwards a task
+//! sends the client's original arguments.
 
 mod error;
 mod keys;

@@ -1,7 +1,8 @@
 //! One connection, of a client or of another node: requests in, replies out, in the same order.
 //!
-//! All requests that have arrived are begun at once, and replies leave together. Who sends without reading is not read from:
-//! not while [`WAITING_MAX`] of its requests are unanswered, nor while more than [`KEPT_BYTES_MAX`] of replies wait to be taken.
+//! All requests that have arrived are started together, and replies are sent together. Reading
+//! pauses while [`WAITING_MAX`] requests are unanswered, or more than [`KEPT_BYTES_MAX`] of replies
+//! are unread.
 
 mod unproven;
 

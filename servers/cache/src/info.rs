@@ -1,4 +1,4 @@
-//! What a node says of itself and of the others: `INFO` and `CACHE.NODES`.
+//! A node's status report on itself and its peers: `INFO` and `CACHE.NODES`.
 
 use std::fmt::Write;
 

@@ -1,8 +1,8 @@
 //! A distributed cache that speaks the Redis protocol.
 //!
-//! Some of these processes hold one map between them, each as much of it as its memory allows. Clients talk to any of them as to
-//! a single Redis. Which node holds a key follows from the key and from who is there, by the ring of `hashring`; what this
-//! crate adds is everything around it:
+//! The nodes share one map, each holding as much as its memory allows. Clients talk to any node as
+//! to a single Redis. The ring of `hashring` assigns keys to the live nodes, and this crate adds
+//! everything around it:
 //!
 //! ```text
 //! client ── RESP ──▶ connection ─▶ command ─▶ node ─▶ operation ─▶ store ─▶ answer ── RESP ──▶ client
@@ -10,8 +10,9 @@
 //!                                   placement ─┘  link ── RESP ──▶ the owner of the key, and its copies
 //! ```
 //!
-//! [`store`], [`operation`], [`command`], [`members`] and [`placement`] are pure: no socket and, apart from a time that
-//! they are told, no clock. [`demo`] starts such nodes, kills some, and shows what that does to those who use the cache.
+//! [`store`], [`operation`], [`command`], [`members`] and [`placement`] are sans-IO: they have no
+//! sockets, and the caller passes the time. [`demo`] starts nodes, kills some, and shows the effect
+//! on clients.
 
 #![forbid(unsafe_code)]
 

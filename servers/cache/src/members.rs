@@ -1,8 +1,9 @@
-//! Who there is: the list of nodes, as every node keeps it and tells it to the others.
+//! The member list, which every node keeps and gossips to the others.
 //!
-//! Each entry carries the epoch in which it was made, one more than the highest that its author knew. Of two entries for a node
-//! the one of the later epoch counts, so lists can be merged in any order, and after a few beats all nodes have the same. The
-//! epoch of a list is its highest. An entry stays when its node has left, or an old list would bring the node back.
+//! Each entry carries an epoch, one more than the highest that its author knew. Of two entries for
+//! a node the later epoch wins, so lists merge in any order and converge after a few heartbeats. A
+//! list's epoch is its highest. A departed node's entry stays as a tombstone, or an old list would
+//! bring the node back.
 
 use core::fmt::Write;
 use core::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! What is known about a key: a value or that there is none, and which version that is.
+//! A key's versioned record: a value or a tombstone.
 
 use std::rc::Rc;
 

@@ -1,4 +1,4 @@
-//! A running node: its port, its tasks, and its end.
+//! A running node: its port, its tasks and its shutdown.
 
 use core::cell::Cell;
 use core::net::SocketAddr;

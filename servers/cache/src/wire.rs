@@ -1,4 +1,4 @@
-//! How nodes write records down for each other: a line of numbers, and the value.
+//! The encoding of records between nodes: a line of numbers, then the value.
 
 use core::str;
 

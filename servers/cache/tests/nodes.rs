@@ -1,4 +1,4 @@
-//! Real processes, from the first node to the last, and no limit on how long anything takes.
+//! End-to-end tests with real processes. They make no assertions on timing.
 
 mod strangers;
 

@@ -1,4 +1,5 @@
-//! Where nodes are: they listen here and announce there, by name, and may all move at once.
+//! Node addresses: separate listen and announce addresses, host names, and moving all nodes at
+//! once.
 
 use crate::support::{Node, for_both, free_addresses, leader, refusal, run, trio, wait_for};
 

@@ -1,4 +1,4 @@
-//! A running group is backed up under load, and comes back as another one, or as commands.
+//! Backs up a group under load, and restores it as a new group or exports it as commands.
 
 use std::fs;
 use std::io::Write;

@@ -1,4 +1,4 @@
-//! What is wrong with the outside is told in one line, and nothing is lost by it.
+//! Bad input and a bad environment cause a one-line error, and lose no data.
 
 use std::fs;
 use std::io::{Read, Write};

@@ -1,4 +1,4 @@
-//! Who votes: a node is demoted and promoted again; a majority is lost, and one survivor goes on.
+//! Demotion and promotion of voters, and recovery from one survivor after the loss of a majority.
 
 use crate::support::{self, Node, ask_leader, for_both, form_group, refusal, run, trio, wait_for};
 

@@ -1,5 +1,5 @@
-//! Members that go: a leader hands over first, the process of a node that was removed ends, and slips of the hand are
-//! refused.
+//! Removal of members: a leader transfers leadership first, a removed node exits, and operator
+//! mistakes are refused.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! `kv storm` notices an answer that is wrong. That it finds none is for the gate `storm`, which has more time.
+//! `kv storm` detects a wrong reply. The longer CI step `storm` checks that there are none.
 
 use crate::support::{for_both, run};
 

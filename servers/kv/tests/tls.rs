@@ -1,4 +1,4 @@
-//! Who may speak to a node that has certificates, and what the others are told.
+//! Which clients and peers a node with certificates accepts, and the errors that the others get.
 
 #[path = "support/certificates.rs"]
 mod certificates;

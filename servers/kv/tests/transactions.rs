@@ -1,4 +1,4 @@
-//! What stands between `MULTI` and `EXEC` takes place whole, or not at all.
+//! The commands between `MULTI` and `EXEC` are applied atomically.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,6 +1,6 @@
-//! The types of values: their commands, and what becomes of them in the log, in snapshots and in backups.
+//! The value types: their commands, and their form in the log, snapshots and backups.
 //!
-//! `differences.py` holds random commands against a running redis-server.
+//! `differences.py` compares the replies to random commands with a running redis-server.
 
 mod lists;
 mod map;

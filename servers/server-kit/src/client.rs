@@ -1,8 +1,8 @@
 //! A pipelining RESP client: any number of requests can be sent before their replies are read.
 //!
-//! A [`Connection`] can do two things: send what was queued, and receive the next answer. Everything that
-//! can go wrong with it is one error, [`Lost`], after which nobody knows which of the requests still
-//! unanswered took place. What to make of that is the caller's business.
+//! A [`Connection`] sends what was queued, and receives the next reply. Every failure is the one
+//! error [`Lost`], after which the outcome of all unanswered requests is unknown. The caller
+//! decides how to handle that.
 
 use core::fmt;
 use core::net::SocketAddr;

@@ -1,7 +1,8 @@
-//! Patterns as `KEYS`, `SCAN` and `CONFIG GET` take them: `*`, `?`, `[abc]`, `[^a-c]`, and `\` before what is meant as it is.
+//! Glob patterns of `KEYS`, `SCAN` and `CONFIG GET`: `*`, `?`, `[abc]`, `[^a-c]`, and `\` to
+//! escape.
 //!
-//! Trying out what each `*` might stand for takes time that grows exponentially with their number. Only the last one ever
-//! has to stand for more, so the time is at most that of the pattern times the text.
+//! Backtracking over every `*` takes exponential time. Only the last one ever needs to be extended,
+//! so the time is at most the pattern's length times the text's.
 
 /// Whether a text looks like that.
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {

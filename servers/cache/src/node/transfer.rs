@@ -1,11 +1,12 @@
-//! Fetching what this node has to hold from now on.
+//! Fetches the key ranges that this node has become responsible for.
 //!
-//! Whenever the view changes, a node finds out which ranges of keys it has to hold that it did not hold before, and who held
-//! them. It answers for them at once: until a range is here, it asks the former holder for each key that it does not know for
-//! sure (`perform`), and tells it of each write. Meanwhile the range comes in the background, a little at a time.
+//! When the view changes, a node works out which ranges it has gained, and which nodes held them.
+//! It serves them immediately: until a range has arrived, it asks the former holder for each key
+//! that it is unsure of (`perform`), and sends it each write. Meanwhile it fetches the range
+//! incrementally in the background.
 //!
-//! Not all nodes see a change at the same moment, and some still write to the former holder alone. So for a second the
-//! former holder is asked for everything, and only then does the range begin to come.
+//! Nodes see a change at different moments, and some still write only to the former holder. So for
+//! one second every key is read from the former holder, and only then does the transfer begin.
 
 use core::time::Duration;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! The store beside a list that does the same without any cleverness.
+//! Tests the store against a naive list as a reference model.
 
 use proptest::collection::vec;
 use proptest::prelude::*;

@@ -1,7 +1,7 @@
 //! `kv backup`: copies the map of a running group into one file.
 //!
-//! First the leader answers a read, and so has everything that was acknowledged before. Then it saves its map, as it
-//! does now and then anyway, and sends it in chunks. Writes go on meanwhile.
+//! The leader first serves a read, which ensures that it has every acknowledged write. It then
+//! takes an ordinary snapshot and sends it in chunks. Writes continue meanwhile.
 
 use core::time::Duration;
 use std::fs::{self, File};

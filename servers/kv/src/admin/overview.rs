@@ -1,8 +1,9 @@
-//! `kv status`: a table of all members, each row what the member itself says.
+//! `kv status`: a table of all members, each row as reported by that member.
 //!
-//! One member is asked who the others are, then all are asked at once, and the leader's word on how far the others
-//! are is added. So a row shows at the same time what a node thinks of itself and whether anybody hears it: a node
-//! that is cut off still believes in its own role, and the leader shows for how long it has not been heard.
+//! One member is asked for the member list, and then all are queried concurrently. The leader's
+//! view of their progress is added. So a row shows both a node's own state and whether it is
+//! reachable: a partitioned node still reports its old role, while the leader shows how long it has
+//! been silent.
 
 use core::fmt::Write as _;
 use std::collections::BTreeMap;

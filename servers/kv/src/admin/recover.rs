@@ -1,9 +1,9 @@
-//! Going on without the group: `kv recover`.
+//! `kv recover`: disaster recovery after the permanent loss of a majority.
 //!
-//! A majority that is lost for good takes the group with it. What one survivor holds can found another:
-//! [`raft_core::Raft::recover`] says what that may lose and what it may bring back. Here it is offline, on
-//! the data directory of a node that is not running, and takes the place of everything in the journal in one
-//! step: a crash leaves the old node or the new one.
+//! One survivor's data can bootstrap a new group. [`raft_core::Raft::recover`] describes which
+//! writes that may lose or resurrect. The command runs offline on a stopped node's data directory,
+//! and replaces the journal's contents atomically: a crash leaves either the old node or the new
+//! one.
 
 use core::fmt::Write;
 use std::path::Path;

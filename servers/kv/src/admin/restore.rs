@@ -1,8 +1,8 @@
 //! `kv restore`: bootstraps a new group with the map of a backup.
 //!
-//! It is another group than the one that was backed up, so survivors of that group are refused, and its members
-//! join as those of any group do. Any other group that knows the node at its address stops it, as after
-//! `kv init`: the node may have lost its disk, and a script may have restored the same backup again.
+//! The new group is distinct from the one that was backed up, so survivors of that one are refused.
+//! Members join as usual. As after `kv init`, the node is stopped by any other group that knows it
+//! at its address: it may have lost its disk, and a script may have restored the same backup again.
 //!
 //! The group that was backed up does not stop the node, so `ensure_stopped` looks for it first.
 

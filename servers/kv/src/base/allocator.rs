@@ -1,8 +1,9 @@
-//! Lets the allocator of glibc give large blocks back to the system.
+//! Makes glibc's allocator return large blocks to the system.
 //!
-//! At first glibc does so with every block above 128 KiB. But when such a block is freed, it raises that bound to the block's size, and
-//! keeps up to twice as much for each thread. A server needs a few large blocks whenever it saves its map, and would hold some tens of
-//! megabytes for good. Safe Rust can fix the bound only through the environment of a program that starts.
+//! Initially glibc returns every block above 128 KiB. But when such a block is freed, it raises the
+//! threshold to that block's size, and retains up to twice as much per thread. Each snapshot needs
+//! a few large blocks, so a server would hold tens of megabytes permanently. Safe Rust can pin the
+//! threshold only through the environment at program start.
 
 use std::env;
 use std::os::unix::process::CommandExt;

@@ -1,8 +1,9 @@
-//! Room for replies that clients have not read yet, shared by all clients of a node.
+//! A buffer budget for unread replies, shared by all clients of a node.
 //!
-//! Many programs send a whole pipeline before they read the first answer. If the server stopped reading meanwhile, both would wait for
-//! ever. So replies are kept, as many as there is room for; a client that finds none is read from again once it has read.
-//! Long transactions that wait for `EXEC` take of the same room.
+//! Many clients send a whole pipeline before they read the first reply. If the server stopped
+//! reading meanwhile, the two would deadlock. So replies are buffered while the budget lasts; after
+//! that, the server reads from a client again only once it has read its replies. Long transactions
+//! that wait for `EXEC` count against the same budget.
 
 use core::cell::Cell;
 use std::rc::Rc;

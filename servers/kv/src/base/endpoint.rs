@@ -1,4 +1,4 @@
-//! Where a server is reached: `HOST:PORT`, the host a name or an address.
+//! A server's address: `HOST:PORT`, where the host is a name or an IP address.
 
 use core::fmt;
 use core::net::SocketAddr;

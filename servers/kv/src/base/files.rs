@@ -1,8 +1,8 @@
-//! How many files the system lets this process have open, and how many clients that leaves room for.
+//! The open file limit, and the number of clients that it allows.
 //!
-//! A connection is an open file. Without room for one more, nodes could not reach this one, a snapshot could not be
-//! written, and nobody could ask what is wrong: so clients get what is left when everything else has its share, and
-//! one client too many is told so instead of waiting for ever.
+//! Each connection is an open file. With none left, peers could not connect, snapshots could not be
+//! written, and an operator could not query the node. So clients get what remains after everything
+//! else is reserved, and an excess client gets an error instead of hanging.
 
 use anyhow::{Context, bail};
 use rlimit::Resource;

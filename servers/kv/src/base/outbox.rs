@@ -1,9 +1,9 @@
-//! The replies on their way to one client, in the order of its requests.
+//! The pending replies to one client, in request order.
 //!
-//! A client may send many requests before it reads an answer, and the answers must come in the same
-//! order although some are known at once and others only when a majority has the write. Each request
-//! that has to wait reserves a slot; what is answered behind it waits in its own buffer. Nearly always
-//! the slot at the front is the next to be answered, and then the reply is encoded where it is sent from.
+//! Replies to a pipeline must keep its order, although some are known immediately and others only
+//! after a commit. Each request that has to wait reserves a slot, and later replies are buffered
+//! behind it. The front slot is nearly always answered next, and its reply is then encoded directly
+//! into the send buffer.
 
 mod room;
 

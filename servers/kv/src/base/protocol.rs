@@ -1,4 +1,4 @@
-//! By what the members of a group agree.
+//! The consensus protocol of a group.
 
 /// By what the members of a group agree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

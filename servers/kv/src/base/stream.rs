@@ -1,4 +1,4 @@
-//! A client's connection, encrypted or not, and how one is made either way.
+//! A client connection, with or without TLS, and how to establish it.
 
 use core::pin::Pin;
 use core::task::{Context, Poll};

@@ -1,12 +1,13 @@
-//! The time by which keys expire: milliseconds since 1970.
+//! The time used for key expiry: milliseconds since 1970.
 //!
-//! Only the leader looks at its clock, when it turns a command into an operation; replicas take the time
-//! from the operation. So all of them agree on what has expired, whatever their own clocks say.
+//! Only the leader reads its clock, when it turns a command into an operation. Replicas take the
+//! time from the operation, so all agree on what has expired, whatever their own clocks say.
 //!
-//! A wall clock may be set while a node runs, and may be wrong at first. What lasts an hour is to last an hour all the same. So a node
-//! follows its wall clock only while that goes as fast as time does. After a leap it goes on by elapsed time, from the latest
-//! time that it has told or the log has, and remembers by how much that is ahead of the wall clock: points in time that clients name or
-//! ask for are of the wall clock. Only a node that starts has nothing else to go by.
+//! The wall clock may be wrong at first, or be set while a node runs, but a TTL of an hour must
+//! still last an hour. So a node follows its wall clock only while that agrees with elapsed time.
+//! After a clock jump it continues by elapsed time, from the latest time that it has issued or the
+//! log holds. It remembers the offset, because the absolute times that clients send and receive are
+//! wall clock times. Only at startup is the wall clock the sole source.
 
 use core::cell::Cell;
 use core::time::Duration;

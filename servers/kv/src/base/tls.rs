@@ -1,7 +1,7 @@
 //! TLS for clients. [`node_io::tls`] reads the certificates, and secures the peer connections.
 //!
-//! A node shows its clients the same certificate as its peers, so that has to name the address that
-//! clients use as well as `node-N.kv`. Clients prove themselves by a password, and may speak TLS 1.2.
+//! A node presents the same certificate to clients and peers, so it must name both the address that
+//! clients use and `node-N.kv`. Clients authenticate by password, and may use TLS 1.2.
 
 use core::net::IpAddr;
 use std::io;

@@ -1,13 +1,13 @@
-//! Which operations a node reads, and so what may enter the log of its group.
+//! Versions of operations, which gate what may enter the log during a rolling upgrade.
 //!
-//! A node that cannot read an operation of the log stops, and stops again at each start. While a group is being
-//! upgraded, some of its nodes run an older program. So each operation has a [`Version`], and each node says
-//! up to which one it reads when another node [connects](crate::io::transport::handshake) to it. The leader
-//! [refuses](crate::replicate::replica::Replica::objection) what is later than anything in the log until all members are connected
-//! and read it. From then on a node that reads less is [cut off](crate::io::transport::Links::require): it is sent nothing
-//! that would stop it.
+//! A node that cannot decode a log entry stops, and stops again at every restart. So each operation
+//! has a [`Version`], and each node reports the latest that it supports when a peer
+//! [connects](crate::io::transport::handshake). The leader
+//! [refuses](crate::replicate::replica::Replica::objection) a version newer than any in the log
+//! until all members are connected and support it. From then on an older node is
+//! [cut off](crate::io::transport::Links::require), so that it receives nothing that would stop it.
 //!
-//! So a group whose log has nothing later than the first version can still have members that run the older program.
+//! A group whose log holds only the first version can thus still have members of the older release.
 
 use core::fmt;
 

@@ -1,8 +1,7 @@
-//! The clocks of a node: the one that measures time, and the wall clock.
+//! A node's monotonic clock and wall clock.
 //!
-//! The Raft node may answer reads by a lease only where time goes on while the machine is suspended, and never goes
-//! back. On Linux there is such a clock, the time since the machine was started; the standard library's stands
-//! still meanwhile.
+//! Lease reads need a clock that never goes back and keeps running while the machine is suspended.
+//! On Linux the time since boot is such a clock. The standard library's stops during suspend.
 
 use core::sync::atomic::{AtomicI64, Ordering};
 use core::time::Duration;

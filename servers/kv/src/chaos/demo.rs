@@ -1,14 +1,14 @@
-//! The demonstration: real processes agree on real data while their leaders are killed.
+//! `kv demo`: real processes replicate real data while their leaders are killed.
 //!
-//! Three server processes are started with data in a temporary directory. Lines of text are written
-//! through their leader, hundreds in flight, for at least 20 seconds and 200,000 writes. At each of
-//! [`KILL_POINTS`] the leader is killed with SIGKILL and started again, and while it catches up its
-//! successor is killed too. In the end every acknowledged write is read back from every node that was
-//! killed and, linearizably, from the leader.
+//! Three servers start in a temporary directory. Lines of text are written through the leader,
+//! hundreds in flight, for at least 20 seconds and 200,000 writes. At each of [`KILL_POINTS`] the
+//! leader is killed with SIGKILL and restarted, and while it catches up its successor is killed
+//! too. Finally every acknowledged write is read back from every node that was killed and,
+//! linearizably, from the leader.
 //!
-//! The parts: [`input`] says what is written, [`writer`] writes it, [`ledger`] keeps what became of each
-//! write, [`group`] holds the processes, [`view`] is what they say of themselves, [`verify`] reads back,
-//! [`screen`] and [`table`] show.
+//! [`input`] supplies the data, [`writer`] writes it, and [`ledger`] records each write's outcome.
+//! [`group`] runs the processes, [`view`] reads their status, and [`verify`] reads the data back.
+//! [`screen`] and [`table`] print progress and results.
 
 pub mod cluster;
 pub mod input;

@@ -1,4 +1,4 @@
-//! How one reaches a group as a client: encrypted or not, with a password or without.
+//! How a client connects to a group: with or without TLS and a password.
 
 use std::io;
 use std::process;

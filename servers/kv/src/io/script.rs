@@ -1,16 +1,19 @@
-//! Scripts in Lua, which run at the leader alone.
+//! Lua scripts, which run only on the leader.
 //!
-//! If every replica ran a script, all releases would have to run it in the same way for ever. So only its writes enter the log, as
-//! one [transaction](crate::state::operation::Transaction). That takes place only if each key that the script used still holds what the script
-//! saw; otherwise the script runs again.
+//! If every replica ran a script, all releases would have to execute it identically for ever. So
+//! only its writes enter the log, as one [transaction](crate::state::operation::Transaction). That
+//! takes effect only if every key that the script used is unchanged; otherwise the script runs
+//! again.
 //!
-//! Many clients often run scripts on one key, and then nearly all of them would run again. So a script sees the map as it will be once
-//! the whole log is applied ([`Ahead`]). Its client is answered when that has come true.
+//! When many clients run scripts on one key, nearly all of them would have to be retried. So a
+//! script sees the map as it will be once the whole log is applied ([`Ahead`]), and its client is
+//! answered when that has happened.
 //!
 //! # Bounds
-//! A run has [`TIME_MAX`] of processor time, [`MEMORY_BYTES_MAX`] of memory and [`WRITTEN_BYTES_MAX`] of writes. A script that needs
-//! more is ended, and none of its writes take place. It reaches nothing but the commands that read and change the map.
-//! Compiling counts as time, and all its commands share one [budget](crate::base::budget).
+//! A run gets [`TIME_MAX`] of CPU time, [`MEMORY_BYTES_MAX`] of memory and [`WRITTEN_BYTES_MAX`] of
+//! writes. A script that needs more is aborted, and none of its writes take effect. It can call
+//! only the commands that read and change the map. Compilation counts towards the time, and all its
+//! commands share one [budget](crate::base::budget).
 
 mod ahead;
 mod attempt;

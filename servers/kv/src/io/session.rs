@@ -1,4 +1,4 @@
-//! One client's connection: what it has said about itself, and the commands that concern nothing else.
+//! The session state of one client connection, and the commands that affect only it.
 
 use crate::state::command::{Credentials, Session};
 use crate::state::transaction::Transaction;

@@ -1,8 +1,8 @@
-//! What a node is made with: its id, where it listens, and where others reach it.
+//! A node's stored settings: its id, and the addresses that it listens on and announces.
 //!
-//! They are stored as two lines. The first has what the node was created with: its id, two addresses
-//! to listen at, and for Paxos its group and incarnation. The second is empty unless the node was
-//! moved, or announces other addresses than those at which it listens.
+//! They are stored as two lines. The first has the values from creation: the id, two listen
+//! addresses, and for Paxos the group and incarnation. The second is empty unless the node was
+//! moved, or announces addresses other than those that it listens on.
 
 use core::net::SocketAddr;
 use std::hash::{BuildHasher, RandomState};

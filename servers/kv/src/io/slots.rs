@@ -1,9 +1,9 @@
-//! What a cluster client needs to find the node to talk to.
+//! The Redis Cluster topology that clients use to find the right node.
 //!
-//! A Redis Cluster cuts the keys into 16,384 slots and spreads them over groups of a master and its
-//! replicas. Here the leader of a group is the master, and an unsharded group looks like a cluster of
-//! one shard. So a client does after an election what it does after a failover of Redis: it follows
-//! `MOVED`, and asks again for the slots.
+//! Redis Cluster divides the keys into 16,384 slots, and spreads them over groups of a master and
+//! its replicas. Here a group's leader is the master, and an unsharded group looks like a cluster
+//! of one shard. So a client handles an election like a Redis failover: it follows `MOVED` and
+//! reloads the slot map.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,9 @@
-//! The threads that read and write the data directory, and what they are asked and say.
+//! The storage threads, with their requests and completions.
 //!
-//! A sync takes milliseconds in which the node must not stand still, so a thread of its own stores one
-//! thing after the other and reports. While it is busy with one write of the Raft node, the node gathers
-//! what will be the next: group commit. A second thread does the [`Job`]s, which no write may wait for.
-//! Each map is saved or loaded by a thread of its own, because that takes seconds.
+//! A sync takes milliseconds and must not block the node, so a dedicated thread performs writes in
+//! order and reports each one. While it is busy, the Raft node batches the next write (group
+//! commit). A second thread runs the [`Job`]s, which must not delay any write. Each snapshot is
+//! saved or loaded on a thread of its own, because that takes seconds.
 
 #[cfg(test)]
 mod contract;

@@ -1,5 +1,5 @@
-//! The way of every client's read and write into the engine: its [budget](crate::base::budget) is
-//! checked and reserved here, and so is the [quota](super::quota).
+//! Admission control for client reads and writes: checks and reserves their
+//! [budget](crate::base::budget) and the [quota](super::quota).
 
 use std::collections::HashSet;
 use std::rc::Rc;

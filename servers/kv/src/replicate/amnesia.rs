@@ -1,9 +1,10 @@
-//! What a node says when it learns that it has lost entries which it had acknowledged.
+//! The error of a node that learns that it has lost acknowledged entries.
 //!
-//! That happens when an image of its directory is put back, or when its disk damages the last batch
-//! of the journal after a crash. Its leader never sends those entries again, so the leader repeats
-//! what the node has acknowledged, and the node compares that with its log. The node stops, because
-//! it may also have forgotten a vote or a promise. A file in its directory keeps a restart from voting.
+//! That happens when an old copy of its directory is restored, or when its disk corrupts the
+//! journal's last batch after a crash. The leader never resends those entries, so it tells the node
+//! what it has acknowledged, and the node compares that with its log. The node then stops, because
+//! it may also have forgotten a vote or a promise. A file in its directory keeps it from voting
+//! after a restart.
 
 use quorum::NodeId;
 

@@ -1,7 +1,7 @@
-//! The map for a backup: saved when somebody asks for it, and lent piece by piece.
+//! Snapshots for backups: taken on request, and served in chunks.
 //!
-//! Nothing is kept for those who ask but the open file of the last map that was lent, which stays readable when the
-//! next one takes its place in the directory.
+//! The only state kept for clients is the open file of the last snapshot served, which stays
+//! readable when a newer one replaces it in the directory.
 
 use raft_core::{LogIndex, Snapshot};
 

@@ -1,12 +1,13 @@
 //! Clients that wait for data: `XREAD` and `XREADGROUP` with `BLOCK`, and the blocking [pops](pop).
 //!
-//! Only the node that serves the client knows that it waits. It makes the request as if it had no `BLOCK`. If the answer is null, it
-//! keeps that to itself, and makes the request again when its map has something for the client. So waiting adds nothing
-//! to the log, and every answer is one that an ordinary request got. The first attempt of `XREADGROUP` is a log entry even if it finds
-//! nothing, because it records that the consumer was seen.
+//! Only the serving node knows that a client is blocked. It runs the request as if it had no
+//! `BLOCK`. If the reply is null, it withholds it and retries when the map has data for the client.
+//! So waiting adds nothing to the log, and every reply is that of an ordinary request. The first
+//! attempt of `XREADGROUP` is a log entry even if it finds nothing, because it records that the
+//! consumer was seen.
 //!
-//! Many consumers of one group may wait when one entry comes. They do not all ask for it: a consumer asks only if the stream has more
-//! new entries than the others are asking for at that moment.
+//! When many consumers of one group wait, they do not all retry for one new entry. A consumer
+//! retries only if the stream has more new entries than the others are already requesting.
 
 mod pop;
 

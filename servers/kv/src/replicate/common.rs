@@ -1,4 +1,4 @@
-//! What the two engines have in common: the map, its storage, and the clients and peers that wait.
+//! State that both engines share: the map, its storage, and waiting clients and peers.
 
 use std::rc::Rc;
 use std::time::Instant as Clock;

@@ -1,4 +1,4 @@
-//! When the window in memory is cut. The entries before a cut stay in the journal.
+//! Decides when to compact (cut) the in-memory log window. Earlier entries stay in the journal.
 
 use std::time::{Duration, Instant as Clock};
 

@@ -1,4 +1,4 @@
-//! Whether a shard takes a request for a slot now, and where it sends the others.
+//! Decides whether a shard accepts a request for a slot now, and where to redirect it otherwise.
 //!
 //! The map checks ownership again when a write is applied and when a read is answered. The check on
 //! arrival keeps such refusals rare: it lets requests wait while their slot is moving.

@@ -1,8 +1,8 @@
-//! What monitoring reads: counters and histograms that grow while the node runs, and gauges made when asked.
+//! Metrics in the Prometheus exposition format 0.0.4.
 //!
-//! A gauge that is kept beside the state it shows is wrong as soon as somebody forgets to set it, and one of
-//! a peer that was removed stays for ever. So only what cannot be read off the state is kept here; the rest is
-//! made from [`Facts`] at the moment of the question. The text is the exposition format 0.0.4 of Prometheus.
+//! A stored gauge goes stale when an update is missed, and one for a removed peer stays for ever.
+//! So only counters and histograms, which cannot be derived from the state, are stored here. Gauges
+//! are computed from [`Facts`] at each scrape.
 //!
 //! Names are stable: `raft_*` for the node's part in the group, `kv_*` for the server around it. Times are in
 //! seconds, sizes in bytes. No label takes more values than there are members, roles or kinds of snapshot.

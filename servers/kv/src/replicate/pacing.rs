@@ -1,4 +1,4 @@
-//! When a leader has committed all of its log, the news waits a moment for the next append.
+//! Once a leader's whole log is committed, it briefly holds the commit index for the next append.
 //!
 //! With one client that saves each follower a wake-up per write.
 

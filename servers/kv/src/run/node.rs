@@ -1,7 +1,7 @@
-//! What all tasks of a server share, and the loop that turns the engine.
+//! The state that a server's tasks share, and the event loop that drives the engine.
 //!
-//! Everything here is on one thread, and no borrow is held across an await: so each task finds the engine
-//! free when it needs it.
+//! Everything runs on one thread, and no borrow is held across an await, so a task never finds the
+//! engine borrowed.
 
 mod effort;
 mod expire;

@@ -1,4 +1,4 @@
-//! A running server: its ports, its tasks, and its end.
+//! A running server: its ports, its tasks and its shutdown.
 
 use core::net::SocketAddr;
 use core::time::Duration;

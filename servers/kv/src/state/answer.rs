@@ -1,4 +1,4 @@
-//! Turns what the map says into replies.
+//! Turns the results of reads and writes into replies.
 
 mod cursor;
 mod foreseen;

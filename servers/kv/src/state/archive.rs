@@ -1,7 +1,7 @@
-//! A backup: the map of a group as of one place in its log, in one file.
+//! The backup file: a group's map as of one log position.
 //!
-//! The file begins with a line for people, `kv-backup 1 GROUP ENTRY TERM BYTES CHECKSUM`. Behind that the map stands as
-//! a node [saves](crate::state::store::Frozen::save) it, whose end is its checksum.
+//! It begins with a human-readable line, `kv-backup 1 GROUP ENTRY TERM BYTES CHECKSUM`. The map
+//! follows as a node [saves](crate::state::store::Frozen::save) it, ending with its checksum.
 
 mod commands;
 

@@ -1,9 +1,10 @@
-//! What is replicated: one change to the map, as the bytes of one log entry.
+//! The replicated operation: one change to the map, encoded as one log entry.
 //!
-//! Replicating the client's command itself would be simpler, but `SET k v EX 10` means something else on
-//! a replica that applies it a second later, and every replica would parse text again. An [`Operation`] is
-//! what the leader made of a command: relative times are absolute, options are bits, and a stamp says
-//! when the leader accepted it. Applying it needs no clock and no randomness, so it does the same everywhere.
+//! Replicating the client's command would be simpler, but `SET k v EX 10` means something else on a
+//! replica that applies it a second later, and every replica would have to parse it again. The
+//! leader therefore turns a command into an [`Operation`]: relative times become absolute, options
+//! become bits, and a timestamp records when it was accepted. Applying it needs no clock and no
+//! randomness, so it is deterministic.
 //!
 //! # Encoding
 //!

@@ -1,13 +1,13 @@
-//! The map that every replica holds, and what each operation does to it.
+//! The replicated map, and the effect of each operation on it.
 //!
 //! Replicas apply the same operations in the same order, so they hold the same map as long as
-//! [`Store::apply`] depends on nothing else. Expiry is where that usually breaks: a replica that drops a
+//! [`Store::apply`] is deterministic. Expiry is where that usually breaks: a replica that drops a
 //! key by its own clock answers the next `INCR` differently from one whose clock is behind.
 //!
-//! Here time is part of the input. The store keeps the highest stamp it has applied, and a key is gone for
-//! `apply` if that stamp has reached its expiry. A leader whose clock is behind its predecessor's cannot
-//! bring keys back. Reads bring their own `now`, hide what has expired by then, and change nothing, so
-//! that a read served here and not elsewhere leaves no trace.
+//! Here time is part of the input. The store keeps the highest timestamp that it has applied, and
+//! `apply` treats a key as expired once that reaches its expiry. So a leader whose clock is behind
+//! its predecessor's cannot resurrect keys. Reads pass their own `now` and hide what has expired by
+//! then, but change nothing, so a read on one replica cannot make it diverge.
 //!
 //! # Bounds
 //! Each call of `apply` removes at most [`SWEEP_MAX`] expired keys besides what it is asked to do. A key

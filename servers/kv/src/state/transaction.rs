@@ -1,11 +1,12 @@
-//! What a client has said towards its next transaction: the keys it watches, and the commands behind `MULTI`.
+//! A client's pending transaction: its watched keys, and the commands queued after `MULTI`.
 //!
-//! A command is understood when it comes, so that the client learns at once what is wrong with it. What it changes is added to
-//! the operation that `EXEC` will replicate, and how it is answered to a [`Script`].
+//! Each command is parsed on arrival, so that errors are reported at once. Its change is added to
+//! the operation that `EXEC` will replicate, and the form of its reply to a [`Script`].
 //!
-//! A watched key counts as touched if this node has applied a change of it, if it has expired, or if the term is another
-//! one: then this node may not have applied all that the client has seen. What is still on its way in the log is found by
-//! the [operation](crate::state::operation::Transaction).
+//! A watched key counts as modified if this node has applied a change to it, if it has expired, or
+//! if the term has changed, since this node may then not have applied all that the client has seen.
+//! Changes still in flight in the log are caught by the
+//! [operation](crate::state::operation::Transaction).
 
 use crate::base::timestamp::{Now, Timestamp};
 use crate::state::answer::Script;

@@ -1,4 +1,4 @@
-//! Shards prove themselves to each other as members do.
+//! Shards authenticate each other as members do.
 
 use std::fs;
 

@@ -1,12 +1,12 @@
-//! The network between the nodes, which can be cut and slowed down.
+//! A proxy between the nodes that injects partitions and delays.
 //!
-//! Each node tells the others that it is to be reached at an address of this program (`--peer-announce`), which passes on what
-//! arrives there. A connection between nodes carries messages in one direction, and begins with the names of both: so
-//! each direction of each pair can be closed alone. That takes no rights on the machine and no tools, and works wherever
-//! nodes do.
+//! Each node announces an address of this program (`--peer-announce`), which forwards what arrives
+//! there. A peer connection carries messages one way and begins with the ids of both nodes, so each
+//! direction of each pair can be blocked separately. This needs no privileges or tools, and works
+//! wherever the nodes do.
 //!
-//! What arrives at a closed way is held back, and goes on when it opens, late as it is. Clients reach the nodes directly: a leader
-//! that is cut off from its group still hears them.
+//! Data on a blocked link is held back, and delivered late when the link reopens. Clients connect
+//! to the nodes directly, so they still reach a leader that is partitioned from its group.
 
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;

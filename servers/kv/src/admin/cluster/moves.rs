@@ -1,4 +1,5 @@
-//! `kv cluster move`, `balance` and `stop`: puts plans into the logs of the sources, and watches.
+//! `kv cluster move`, `balance` and `stop`: submits plans to the source shards, and follows their
+//! progress.
 
 use std::time::Instant;
 

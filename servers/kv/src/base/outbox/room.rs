@@ -1,8 +1,8 @@
-//! How much one connection's replies may cost, alone and beside those of all other connections.
+//! Limits on the cost of one connection's replies, alone and together with all other connections.
 //!
-//! A reply that waits is built later, at a moment that its client cannot delay. So its cost is
-//! measured and reserved when its request is taken. If writes in flight make it larger than that,
-//! it takes from the free room, and is replaced by an error if there is none.
+//! A pending reply is built later, at a moment that its client cannot delay. So its cost is
+//! measured and reserved when the request is accepted. If writes in flight make the reply larger,
+//! the excess comes from the free budget; if there is none, an error replaces the reply.
 
 use resp::Protocol;
 use resp::encode::Encoder;

@@ -1,8 +1,8 @@
-//! The lines that are written: of a file, of the text files around, or of this program's own README.
+//! The demo's input: the lines of a file, of nearby text files, or of this program's README.
 //!
-//! Write number n is line n of all lines, and once they are used up, the first line again in the next
-//! round. Its key says file, line and round, so no two writes share a key and every one of them can be
-//! read back. Its value is the number and the line, so that a value under the wrong key is noticed.
+//! Write n is line n, wrapping around into a new round when the lines run out. Its key names the
+//! file, line and round, so keys are unique and every write can be read back. Its value is the
+//! number and the line, so a value under the wrong key is detected.
 
 use std::fs;
 use std::io::{self, Write as _};

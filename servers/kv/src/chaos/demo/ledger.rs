@@ -1,12 +1,12 @@
-//! What became of every write: the demonstration's only source of truth.
+//! The outcome of every write: the demo's only source of truth.
 //!
-//! A write is acknowledged when its `+OK` arrived; only then does the server owe it to anybody. If the
-//! connection broke first, the write may or may not have taken place, and is unknown for ever: sending it
-//! again would hide the loss of the first. A write that a node refused (not the leader, no leader) has
-//! not taken place and is sent again under the same number.
+//! A write is acknowledged when its `+OK` arrives, and only then must it survive. If the connection
+//! broke first, its outcome stays unknown: a retry would hide the loss of the first attempt. A
+//! write that a node refused (not the leader, no leader) had no effect, and is retried under the
+//! same number.
 //!
-//! The ledger also times each failover: from the kill to the first acknowledgement of a write that was sent
-//! after the process was gone. Answers that were already on their way do not count.
+//! The ledger also times each failover, from the kill to the first acknowledgement of a write sent
+//! after the process had exited. Replies that were already in flight do not count.
 
 use core::time::Duration;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! What is shown while the demonstration runs: bars in a terminal, plain lines elsewhere.
+//! The demo's progress display: bars in a terminal, plain lines elsewhere.
 
 use core::time::Duration;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! The closing table: what the demonstration found, in a dozen lines.
+//! The table of results that the demo prints at the end.
 
 use core::fmt;
 use core::time::Duration;

@@ -1,8 +1,8 @@
 //! Reads back every write from one node and compares.
 //!
-//! The keys are asked for in batches of `MGET`, several batches in flight. An acknowledged write whose key
-//! is missing is lost; any key with another value than was written to it is wrong, whatever became of the
-//! write. A write whose answer was lost may be there or not; how many are there is counted.
+//! Keys are fetched in pipelined `MGET` batches. An acknowledged write whose key is missing is
+//! lost. A key with a value other than the one written is wrong, whatever the write's outcome. A
+//! write of unknown outcome may be present or not; those present are counted.
 
 use core::fmt::Write as _;
 use core::net::SocketAddr;

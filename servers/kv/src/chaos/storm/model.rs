@@ -1,8 +1,8 @@
-//! What a map answers, as simply as that can be said: the answers of the group are held against it.
+//! The sequential reference model against which the group's replies are checked.
 //!
-//! The keys of one [object](super::history) are one state, because some commands and all transactions change several of them. A
-//! time to live is known by its number, as no two are the same; that it has run out is a request of its own,
-//! [`EXPIRED`], which nobody sends.
+//! The keys of one [object](super::history) form one state, because some commands and all
+//! transactions change several of them. Each TTL is unique, and so identified by its value. Expiry
+//! is modelled as a request of its own, [`EXPIRED`], which no client sends.
 
 use std::collections::BTreeMap;
 

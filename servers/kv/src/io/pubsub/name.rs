@@ -1,4 +1,4 @@
-//! What the name of a channel or a pattern asks for.
+//! Parses channel names and patterns into what they subscribe to.
 
 use super::Place;
 use crate::state::command::Audience;

@@ -1,4 +1,4 @@
-//! What subscribers hear when slots move, and the messages that other shards have to hear.
+//! Notifies subscribers when slots move, and collects the messages for other shards.
 
 use std::rc::Rc;
 

@@ -1,4 +1,4 @@
-//! Commands that are tried out together, and the transaction that makes them take place.
+//! Runs commands speculatively, and builds the transaction that commits them.
 
 use std::collections::BTreeSet;
 

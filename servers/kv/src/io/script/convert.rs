@@ -1,4 +1,4 @@
-//! Values of Lua as requests and replies, by the rules of Redis.
+//! Converts between Lua values and requests or replies, by the rules of Redis.
 
 use mlua::{Error, Lua, MultiValue, Table, Value};
 use resp::Protocol;

@@ -1,6 +1,6 @@
-//! The journal and the creation of a data directory, examined against Raft's storage contract.
+//! Tests the journal and the creation of a data directory against Raft's storage contract.
 //!
-//! The examination keeps the files of snapshots in its own way.
+//! The conformance test keeps snapshot files in its own way.
 
 use raft_core::{RECORD_HEADER_BYTES_MAX, Snapshot, Write};
 use simulator::contract::{

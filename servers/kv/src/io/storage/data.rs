@@ -1,4 +1,4 @@
-//! A locked data directory: one that holds a node, in either layout, and one that is to hold one.
+//! A locked data directory: an existing one in either layout, or one that is being created.
 
 use std::fs::{self, File, TryLockError};
 use std::io::ErrorKind;

@@ -1,4 +1,4 @@
-//! Tests of the journal on a disk that can be full at any operation, as one that copies on write.
+//! Tests the journal on a disk where any operation can run out of space, as with copy-on-write.
 
 use std::io::{ErrorKind, Result};
 use std::ops::Range;

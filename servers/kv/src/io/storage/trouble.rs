@@ -1,4 +1,4 @@
-//! Why nothing can be stored, as when the disk is full, and when to try again.
+//! The storage failure that blocks writes, such as a full disk, and when to retry.
 
 use std::time::{Duration, Instant as Clock};
 

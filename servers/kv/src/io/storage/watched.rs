@@ -1,4 +1,4 @@
-//! The journal's directory, with its syncs watched: how long they take, and whether one has failed.
+//! Wraps the journal's directory to record the duration and failure of its syncs.
 
 use std::io::Result;
 use std::time::Instant;

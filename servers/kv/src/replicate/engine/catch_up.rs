@@ -1,7 +1,8 @@
-//! Members that need what has left a Raft leader's window.
+//! Catches up members that need entries from before a Raft leader's in-memory window.
 //!
-//! They get entries from the journal where it has them, and else a snapshot followed by those entries.
-//! One loan or chunk is in flight for each. Raft asks again with each heartbeat until the need is met.
+//! They get entries from the journal if it has them, and otherwise a snapshot and the entries after
+//! it. One batch of entries or snapshot chunk is in flight per member. Raft repeats its request
+//! with each heartbeat until it is met.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant as Clock};

@@ -1,18 +1,22 @@
-//! Whether this node should be sent clients: it belongs to a group whose leader it hears, can store, and has caught
-//! up since it started.
+//! Readiness: the node is a member, hears its leader, can write to disk, and has caught up since it
+//! started.
 //!
-//! After a start a node has what it had before, which may be hours old: it would answer `READONLY` clients with
-//! that, and a rolling restart that did not wait could leave a majority of laggards. So it is ready only when it has
-//! applied all that the leader's log had when it first heard the end of it. Where that end is no message says in so
-//! many words, since the commit in an append goes no further than its own entries; but a leader sends as much as
-//! fits, so there is nothing more if it commits less than it sends, or sends nothing although there is room. The
-//! first holds only from the leader's own first entry on: before, it does not know what is committed. The second
-//! holds only after it was told how much room there is, which it is in answer to its first round.
+//! After a restart a node's data may be hours old. It would serve that to `READONLY` clients, and a
+//! rolling restart that did not wait could leave a majority lagging. So it is ready only once it
+//! has applied the leader's log up to where that ended when the node first learned its end.
 //!
-//! A node that has caught up once stays so: later lag is the business of `raft_peer_lag_entries`, and taking
-//! laggards out one by one under load would make it worse. But a node that cannot campaign (a learner, one that was
-//! removed, one whose window is full or whose disk hangs) keeps the leader that it knew for as long as nobody else
-//! is heard of. So it also has to have heard that leader lately.
+//! No message states that end, since the commit index in an append is capped at its own entries.
+//! But a leader sends as much as fits, so the end is reached in either of two cases:
+//!
+//! - It commits less than it sends. This holds only from the leader's own first entry on, because
+//!   until then it does not know what is committed.
+//! - It sends nothing although there is room. This holds only once it knows how much room there is,
+//!   which it learns from the reply to its first round.
+//!
+//! A node that has caught up once counts as caught up from then on. `raft_peer_lag_entries` shows
+//! later lag, and taking lagging nodes out under load would make it worse. But a node that cannot
+//! campaign (a learner, a removed node, or one with a full window or a hung disk) remembers its
+//! last leader until it hears of another. So it must also have heard from that leader recently.
 
 use core::time::Duration;
 

@@ -1,16 +1,18 @@
-//! Reads that wait for proof that this node still leads.
+//! Linearizable reads, which wait for confirmation that this node is still the leader.
 //!
-//! A leader that was replaced does not know it at once, and would answer with old values. There are three proofs
-//! that nobody has replaced it since a read came, and the first to be had answers the read:
+//! A deposed leader does not know it at once, and would return stale values. The first of these
+//! three confirmations releases a read:
 //!
-//! - [`Raft::read`](raft_core::Raft::read): a quorum acknowledges a contact that began after the read came. One ticket
-//!   stands for all reads of a turn of the engine, and nothing is written.
-//! - The same under a lease, if the operator declares how far clocks drift: at once, by the clock.
-//! - An entry is committed that this leader proposed after the read came: under many writes that is there earlier.
+//! - [`Raft::read`](raft_core::Raft::read): a quorum acknowledges a heartbeat round that began
+//!   after the read arrived. One ticket covers all reads of an engine turn, and nothing is written.
+//! - The same call under a lease, if the operator has bounded clock drift. It succeeds immediately.
+//! - An entry commits that this leader proposed after the read arrived. Under heavy writes this
+//!   comes sooner.
 //!
-//! A read sees exactly what was in the log when it came, and is answered before the first entry is applied that
-//! came after it: a `GET` behind a `SET` on a connection sees it, one before it does not. So it is with times to live: a read sees what
-//! had expired when it came. By the time of its answer a key may be gone that a write before that, still on its way, lets stay.
+//! A read sees exactly what was in the log when it arrived, and is answered before any later entry
+//! is applied. So on one connection a `GET` after a `SET` sees it, and one before it does not.
+//! Expiry is also evaluated as of the read's arrival: by the time of the reply, a key could appear
+//! expired although an earlier write, still in flight, keeps it alive.
 
 use std::collections::VecDeque;
 

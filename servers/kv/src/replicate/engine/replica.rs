@@ -1,4 +1,4 @@
-//! The Raft engine as the server uses it.
+//! Implements the replica interface for the Raft engine.
 
 use std::rc::Rc;
 use std::time::Instant as Clock;

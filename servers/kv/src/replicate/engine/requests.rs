@@ -1,4 +1,5 @@
-//! What clients want: writes become proposals, reads wait for proof, and neither is served by a follower.
+//! Client requests at the leader: writes are proposed, and reads wait for leadership to be
+//! confirmed.
 
 use std::rc::Rc;
 

@@ -1,4 +1,4 @@
-//! What Raft is told of links on which entries take long.
+//! Informs Raft about slow links, on which entries take long to arrive.
 
 use clocks::Instant;
 use quorum::NodeId;

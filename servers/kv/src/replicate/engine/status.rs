@@ -1,4 +1,4 @@
-//! What a node tells about itself and its group.
+//! A node's status report on itself and its group.
 
 use core::time::Duration;
 use std::rc::Rc;

@@ -1,7 +1,7 @@
-//! A node's part in its group, and the text of `RAFT.INFO`.
+//! A node's replication state, and the text of `RAFT.INFO`.
 //!
-//! The text has the sections and names of RedisRaft, so that what reads those can read these. Where RedisRaft shows
-//! something that does not exist here it is left out; `RAFT.STATUS` and the metrics say more.
+//! The text uses the sections and field names of RedisRaft, so that its tools can read it. Fields
+//! that have no equivalent here are omitted. `RAFT.STATUS` and the metrics have more detail.
 
 use core::fmt::{self, Write as _};
 use core::time::Duration;

@@ -1,6 +1,7 @@
-//! A node's part in its group in the words of Redis replication, by which load balancers and clients find the master.
+//! A node's role in terms of Redis replication, by which load balancers and clients find the
+//! master.
 //!
-//! The leader is the master and the other members are its replicas. An offset is a place in the log.
+//! The leader is the master and the other members are its replicas. An offset is a log position.
 
 use core::fmt::{self, Write as _};
 

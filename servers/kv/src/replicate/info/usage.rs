@@ -1,4 +1,4 @@
-//! What the map and the clients of a node take: `INFO memory`, and the same for the metrics.
+//! The memory used by a node's map and clients, for `INFO memory` and the metrics.
 
 use core::fmt::{self, Write as _};
 use std::time::SystemTime;

@@ -1,8 +1,8 @@
 //! How a Paxos leader finds a member that may have lost slots which it had acknowledged.
 //!
-//! Every message says up to where its sender knows the log to be decided. A healthy member reaches
-//! what it holds of the decided slots with the leader's next frame. One that stays behind that is
-//! told what it has acknowledged, and judges by its own log, so a wrong suspicion does no harm.
+//! Every message carries the end of its sender's decided prefix. A healthy member learns with the
+//! leader's next frame that the slots it holds are decided. A member that stays behind is told what
+//! it has acknowledged, and checks that against its own log, so a false suspicion is harmless.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant as Clock};

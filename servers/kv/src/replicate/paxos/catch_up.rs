@@ -1,8 +1,8 @@
-//! Slots from the journal, for members that need what has left a Paxos leader's window.
+//! Catches up members that need slots from before a Paxos leader's in-memory window.
 //!
-//! They are proposed again in ordinary frames, which every release takes, one frame at a time. Such a
-//! member gets nothing from the window meanwhile: it could not apply that, and would store it again
-//! with each frame.
+//! The slots are read from the journal and proposed again, one frame at a time, in ordinary frames
+//! that every release accepts. Meanwhile the member gets nothing from the window: it could not
+//! apply that, and would store it again with each frame.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant as Clock};

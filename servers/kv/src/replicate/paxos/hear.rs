@@ -1,4 +1,4 @@
-//! What a Paxos node is told: by its peers, and by the threads that store things.
+//! A Paxos node's input: peer messages and storage completions.
 
 use std::time::Instant as Clock;
 

@@ -1,7 +1,8 @@
-//! What Paxos nodes send each other.
+//! The messages between Paxos nodes.
 //!
-//! Most of it is frames of the machine. Around them each message says in which epoch its sender is and up to where it
-//! knows what is decided. So one that has missed a change of members is recognised at once, and sent what it lacks.
+//! Most carry a frame of the state machine. Each also has its sender's epoch and the end of its
+//! decided prefix, so a node that has missed a membership change is detected at once and sent what
+//! it lacks.
 //!
 //! ```text
 //! epoch u32 | decided u64 | kind u8 | frame, state, or piece of a snapshot

@@ -1,4 +1,4 @@
-//! What the server wants of a Paxos node: requests, frames, reports, turns, and the end.
+//! The server's calls into a Paxos node: requests, frames, storage completions, turns and shutdown.
 
 use std::rc::Rc;
 use std::time::Instant as Clock;

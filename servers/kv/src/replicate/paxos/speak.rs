@@ -1,4 +1,4 @@
-//! What a Paxos node tells the others.
+//! A Paxos node's outgoing messages.
 
 use std::time::Instant as Clock;
 

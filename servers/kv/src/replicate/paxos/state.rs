@@ -1,8 +1,9 @@
-//! What a member begins with: who belongs to the group, and a snapshot of the map.
+//! The state from which a member starts: the membership and a snapshot of the map.
 //!
-//! The members of an epoch are fixed, and their places in the order of their ids are what the machine calls them. An
-//! epoch ends with a decision that names the members of the next, which begins with the map as of that decision.
-//! A node of an earlier epoch is sent the members with a snapshot that was saved in their epoch.
+//! An epoch has fixed members, which the state machine identifies by their rank in id order. It
+//! ends with a decision that names the next epoch's members, and that epoch starts from the map as
+//! of the decision. A node in an earlier epoch is sent the members and a snapshot taken in their
+//! epoch.
 
 use clocks::{Canonical, Duration};
 use paxos_core::multi::Slot;

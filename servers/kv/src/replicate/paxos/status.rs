@@ -1,5 +1,5 @@
-//! What a Paxos node tells about itself and its group, in the words of a Raft node: slots count as entries, and the
-//! term is the epoch and the round of the ballot in force.
+//! A Paxos node's status report, in Raft's terms: slots count as entries, and the term combines the
+//! epoch and the current ballot's round.
 
 use std::rc::Rc;
 use std::time::Duration;

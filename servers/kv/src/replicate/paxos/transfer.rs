@@ -1,8 +1,8 @@
-//! The state of a member, sent to one that lacks it.
+//! State transfer to a member that cannot catch up from the log.
 //!
-//! A member that is too far behind for the log, or has missed a change of members, is offered a snapshot and the
-//! members that go with it. It fetches that piece by piece, each when the one before is stored, so nothing is kept for it
-//! here, and what is lost is asked for again.
+//! A member that is too far behind, or has missed a membership change, is offered a snapshot and
+//! its membership. It fetches each chunk after storing the previous one, and requests lost chunks
+//! again, so the sender keeps no state for it.
 
 use std::time::{Duration, Instant as Clock};
 

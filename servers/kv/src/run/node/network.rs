@@ -1,4 +1,4 @@
-//! A node's end of the peer protocol: how it starts, and what it says when a peer stops it.
+//! Sets up a node's side of the peer protocol, and reports the error when a peer stops the node.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Serves scripts, and transactions that have one: they are tried out here, and enter the log with their replies known.
+//! Serves scripts, and transactions that contain one. They run speculatively here, so their replies
+//! are known before they enter the log.
 
 use std::rc::Rc;
 use std::time::Instant;

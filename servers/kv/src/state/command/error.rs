@@ -1,4 +1,4 @@
-//! What is wrong with a request, in the words of Redis, which clients and their tests compare.
+//! Request errors, in Redis's exact wording, which clients and their tests compare.
 
 use core::error::Error;
 use core::fmt;

@@ -1,4 +1,4 @@
-//! A change as bytes, and back. The [module above](super) has the table of layouts.
+//! Encodes and decodes changes. The [module above](super) has the table of layouts.
 
 #[cfg(feature = "trial")]
 use super::TRIAL;

@@ -1,4 +1,4 @@
-//! Why bytes are no operation.
+//! Errors from decoding an operation.
 
 use core::error::Error;
 use core::fmt;

@@ -1,4 +1,4 @@
-//! Which keys a change is about, and what subscribers hear of it.
+//! The keys that a change affects, and the events that subscribers get for it.
 
 use super::{Change, Strings, ValueChange};
 

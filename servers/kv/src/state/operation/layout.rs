@@ -1,7 +1,8 @@
-//! How the parts of a change to a collection stand in the log, and those of a saved one in a snapshot.
+//! The encoding of collection changes in the log, and of collections in snapshots.
 //!
-//! Numbers are little-endian. A string or a list stands behind its length. A flag is 0 or 1, and so is the byte before
-//! something optional. A struct is its fields in order; an enum has the number of its variant in front of them.
+//! Numbers are little-endian. Strings and lists are length-prefixed. A flag is 0 or 1, as is the
+//! byte before an optional value. A struct is its fields in order; an enum prefixes them with its
+//! variant number.
 
 use super::{DecodeError, Strings, strings, take_array, take_byte};
 use crate::base::timestamp::Timestamp;

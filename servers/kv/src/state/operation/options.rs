@@ -1,4 +1,4 @@
-//! The options of a change: when it takes place, until when it lasts, and what its client wants to hear.
+//! The options of a change: its condition, its expiry, and the reply that its client wants.
 
 use super::{Change, DecodeError, EXPIRE_BOTH, strings, take_byte, take_time};
 use crate::base::timestamp::Timestamp;

@@ -1,4 +1,4 @@
-//! Where the nodes of a group are.
+//! The addresses of a group's nodes.
 
 /// Where a node listens.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,8 +1,9 @@
-//! A key and all that the map holds of it.
+//! A key with its value and expiry.
 //!
-//! A large map does not fit the caches of a processor, and then an access costs as much as there are places to look at. So a string
-//! lies in one piece of memory with its key. The piece begins with one byte: what becomes of the key (2 bits) and the length of
-//! the key (6 bits). Then come the length of a longer key, the time if the key goes away (8 bytes), the key, and the value.
+//! A large map does not fit the CPU caches, so the cost of an access is its number of cache misses.
+//! A string therefore shares one allocation with its key. The first byte holds the key's state (2
+//! bits) and length (6 bits). Then come the length of a longer key, the expiry if any (8 bytes),
+//! the key, and the value.
 
 use crate::base::timestamp::Timestamp;
 use crate::state::types::{Collection, Value};

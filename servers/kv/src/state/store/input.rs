@@ -1,4 +1,4 @@
-//! A saved map as it is read: a buffer that holds one item at least, and never the whole map.
+//! Buffered input for loading a snapshot: it holds at least one item, and never the whole map.
 
 use std::io::{self, Read};
 

@@ -1,7 +1,8 @@
-//! What the latest operation did, for the clients that subscribe to it.
+//! The events of the latest operation, for subscribers.
 //!
-//! Only this node knows of it: nothing here is saved or replicated. All replicas still find the same news in the same order.
-//! A change of a key calls [`Store::touch`], which serves both `WATCH` and the subscribers.
+//! They are local to this node, and neither saved nor replicated, but all replicas produce the same
+//! events in the same order. Each change of a key calls [`Store::touch`], which serves both `WATCH`
+//! and the subscribers.
 
 use core::ops::Range;
 

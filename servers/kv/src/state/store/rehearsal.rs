@@ -1,8 +1,9 @@
-//! A second map in which changes are tried out before they enter the log.
+//! A scratch map in which changes are applied speculatively before they enter the log.
 //!
-//! A script has to know what its writes will come to. So the keys that it changes are copied into a map of their own, and the
-//! changes are applied there by the same code. This works for every kind of value, as long as a change depends on nothing but its
-//! [keys](crate::state::operation::Change::keys) and the clock.
+//! A script needs the results of its writes. So the keys that it changes are copied into a separate
+//! map, and the changes are applied there by the same code. This works for every value type, as
+//! long as a change depends only on its [keys](crate::state::operation::Change::keys) and the
+//! clock.
 
 use super::entry::Entry;
 use super::footprint::Footprint;

@@ -1,9 +1,9 @@
-//! Some keys and their values, which can be copied in no time: one slot, or a whole unsharded map.
+//! A set of keys and values that is copied in constant time: one slot, or a whole unsharded map.
 //!
-//! Saving a large map takes seconds, in which writes go on. Copying it first would stop the node and
-//! double its memory. Instead a copy shares the base, and while the base is shared, a delta in front
-//! of it takes the changes. When the copy is gone the delta is merged into the base, in bounded
-//! steps. Memory: what changed meanwhile.
+//! Saving a large map takes seconds, during which writes continue. A deep copy would stall the node
+//! and double its memory. Instead a copy shares the base, and while it does, changes go to a delta
+//! on top. When the copy is dropped, the delta is merged into the base in bounded steps. The extra
+//! memory is what changed meanwhile.
 
 use std::sync::Arc;
 

@@ -1,26 +1,33 @@
-//! The map as bytes: what a checkpoint on disk holds and what a node far behind is sent.
+//! The snapshot format, used on disk and to catch up a node that is far behind.
 //!
 //! # Format
 //!
-//! All numbers are little-endian. Magic `kv-map\n` and a version byte, 2; the clock (8 bytes), the number of
-//! keys (8) and of addresses (4); per key in ascending order its length (4), its value's (4), its expiry (8,
-//! 0 for none) and both strings; per address in ascending order of its node the node (8), two lengths (2
-//! each), whether it stays a learner (1) and both texts; the CRC-32 of everything before (4). Keys that have
-//! expired are left out, so two replicas that applied the same operations save the same bytes, whatever either
-//! has swept.
+//! Numbers are little-endian, with their size in bytes in parentheses. Version 2 consists of:
 //!
-//! Version 3 says besides, behind its version byte, which [`Version`] of operations led to the map (1). It is written only
-//! once that is not the first, so a node that reads no later one can be sent the map as long as it can be sent the log.
-//! Version 4 is written while there are hashes or streams. It is version 3 for the strings, and has before the checksum the number
-//! of the other keys (8); per key in ascending order its expiry (8), the key behind its length, the tag of its type (1), and what
-//! `ValueType::save` writes.
-//! Version 5 is written from [`Version::FIFTH`] on. It is version 4 with tags for lists, sets and sorted sets, and has the
-//! number of the other keys even if that is 0.
-//! From [`Version::SIXTH`] on it says before the clock whether the map is a shard (1), and if so has what `Shard::save` writes.
-//! Version 1, of which there are no files any more, said nothing of learners.
+//! - the magic `kv-map\n` and the version byte;
+//! - the clock (8), the number of keys (8) and the number of addresses (4);
+//! - per key, in ascending order: its length (4), its value's length (4), its expiry (8, 0 for
+//!   none), and both strings;
+//! - per address, in ascending order of node: the node (8), two lengths (2 each), whether it stays
+//!   a learner (1), and both texts;
+//! - the CRC-32 of everything before (4).
 //!
-//! The checksum finds damage, not malice: a snapshot comes from the own disk or from a peer. Loading still
-//! believes no length, so that the worst a forged one can do is be refused.
+//! Expired keys are omitted, so two replicas that applied the same operations save the same bytes,
+//! whatever either has swept. The other versions differ as follows:
+//!
+//! - Version 1, of which no files remain, did not record learners.
+//! - Version 3 adds the [`Version`] of the operations that produced the map (1) after the version
+//!   byte. It is written only once that is not the first, so an older node can be sent the snapshot
+//!   for as long as it can be sent the log.
+//! - Version 4 is written while there are hashes or streams. Strings are as in version 3. Before
+//!   the checksum come the number of other keys (8) and, per key in ascending order, its expiry
+//!   (8), the length-prefixed key, its type tag (1), and what `ValueType::save` writes.
+//! - Version 5 is written from [`Version::FIFTH`] on. It adds tags for lists, sets and sorted sets,
+//!   and has the number of other keys even if that is 0. From [`Version::SIXTH`] on, a flag before
+//!   the clock says whether the map is a shard (1), followed if so by what `Shard::save` writes.
+//!
+//! The checksum detects corruption, not tampering: a snapshot comes from the local disk or a peer.
+//! Loading still trusts no length, so the worst that a forged one can do is be refused.
 
 use core::error::Error;
 use core::fmt;

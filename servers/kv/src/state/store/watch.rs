@@ -1,7 +1,7 @@
-//! Which keys clients watch, so that they learn whether anything touched them.
+//! The keys that clients watch, and whether they have been modified.
 //!
-//! Only this node knows of it: nothing here is saved, replicated, or depends on what is. A key is forgotten with the first
-//! touch, and a map that takes the place of another one counts as a touch of all keys.
+//! This state is local to the node: it is not saved or replicated, and depends on nothing that is.
+//! A key is dropped at its first modification, and replacing the map counts as modifying all keys.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};

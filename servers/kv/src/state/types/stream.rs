@@ -1,7 +1,7 @@
 //! A stream: entries in the order of their ids, and the [groups](Group) of consumers that read them.
 //!
-//! The time that a change goes by is part of the change. So the ids of new entries, and which deliveries count as idle, are the same
-//! on all replicas.
+//! Each change carries its own timestamp, so all replicas agree on the ids of new entries and on
+//! which deliveries are idle.
 
 pub(crate) mod answer;
 mod changes;

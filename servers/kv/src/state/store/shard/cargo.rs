@@ -1,8 +1,8 @@
-//! The keys of a move on their way: a saved map, so that every type of value moves without code here.
+//! The keys of a slot move in transit, encoded as a snapshot so that every value type can move.
 //!
-//! The clock of that map is the source's at `Freeze`. The target moves each time in it by the
-//! distance to its own clock at the first piece. That piece is the later event, so however the
-//! clocks differ, a key may last a little longer and never shorter.
+//! The snapshot's clock is the source's at `Freeze`. The target shifts each time in it by the
+//! offset to its own clock at the first chunk. That chunk is the later event, so whatever the clock
+//! skew, a key may expire slightly late but never early.
 
 use core::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
-//! What shards tell each other, and how a shard takes it in.
+//! The views that shards exchange, and how a shard merges them.
 //!
-//! A view may be old, or come from a follower: all that it says is committed, and is ordered by a
+//! A view may be stale, or come from a follower: everything in it is committed, and is ordered by a
 //! generation or a revision.
 //!
 //! A recovered shard may have given slots away in moves that it has forgotten, and a `Take` may
