@@ -22,8 +22,8 @@ use crate::state::store::Store;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A snapshot counts as being sent for this long after each chunk.
 const SENDING_TIME: Duration = Duration::from_secs(2);
-/// The log before the latest snapshot is retained up to this multiple of the snapshot or window
-/// size.
+/// The log before the latest snapshot is retained up to the size of this many snapshots or of
+/// `RETAINED_WINDOWS` windows, whichever is larger.
 const RETAINED_SNAPSHOTS: u64 = 4;
 const RETAINED_WINDOWS: u64 = 16;
 

@@ -1,4 +1,4 @@
-//! Tracks changes of leader, and disconnects clients that they leave at the wrong node.
+//! Tracks changes of leader, and disconnects clients that are left at the wrong node.
 //!
 //! Clients without cluster support do not understand `MOVED`, and a subscriber cannot tell a quiet
 //! group from a partitioned node. Both reconnect when their connection is closed.
