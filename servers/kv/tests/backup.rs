@@ -1,4 +1,4 @@
-//! A running group is backed up under load, and comes back as another one, or as commands.
+//! Backs up a group under load, and restores it as a new group or exports it as commands.
 
 use std::fs;
 use std::io::Write;
@@ -26,7 +26,7 @@ fn succeed(words: &[&str]) -> Vec<u8> {
     stdout
 }
 
-/// What the leader answers, whoever leads by then.
+/// The reply of the current leader.
 fn ask(nodes: &[Node], words: &[&str]) -> String {
     wait_for("an answer of the leader", || {
         let answer = nodes[leader(nodes)?].connect().call(words);

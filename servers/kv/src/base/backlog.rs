@@ -1,8 +1,9 @@
-//! Room for replies that clients have not read yet, shared by all clients of a node.
+//! A buffer budget for unread replies, shared by all clients of a node.
 //!
-//! Many programs send a whole pipeline before they read the first answer. If the server stopped reading meanwhile, both would wait for
-//! ever. So replies are kept, as many as there is room for; a client that finds none is read from again once it has read.
-//! Long transactions that wait for `EXEC` take of the same room.
+//! Many clients send a whole pipeline before they read the first reply. If the server stopped
+//! reading meanwhile, the two would deadlock. So replies are buffered while the budget lasts; after
+//! that, the server reads from a client again only once it has read its replies. Long transactions
+//! that wait for `EXEC` count against the same budget.
 
 use core::cell::Cell;
 use std::rc::Rc;
@@ -49,7 +50,7 @@ impl Backlog {
         self.0.bytes.get() < BACKLOG_BYTES_MAX
     }
 
-    /// A request costs so many [steps](super::budget), now or when it is answered.
+    /// Charges a request's [steps](super::budget), whether they are spent now or on its reply.
     pub fn spend(&self, steps: usize) {
         self.0.steps.update(|spent| spent.saturating_add(steps));
     }
@@ -77,12 +78,13 @@ impl Share {
         &self.all
     }
 
-    /// The client has at most so many bytes to read now.
+    /// Lowers the client's count of unread bytes to at most `unread`.
     pub fn lower_to(&mut self, unread: usize) {
         self.set(unread.min(self.own));
     }
 
-    /// The client has so many bytes to read now. Says whether there is room for more; for a client without any there is.
+    /// Sets the client's count of unread bytes. Returns whether there is room for more, which is
+    /// always true for a client with none.
     #[inline]
     pub fn set(&mut self, unread: usize) -> bool {
         if unread == self.own && unread == 0 {

@@ -1,8 +1,8 @@
-//! How many files the system lets this process have open, and how many clients that leaves room for.
+//! The open file limit, and the number of clients that it allows.
 //!
-//! A connection is an open file. Without room for one more, nodes could not reach this one, a snapshot could not be
-//! written, and nobody could ask what is wrong: so clients get what is left when everything else has its share, and
-//! one client too many is told so instead of waiting for ever.
+//! Each connection is an open file. With none left, peers could not connect, snapshots could not be
+//! written, and an operator could not query the node. So clients get what remains after everything
+//! else is reserved, and an excess client gets an error instead of hanging.
 
 use anyhow::{Context, bail};
 use rlimit::Resource;
@@ -17,8 +17,8 @@ const OWN_MAX: usize = 64;
 /// Links from and to other shards. A low limit keeps no room for them, as a plain group has none.
 const SHARDS_MAX: usize = 768;
 
-/// Raises the limit of open files as far as it is needed and allowed; says how many clients fit beside so many
-/// connections of others. A client whose requests are forwarded takes two files.
+/// Raises the open file limit as far as needed and allowed. Returns how many clients fit beside
+/// `others_max` other connections. A client whose requests are forwarded takes two files.
 ///
 /// # Errors
 /// Hardly any.

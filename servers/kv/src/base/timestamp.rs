@@ -1,25 +1,26 @@
-//! The time by which keys expire: milliseconds since 1970.
+//! The time used for key expiry: milliseconds since 1970.
 //!
-//! Only the leader looks at its clock, when it turns a command into an operation; replicas take the time
-//! from the operation. So all of them agree on what has expired, whatever their own clocks say.
+//! Only the leader reads its clock, when it turns a command into an operation. Replicas take the
+//! time from the operation, so all agree on what has expired, whatever their own clocks say.
 //!
-//! A wall clock may be set while a node runs, and may be wrong at first. What lasts an hour is to last an hour all the same. So a node
-//! follows its wall clock only while that goes as fast as time does. After a leap it goes on by elapsed time, from the latest
-//! time that it has told or the log has, and remembers by how much that is ahead of the wall clock: points in time that clients name or
-//! ask for are of the wall clock. Only a node that starts has nothing else to go by.
+//! The wall clock may be wrong at first, or be set while a node runs, but a TTL of an hour must
+//! still last an hour. So a node follows its wall clock only while that agrees with elapsed time.
+//! After a clock jump it continues by elapsed time, from the latest time that it has issued or the
+//! log holds. It remembers the offset, because the absolute times that clients send and receive are
+//! wall clock times. Only at startup is the wall clock the sole source.
 
 use core::cell::Cell;
 use core::time::Duration;
 
 use crate::base::watch::{Watch, wall_clock};
 
-/// A wall clock that is off by no more than so many milliseconds is followed.
+/// The wall clock is followed if it is off by at most this many milliseconds.
 const LEAP_MIN: u64 = 1000;
 
-/// And no more than one millisecond in so many that have elapsed.
+/// The drift tolerated in addition: one millisecond per this many elapsed.
 const DRIFT_SHARE: u64 = 1000;
 
-/// For so many milliseconds, the wall clock alone is read.
+/// Milliseconds for which only the wall clock is read.
 const MOMENT: u64 = 100;
 
 /// A point in time, in milliseconds since the Unix epoch.
@@ -118,7 +119,7 @@ mod tests {
     const DAY: u64 = 86_400_000;
     const START: u64 = 20_000 * DAY;
 
-    /// Reads clocks: the wall clock, so many milliseconds after the start, and what the log has.
+    /// Takes a reading from the wall clock, the milliseconds since the start, and the log's time.
     fn read(latest: &mut Option<Reading>, wall: u64, elapsed: u64, told: u64) -> (u64, i64) {
         let [wall, told] = [wall, told].map(Timestamp);
         let reading = Reading::new(*latest, wall, Duration::from_millis(elapsed), told);

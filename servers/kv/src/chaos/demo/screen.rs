@@ -1,4 +1,4 @@
-//! What is shown while the demonstration runs: bars in a terminal, plain lines elsewhere.
+//! The demo's progress display: bars in a terminal, plain lines elsewhere.
 
 use core::time::Duration;
 use std::time::Instant;
@@ -22,7 +22,7 @@ pub struct Screen {
 }
 
 impl Screen {
-    /// A screen for so many nodes.
+    /// A screen for `nodes` nodes.
     pub fn new(nodes: usize) -> Self {
         let bars = MultiProgress::new();
         // The templates are constants; a wrong one shows the default instead.

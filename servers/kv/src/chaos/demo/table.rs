@@ -1,4 +1,4 @@
-//! The closing table: what the demonstration found, in a dozen lines.
+//! The table of results that the demo prints at the end.
 
 use core::fmt;
 use core::time::Duration;
@@ -37,7 +37,7 @@ pub struct Summary {
     pub acknowledged: usize,
     /// How long writes were sent.
     pub elapsed: Duration,
-    /// At most so many were sent per second.
+    /// The limit on writes per second, if there was one.
     pub rate: Option<u32>,
     /// Writes whose answer was lost.
     pub unknown: usize,
