@@ -97,8 +97,8 @@ impl<L: Link, const PEERS: usize, const BYTES: usize> Sealed<L, PEERS, BYTES> {
     /// As [`Sessions::set_incarnation`]. [`receive`](Link::receive) then returns
     /// [`Error::NotConnected`] once when this node turns out to be
     /// [outnumbered](Sessions::outnumbered), to wake a caller that has no timer running.
-    pub fn set_incarnation(&mut self, incarnation: u32) {
-        self.sessions.set_incarnation(incarnation);
+    pub fn set_incarnation(&mut self, incarnation: u32, is_new: bool) {
+        self.sessions.set_incarnation(incarnation, is_new);
     }
 
     /// As [`Sessions::note_incarnation`], for the message that was just received.

@@ -14,7 +14,7 @@ const HIGH: u32 = 900_000;
 fn board(incarnation: u32, start: u32, entropy: u64) -> Node {
     let sessions = Sessions::new(id(1), &KEY, Start::new(number(start), entropy));
     let mut board = Node(1, sessions.unwrap());
-    board.1.set_incarnation(incarnation);
+    board.1.set_incarnation(incarnation, false);
     board
 }
 
@@ -33,7 +33,8 @@ fn start_number_of_another_incarnation_stopped_the_link() {
     let (mut new, mut peer) = (board(NEW, 3, 41), peer_of(OLD));
     let handshake = connect(&mut new, &mut peer).unwrap();
     let fixture = frames(include_str!("specimens/objection-1.hex"));
-    assert_eq!(handshake, fixture);
+    assert_eq!(handshake[0][8..14], [71, 0, 0, 0, 0xff, 0x11]);
+    assert_eq!(handshake[1..], fixture[1..]);
     let start_min = new.1.outnumbered().unwrap();
     assert_eq!(start_min.get(), HIGH + 1);
 
@@ -80,13 +81,50 @@ fn older_copy_of_an_incarnation_stops_however_old_it_is() {
     }
 }
 
+#[test]
+fn older_copy_passed_a_peer_that_had_seen_only_handshakes() {
+    let start_min = number(HIGH + 1);
+    // The later start is heard in its first hello alone, or answers a peer that has restarted.
+    for has_peer_restarted in [false, true] {
+        let (mut later, mut peer) = (board(OLD, HIGH, 5), Node::new(2, 258));
+        assert_eq!(later.seal(2, b"x"), Err(Error::NotConnected));
+        let hello = later.handshake().unwrap();
+        peer.open(1, &hello).unwrap();
+        if has_peer_restarted {
+            peer = Node::new(2, 259);
+            connect(&mut peer, &mut later).unwrap();
+        }
+        let stop = connect(&mut board(OLD, 3, 41), &mut peer);
+        assert_eq!(stop, Err(Error::StartReused { start_min }));
+    }
+}
+
+#[test]
+fn later_start_of_an_unknown_incarnation_passed_for_another_board() {
+    let mut peer = Node::new(2, 258);
+    connect(&mut Node::new(1, HIGH), &mut peer).unwrap();
+    let mut copy = board(OLD, 3, 41);
+    connect(&mut copy, &mut peer).unwrap();
+    assert_eq!(copy.1.outnumbered(), None);
+    assert_eq!(copy.seal(2, b"vote"), Err(Error::NotConnected));
+}
+
+#[test]
+fn new_board_waited_for_an_objection_that_a_released_peer_never_sends() {
+    let welcome = &frames(include_str!("specimens/objection-1.hex"))[1];
+    let mut new = board(NEW, 3, 41);
+    new.1.set_incarnation(NEW, true);
+    assert_eq!(new.open(2, welcome), Ok(None));
+    assert_eq!(new.1.outnumbered(), Some(number(HIGH + 1)));
+}
+
 /// The frames of `sealed-1.hex` are those of 14c6d6c0, which knows no objections.
 #[test]
 fn released_peer_stops_a_recent_copy_and_is_challenged_once_for_each_message() {
     // It is from node 1, and names the start 258 of node 2.
     let welcome = &frames(include_str!("specimens/sealed-1.hex"))[2];
     let mut copy = Node::new(2, 257);
-    copy.1.set_incarnation(OLD);
+    copy.1.set_incarnation(OLD, false);
     let start_min = number(259);
     assert_eq!(copy.open(1, welcome), Err(Error::StartReused { start_min }));
 

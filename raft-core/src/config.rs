@@ -269,6 +269,11 @@ impl ConfigBuilder {
         self
     }
 
+    /// Whether [`members_alike`](Self::members_alike) was called.
+    pub const fn are_members_alike(&self) -> bool {
+        self.config.are_members_alike
+    }
+
     /// The shortest election timeout, from which a driver can derive its own timers.
     pub const fn election_timeout_min(&self) -> Duration {
         self.config.election_timeout_min

@@ -139,7 +139,7 @@ impl<'a> Settings<'a> {
 ///   than `WINDOW`. A longer state ends in [`CallError::StateTooLarge`].
 /// - `FRAME` is the length of the longest message on the link, the same on all nodes. A command
 ///   can have 78 bytes less, if `WINDOW` is several times as long.
-/// - `MEMBERS` is the largest number of members, the same on all nodes.
+/// - `MEMBERS` is the largest number of members.
 ///
 /// They take the state, `2 * (WINDOW + SNAPSHOT) + 5 * FRAME` bytes, and about 400 more. The Raft
 /// node itself is in the future of [`Runner::run`].

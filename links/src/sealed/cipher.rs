@@ -46,7 +46,7 @@ pub(super) struct Trailer {
     /// Zero while the sender has not heard from the receiver.
     pub(super) to_start: u32,
     /// Of data, its number. Of a handshake, one more than the highest number that was accepted, or
-    /// a challenge if `to_start` is zero.
+    /// a challenge or an incarnation if `to_start` is zero.
     pub(super) number: u64,
     pub(super) kind: Kind,
 }

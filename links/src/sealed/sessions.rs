@@ -13,6 +13,8 @@ use crate::start::Start;
 /// A start number at most this far above a node's own is taken for one of its own later starts,
 /// whichever frame names it. The random number of another board is that near once in 2²⁰.
 const NEAR: u32 = 1 << 10;
+/// Added to an incarnation in the `number` of a handshake frame. It is above every challenge.
+const NAMED: u64 = 0xff << 32;
 
 /// What [`Sessions`] has refused. The counts saturate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -47,9 +49,11 @@ pub struct Sessions<const PEERS: usize> {
     /// Set once a peer has proved that `start` was used before.
     start_min: Option<NonZeroU32>,
     incarnation: Option<u32>,
+    /// The storage cannot be an older copy.
+    is_new: bool,
     /// The highest start number of this id that a frame has named, which may be a recorded one.
     start_named: u32,
-    /// A peer has confirmed that it remembers a higher start number, and not of `incarnation`.
+    /// A peer remembers a higher start number, which is not one of `incarnation`.
     pub(super) is_outnumbered: bool,
     counters: Counters,
 }
@@ -70,8 +74,11 @@ struct Peer {
     /// It is never forgotten, because then `sent` could repeat or `window` accept a replay.
     is_pinned: bool,
     is_handshake_due: bool,
-    /// The incarnation that the caller has last noted for it, and its start then; or zeros.
+    /// Its incarnation, or zero if unknown, in its latest start that has named one or has sent a
+    /// current frame; and that start.
     noted: (u32, u32),
+    /// This node has not named its incarnation since it learned of `start`.
+    is_name_due: bool,
     /// Its challenge, which the next handshake frame answers with an objection.
     challenge: Option<NonZeroU64>,
     /// The next handshake frame is this node's challenge.
@@ -99,6 +106,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
             peers: [None; PEERS],
             start_min: None,
             incarnation: None,
+            is_new: false,
             start_named: 0,
             is_outnumbered: false,
             counters: Counters::default(),
@@ -112,12 +120,15 @@ impl<const PEERS: usize> Sessions<PEERS> {
     /// [`Error::StartReused`], even a recorded frame for another board. With one, that error means
     /// that this incarnation has had a later start, so its storage is an older copy. Another
     /// board's number shows in [`outnumbered`](Self::outnumbered) instead.
-    pub fn set_incarnation(&mut self, incarnation: u32) {
-        self.incarnation = Some(incarnation);
+    ///
+    /// `is_new` says that the caller has found the storage blank and has run ever since. It cannot
+    /// be an older copy then, so the node is outnumbered even if no peer answers its challenge.
+    pub fn set_incarnation(&mut self, incarnation: u32, is_new: bool) {
+        (self.incarnation, self.is_new) = (Some(incarnation), is_new);
     }
 
-    /// Notes that the message which was just opened came from this incarnation of `peer`, so that
-    /// an older copy of its storage can be told.
+    /// Notes that the message which was just opened came from this incarnation of `peer`. A peer
+    /// of 14c6d6c0 does not name it in its handshake.
     pub fn note_incarnation(&mut self, peer: NodeId, incarnation: u32) {
         let mut peers = self.peers.iter_mut().flatten();
         if let Some(peer) = peers.find(|it| u64::from(it.id) == peer.value()) {
@@ -218,9 +229,17 @@ impl<const PEERS: usize> Sessions<PEERS> {
         if trailer.from_start > peer.start {
             peer.start = trailer.from_start;
             peer.window = Window::EMPTY;
+            peer.is_name_due = true;
         }
         let is_from_latest_start = trailer.from_start == peer.start;
         let is_current = is_for_this_start && is_from_latest_start;
+        let is_named = trailer.to_start == 0 && trailer.number >= NAMED;
+        if is_named && is_from_latest_start {
+            let [a, b, c, d, ..] = trailer.number.to_le_bytes();
+            peer.noted = (u32::from_le_bytes([a, b, c, d]), peer.start);
+        } else if is_current && peer.noted.1 != peer.start {
+            peer.noted = (0, peer.start);
+        }
         if trailer.kind == Kind::Data {
             // The answer tells the peer both start numbers, whichever it has wrong.
             peer.is_handshake_due |= !is_current || !peer.is_connected;
@@ -244,7 +263,8 @@ impl<const PEERS: usize> Sessions<PEERS> {
         peer.is_pinned |= is_current;
         if !is_from_latest_start {
             count(&mut self.counters.stale);
-            peer.challenge = NonZeroU64::new(trailer.number).filter(|_| trailer.to_start == 0);
+            let is_challenge = trailer.to_start == 0 && !is_named;
+            peer.challenge = NonZeroU64::new(trailer.number).filter(|_| is_challenge);
         }
         Ok(false)
     }
@@ -258,6 +278,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
                 return Err(self.stop(trailer.to_start));
             }
             self.start_named = self.start_named.max(trailer.to_start);
+            self.is_outnumbered |= self.is_new;
             let peer = entry(&mut self.peers, from)?;
             peer.is_challenge_due |= !peer.was_challenged || trailer.kind == Kind::Data;
             peer.is_handshake_due |= peer.is_challenge_due;
@@ -266,7 +287,8 @@ impl<const PEERS: usize> Sessions<PEERS> {
             if ahead > 0 && self.incarnation == Some(trailer.from_start) {
                 return Err(self.stop(trailer.to_start));
             }
-            self.is_outnumbered = true;
+            // A later start of an unknown incarnation may have been this node's own.
+            self.is_outnumbered |= ahead == 0 || trailer.from_start != 0;
             return Ok(());
         }
         count(&mut self.counters.stale);
@@ -282,12 +304,16 @@ impl<const PEERS: usize> Sessions<PEERS> {
     /// [sent](Self::handle_handshake_sent) or [failed](Self::handle_handshake_failed).
     pub fn poll_handshake(&self) -> Option<(NodeId, [u8; OVERHEAD_BYTES])> {
         self.check_running().ok()?;
-        let peer = self.peers.iter().flatten().find(|it| it.is_handshake_due)?;
+        let name = self.incarnation.map_or(0, |it| NAMED | u64::from(it));
+        let mut peers = self.peers.iter().flatten();
+        let peer = peers.find(|it| it.is_handshake_due || it.is_name_due && name != 0)?;
         let (starts, next) = ((self.start.get(), peer.start), peer.window.next());
         let (kind, (from_start, to_start), number) = match peer.challenge {
+            _ if !peer.is_handshake_due => (Kind::Welcome, (starts.0, 0), name),
             Some(challenge) => (Kind::Objection, peer.noted, challenge.get()),
             None if peer.is_challenge_due => (Kind::Hello, (starts.0, 0), self.challenge()),
             None if peer.is_connected => (Kind::Welcome, starts, next),
+            None if peer.start == 0 => (Kind::Hello, starts, name),
             None => (Kind::Hello, starts, next),
         };
         let trailer = Trailer {
@@ -306,6 +332,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
     pub fn handle_handshake_sent(&mut self, to: NodeId) {
         let mut peers = self.peers.iter_mut().flatten();
         if let Some(peer) = peers.find(|it| u64::from(it.id) == to.value()) {
+            peer.is_name_due &= peer.is_handshake_due;
             (peer.is_handshake_due, peer.is_challenge_due) = (false, false);
             peer.challenge = None;
         }
@@ -356,6 +383,7 @@ fn entry(peers: &mut [Option<Peer>], id: u32) -> Result<&mut Peer, Error> {
         is_pinned: false,
         is_handshake_due: false,
         noted: (0, 0),
+        is_name_due: false,
         challenge: None,
         is_challenge_due: false,
         was_challenged: false,

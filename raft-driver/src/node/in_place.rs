@@ -55,7 +55,7 @@ where
         now: Instant,
     ) -> Result<(), Failure<D::Error>> {
         let timeout = settings.election_timeout_min();
-        // All boards have the same `MEMBERS` and `FRAME`, so a dead one keeps no newcomer out.
+        // All boards have the same `FRAME`, and the runner checks the number of members itself.
         let config = complete(settings.members_alike(), frame_bytes).build();
         let config = config.map_err(Failure::Config)?;
         let id = config.id();

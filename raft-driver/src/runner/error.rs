@@ -87,6 +87,7 @@ pub enum Error<D, L> {
     },
     /// Another board has joined under this id since this one was last a member. If that board is
     /// gone for good, erase the storage or call [`forget`](super::Runner::forget), and run again.
+    /// The storage is marked, so until then later starts end in [`RolledBack`](Self::RolledBack).
     Superseded,
     /// The range of the flash is too small for `WINDOW` and `SNAPSHOT`. Nothing was written.
     RangeTooSmall {

@@ -11,10 +11,12 @@
 
 use clocks::Instant;
 use quorum::NodeId;
+use raft_core::error::ChangeError;
 use raft_core::{Change, GroupId, Identity, Incarnation, Standing};
 
 use super::CallError;
 use super::network::Outbox;
+use crate::letter::Letter;
 
 pub(super) type Raft<'a, const MEMBERS: usize> = raft_core::Raft<&'a mut [u8], MEMBERS>;
 
@@ -125,6 +127,33 @@ pub(super) fn handle<const MEMBERS: usize>(
     }
 }
 
+/// Refuses a request for admission that could take the group past the `MEMBERS` of a voter which
+/// this leader has not heard. Every voter holds `assumed` members, and `held`: as many as the group
+/// had when this leader was elected or last worked on an admission.
+#[inline(never)]
+pub(super) fn check_growth<const MEMBERS: usize>(
+    raft: &Raft<'_, MEMBERS>,
+    (from, message): (NodeId, &[u8]),
+    assumed: usize,
+    held: &mut usize,
+) -> Result<(), ChangeError> {
+    let members = raft.members().count();
+    let asks = matches!(
+        Letter::read(message),
+        Some(Letter::Newcomer { stamp: 1.., .. })
+    );
+    if !raft.is_leader() || asks && incarnation(raft, from).is_some() {
+        *held = members;
+    } else if asks && members >= assumed.max(*held) && members < MEMBERS {
+        for seat in raft.members() {
+            if seat.standing != Standing::Learner && raft.capacity(seat.identity.node).is_none() {
+                return Err(ChangeError::Stranger(seat.identity.node));
+            }
+        }
+    }
+    Ok(())
+}
+
 #[inline(never)]
 pub(super) fn incarnation<const N: usize>(raft: &Raft<'_, N>, node: NodeId) -> Option<Incarnation> {
     let seat = raft.members().find(|seat| seat.identity.node == node)?;
@@ -158,7 +187,6 @@ fn decode(message: &[u8]) -> Option<(GroupId, Identity)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::letter::Letter;
 
     #[test]
     fn request_for_a_removal_keeps_its_bytes_and_is_no_message_of_the_node() {

@@ -253,17 +253,17 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         let shared = self.handle.shared;
         let timeout = settings.raft.election_timeout_min();
         let mut reports = Reports::new(shared, timeout, self.timer.now());
-        let (mut has_receive_failed, mut restart_at) = (false, None);
+        let (mut has_receive_failed, mut restart_at, mut held) = (false, None, 0);
+        let assumed = match settings.raft.are_members_alike() {
+            true => MEMBERS,
+            false => settings.seeds.len(),
+        };
         loop {
             if let Some(index) = shared.skipped() {
                 return Err(Error::UnreadableCommand { index });
             }
-            // A new board cannot be an older copy, so until it votes it passes any higher number at
-            // once. That also works with peers of 14c6d6c0, which answer no challenge.
-            if let Some(raft) = self.node.raft()
-                && (!was_blank || shared.is_voter.get())
-            {
-                link.set_incarnation(raft.identity().incarnation.value());
+            if let Some(raft) = self.node.raft() {
+                link.set_incarnation(raft.identity().incarnation.value(), was_blank);
             }
             if let Some(start_min) = link.sessions().outnumbered() {
                 let now = self.timer.now();
@@ -292,7 +292,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 None | Some(Ok(_) | Err(links::Error::Unauthentic { .. })) => false,
                 Some(Err(_)) => true,
             };
-            let message = match received {
+            let mut message = match received {
                 Some(Ok((from, len))) => inbox.get(..len).map(|bytes| (from, bytes)),
                 Some(Err(error)) => {
                     reports.tolerate(error, now).map_err(Error::Link)?;
@@ -302,6 +302,12 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             };
             if message.is_some_and(|message| self.compare_incarnations(link, message)) {
                 return Err(Error::Superseded);
+            }
+            if let (Some(raft), Some(it)) = (self.node.raft(), message)
+                && let Err(reason) = membership::check_growth(raft, it, assumed, &mut held)
+            {
+                reports.note_admission(it.0, Err(reason), now);
+                message = None;
             }
             self.turn(message)?;
             if let Some((node, result)) = self.node.poll_admission() {

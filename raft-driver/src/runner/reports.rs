@@ -22,6 +22,8 @@ pub(super) struct Reports<'a, S> {
     unauthentic_from: Instant,
     waiting_from: Instant,
     refused: Option<(NodeId, Instant)>,
+    /// When the newcomer in `refused` has asked last.
+    asked: Instant,
 }
 
 impl<'a, S: StateMachine> Reports<'a, S> {
@@ -33,6 +35,7 @@ impl<'a, S: StateMachine> Reports<'a, S> {
             unauthentic_from: Instant::ZERO,
             waiting_from: now.saturating_add(election_timeout.saturating_mul(GRACE)),
             refused: None,
+            asked: Instant::ZERO,
         }
     }
 
@@ -72,9 +75,18 @@ impl<'a, S: StateMachine> Reports<'a, S> {
             self.refused.take_if(|it| it.0 == node);
             return;
         };
-        let first = now.saturating_add(self.pause.saturating_div(PAUSE / GRACE));
-        if now >= self.refused.get_or_insert((node, first)).1 {
-            self.refused = Some((node, now.saturating_add(self.pause)));
+        // One newcomer is watched at a time. It gives way to another once it has stopped asking.
+        let grace = self.pause.saturating_div(PAUSE / GRACE);
+        let is_gone = now >= self.asked.saturating_add(grace);
+        self.refused.take_if(|it| it.0 != node && is_gone);
+        let first = (node, now.saturating_add(grace));
+        let (watched, from) = self.refused.get_or_insert(first);
+        if *watched != node {
+            return;
+        }
+        self.asked = now;
+        if now >= *from {
+            *from = now.saturating_add(self.pause);
             self.shared.report(Event::AdmissionRefused { node, reason });
         }
     }

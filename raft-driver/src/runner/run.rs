@@ -78,7 +78,7 @@ where
     pub async fn run(&mut self) -> Error<D::Error, L::DriverError> {
         let shared = self.handle.shared;
         shared.has_failed.set(false);
-        let (mut was_blank, mut restarts) = (false, 0);
+        let (mut was_blank, mut is_superseded, mut restarts) = (false, false, 0);
         loop {
             let timeout = self.settings.raft.election_timeout_min();
             let stable_at = (self.timer.now()).saturating_add(timeout.saturating_mul(STABLE_START));
@@ -96,10 +96,15 @@ where
                     self.starts.is_rolled_back = is_older_copy;
                 }
                 Error::Node(Failure::Amnesia) => self.starts.is_rolled_back = true,
+                // Without the mark, each reset would take the start numbers from the replacement.
+                Error::Superseded => (self.starts.is_rolled_back, is_superseded) = (true, true),
                 _ => {
                     shared.has_failed.set(true);
                     shared.wake_callers();
-                    return error;
+                    return match error {
+                        Error::RolledBack if is_superseded => Error::Superseded,
+                        error => error,
+                    };
                 }
             }
         }

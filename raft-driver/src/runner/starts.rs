@@ -2,7 +2,8 @@
 //!
 //! Every rewrite of the journal begins with a record of five bytes: `n` and the number, little
 //! endian. Once a peer has proved that the journal is an older copy, the tag is `x`. Without that
-//! mark each restart would raise the number, until no peer objected to the old votes and log.
+//! mark each restart would raise the number, until no peer objected to the old votes and log. A
+//! superseded incarnation gets the same mark, so that it stays silent.
 
 use core::num::NonZeroU32;
 

@@ -2,7 +2,7 @@
 
 use harness::flash_chips::{Chip, Kind};
 use raft_core::error::{ChangeError, ReconfigureError};
-use raft_driver::runner::{self, AsyncFlash, Event, Handle, Resources};
+use raft_driver::runner::{self, AsyncFlash, Error, Event, Handle, Resources};
 use raft_driver::{Duration, NodeId};
 
 use super::hardware::id;
@@ -66,6 +66,58 @@ fn frames_of_the_old_board_stopped_its_replacement_for_good() {
 }
 
 #[test]
+fn superseded_board_took_the_start_numbers_again_after_each_reset() {
+    let mut sim = Sim::new(1);
+    power_cycle(&mut sim);
+    let old = std::mem::replace(&mut sim.chips[2], Chip::new(Kind::Ecc, PAGES));
+    power_cycle(&mut sim);
+    sim.chips[2] = old;
+    sim.start_all::<Old>();
+    for stop in [Error::Superseded, Error::RolledBack, Error::RolledBack] {
+        sim.run_until(30_000, |sim| sim.stops[2].borrow().is_some());
+        let is_silent = sim.ether.sent.take().iter().all(|it| it.0 != 2);
+        assert_eq!(is_silent, stop == Error::RolledBack);
+        assert_eq!(sim.stops[2].take(), Some(stop));
+        sim.start::<Old>(2);
+    }
+}
+
+/// Starts a board whose `MEMBERS` is 5.
+fn start_large(sim: &mut Sim, board: usize) -> Handle<'static, Old> {
+    sim.cut_power(board);
+    let resources = Box::leak(Box::new(Resources::<Old, 1024, 300, 256, 5>::new()));
+    let (settings, hardware) = (sim.settings(board), sim.hardware(board));
+    let flash = AsyncFlash(hardware.clone(), RANGE);
+    let (node, mut runner) = runner::new(settings, flash, hardware.clone(), hardware, resources);
+    sim.spawn(board, async move { panic!("{}", runner.run().await) });
+    node
+}
+
+#[test]
+fn group_grew_past_the_limit_of_a_voter_that_was_down() {
+    let mut sim = Sim::new(1);
+    power_cycle(&mut sim);
+    sim.cut_power(2);
+    let [first, second, spare] = [0, 1, 3].map(|board| start_large(&mut sim, board));
+    let mut seen = events(&mut sim, 0, first);
+    seen.extend(events(&mut sim, 1, second));
+    let (node, reason) = (id(3), ChangeError::Stranger(id(2)));
+    assert!(seen.contains(&Event::AdmissionRefused { node, reason }));
+    assert!(!spare.is_voter());
+
+    // Once the group has had five members, one of them is replaced beside a dead one.
+    start_large(&mut sim, 2);
+    assert!(sim.run_until(30_000, |_| spare.is_voter()));
+    let last = start_large(&mut sim, 4);
+    assert!(sim.run_until(30_000, |_| last.is_voter()));
+    sim.commit(last, 3);
+    sim.cut_power(2);
+    sim.chips[4] = Chip::new(Kind::Ecc, PAGES);
+    let [.., last] = [0, 1, 3, 4].map(|board| start_large(&mut sim, board));
+    assert!(sim.run_until(30_000, |_| last.is_voter()));
+}
+
+#[test]
 fn dead_voter_kept_the_replacement_of_another_out() {
     const SEEDS: [NodeId; 5] = [
         NodeId::new(1),
@@ -79,15 +131,7 @@ fn dead_voter_kept_the_replacement_of_another_out() {
     for boards in [5, 4] {
         (0..5).for_each(|board| sim.cut_power(board));
         sim.chips[3] = Chip::new(Kind::Ecc, PAGES);
-        let start = |board| {
-            let resources = Box::leak(Box::new(Resources::<Old, 1024, 300, 256, 5>::new()));
-            let (settings, hardware) = (sim.settings(board), sim.hardware(board));
-            let flash = AsyncFlash(hardware.clone(), RANGE);
-            let (node, mut runner) =
-                runner::new(settings, flash, hardware.clone(), hardware, resources);
-            sim.spawn(board, async move { panic!("{}", runner.run().await) });
-            node
-        };
+        let start = |board| start_large(&mut sim, board);
         let nodes: Vec<_> = (0..boards).map(start).collect();
         assert!(sim.run_until(30_000, |_| nodes.iter().all(Handle::is_voter)));
         sim.commit(nodes[3], 1);
@@ -111,4 +155,23 @@ fn refused_admission_was_silent() {
     let removed = id((leader + 1) % 3);
     sim.finish(async move { nodes[leader].remove_member(removed).await.unwrap() });
     assert!(sim.run_until(10_000, |_| spare.is_voter()));
+}
+
+#[test]
+fn unplugged_spare_took_the_grace_period_from_the_next() {
+    let mut sim = Sim::new(1);
+    power_cycle(&mut sim);
+    // The voter that is down keeps both spares out.
+    sim.cut_power(2);
+    let nodes = [0, 1].map(|board| start_large(&mut sim, board));
+    sim.commit(nodes[0], 1);
+    let leader = usize::from(nodes[0].status().unwrap().leader == Some(id(1)));
+    for spare in [3, 4] {
+        sim.start::<Old>(spare);
+        sim.run(1500);
+        sim.cut_power(spare);
+        sim.run(5000);
+    }
+    let seen = events(&mut sim, leader, nodes[leader]);
+    assert!(seen.iter().all(|it| matches!(it, Event::Raft(_))));
 }

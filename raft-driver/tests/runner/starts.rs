@@ -93,6 +93,30 @@ fn copy_that_was_over_a_thousand_starts_old_passed_for_an_erased_flash() {
 }
 
 #[test]
+fn old_copy_passed_for_a_replacement_while_the_leader_was_down() {
+    let mut sim = Sim::new(1);
+    let nodes = sim.start_all::<Old>();
+    let leader = sim.leader(&nodes);
+    let board = (leader + 1) % 3;
+    sim.run(500);
+    let copy = sim.chips[board].cells().bytes.clone();
+    // A leap of the start number stands for more than 1,024 starts.
+    sim.cut_power(board);
+    let (mut records, mut buffer) = (Vec::new(), [0; 2048]);
+    let each = |record: &[u8]| records.push(record.to_vec());
+    let journal = Journal::open_range(sim.chips[board].clone(), RANGE, &mut buffer, each);
+    records[0][4] += 1;
+    let records: Vec<_> = records.iter().map(|it| [it.as_slice()]).collect();
+    let records: Vec<_> = records.iter().map(|it| it.as_slice()).collect();
+    journal.unwrap().begin_anew(&records).unwrap();
+    let node = sim.start::<Old>(board);
+    sim.commit(node, 1);
+    sim.cut_power(leader);
+    sim.chips[board] = Chip::with_image(Kind::Ecc, &copy);
+    assert_rolled_back(&mut sim, board);
+}
+
+#[test]
 fn forget_kept_the_low_start_number_of_the_copy() {
     let mut sim = Sim::new(1);
     let board = roll_back(&mut sim, 5);

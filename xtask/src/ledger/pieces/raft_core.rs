@@ -265,6 +265,7 @@ pub(super) const PIECES: &[Piece] = &[
             "priority",
             "commands_version",
             "members_alike",
+            "are_members_alike",
             "election_timeout_min",
             "build",
             "Config::id",
