@@ -3,6 +3,7 @@
 use clocks::Instant;
 use quorum::NodeId;
 use raft_core::LogIndex;
+use raft_core::error::{ChangeError, ReconfigureError};
 
 use super::forward::send;
 use super::{Node, Out};
@@ -49,10 +50,11 @@ where
             let level = LogIndex::new(raft.last().index.value().saturating_sub(LAG_MAX));
             // What is refused now is tried again, because the newcomer asks again.
             let result = admit::<_, N>(raft, now, newcomer, self.admission.founders(), level);
+            if matches!(result, Err(ChangeError::Refused(ReconfigureError::Full))) {
+                self.shelf.note_lack_of_room();
+            }
             #[cfg(feature = "runner")]
             self.admitted.replace((newcomer.node, result));
-            #[cfg(not(feature = "runner"))]
-            let _ = result;
         }
         Ok(())
     }

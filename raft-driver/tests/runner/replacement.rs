@@ -105,12 +105,12 @@ fn group_grew_past_the_limit_of_a_voter_that_was_down() {
     assert!(seen.contains(&Event::AdmissionRefused { node, reason }));
     assert!(!spare.is_voter());
 
-    // Once the group has had five members, one of them is replaced beside a dead one.
+    // Once the group has had five members, one of them is replaced beside a dead one. No command
+    // comes in between, so the refused change itself has to make the leader compact its window.
     start_large(&mut sim, 2);
     assert!(sim.run_until(30_000, |_| spare.is_voter()));
     let last = start_large(&mut sim, 4);
     assert!(sim.run_until(30_000, |_| last.is_voter()));
-    sim.commit(last, 3);
     sim.cut_power(2);
     sim.chips[4] = Chip::new(Kind::Ecc, PAGES);
     let [.., last] = [0, 1, 3, 4].map(|board| start_large(&mut sim, board));
