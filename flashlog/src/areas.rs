@@ -3,12 +3,14 @@
 //! Only the first page of an area starts with a header. Its other pages can start with any payload.
 //! The migration copies the latest area to a segment that starts where the next area would.
 
+use crate::Error;
 use crate::device::Device;
 use crate::format::{
     AREA_HEADER_BYTES, AREAS, BLANK, Field, Label, Layout, Segment, UNGROUPED_BYTES_MIN, decode,
     encode, is_part_of, saturate,
 };
 use crate::mode::both;
+use crate::wear::BadPages;
 
 impl Layout {
     /// The pages of each area, or zero if version 1 did not support this flash.
@@ -149,14 +151,19 @@ both!(
         }
 
         /// Writes the labels that keep the range recognisable if the migration is interrupted.
-        pub(crate) async fn begin_migration(&mut self, area: &Segment) -> Result<(), F::Error> {
+        pub(crate) async fn begin_migration(
+            &mut self,
+            area: &Segment,
+        ) -> Result<(), Error<F::Error>> {
             // The next area is about to be erased, and may be all that confirms the thirds.
             let previous = area.first.checked_sub(area.pages).unwrap_or(2 * area.pages);
-            if !wait!(self.has_area_at(previous, area.number.wrapping_sub(1)))? {
-                wait!(self.label_pages(previous..previous + 1))?;
+            if !wait!(self.has_area_at(previous, area.number.wrapping_sub(1)))
+                .map_err(Error::Flash)?
+            {
+                wait!(self.label_pages(previous..previous + 1, &BadPages::NONE))?;
             }
             // A torn erase can have left garbage here, which is refused once no page has a label.
-            wait!(self.label_pages(AREAS * area.pages..self.layout.pages))
+            wait!(self.label_pages(AREAS * area.pages..self.layout.pages, &BadPages::NONE))
         }
 
         /// Whether this area, an earlier one in its place, or an unfinished one starts at a page.

@@ -1,10 +1,14 @@
 //! Every call of the flash driver, and the buffer that they all go through.
+//!
+//! Every write and erase is read back. A mismatch is [`Error::Damaged`].
 
 use core::marker::PhantomData;
 use core::ops::Range;
 
-use crate::format::{BLANK, Field, Labelled, Layout, Segment};
+use crate::Error;
+use crate::format::{BLANK, CRC, Field, Labelled, Layout, Segment};
 use crate::mode::both;
+use crate::wear::{BadPage, BadPages};
 
 /// The bytes of one read or write: a multiple of every supported word.
 const CHUNK_BYTES: u32 = 64;
@@ -45,6 +49,8 @@ fn step(room: &Range<u32>, wanted: u32) -> u32 {
 pub(crate) struct Device<F, Mode> {
     pub(crate) flash: F,
     pub(crate) layout: Layout,
+    /// The page of the last write or erase, unless that has succeeded.
+    pub(crate) suspect: Option<BadPage>,
     chunk: Chunk,
     mode: PhantomData<Mode>,
 }
@@ -54,6 +60,7 @@ impl<F, Mode> Device<F, Mode> {
         Self {
             flash,
             layout,
+            suspect: None,
             chunk: Chunk([0; CHUNK_BYTES as usize]),
             mode: PhantomData,
         }
@@ -76,7 +83,7 @@ both!(
                 }
                 attempts += 1;
             }
-            Ok(chunk)
+            Ok(&*chunk)
         }
 
         pub(crate) async fn read_field(&mut self, address: u32) -> Result<Field, F::Error> {
@@ -104,7 +111,7 @@ both!(
                     return Ok(None);
                 }
             }
-            Ok(Some(self.chunk.first(step(&room, wanted))))
+            Ok(Some(&*self.chunk.first(step(&room, wanted))))
         }
 
         /// A field, unless it is unreadable.
@@ -142,16 +149,28 @@ both!(
             Ok(true)
         }
 
-        /// Programs the first `bytes` of the chunk.
-        async fn program(&mut self, address: u32, bytes: u32) -> Result<(), F::Error> {
-            wait!(self.flash.write(address, self.chunk.first(bytes)))
+        /// Programs the first `bytes` of the chunk. A checksum saves a second buffer to compare.
+        async fn program(&mut self, address: u32, bytes: u32) -> Result<(), Error<F::Error>> {
+            let (page, chunk) = (self.layout.page_at(address), self.chunk.first(bytes));
+            let checksum = CRC.checksum(chunk);
+            self.suspect = Some(BadPage::refusing(page));
+            wait!(self.flash.write(address, chunk)).map_err(Error::Flash)?;
+            let stored = wait!(self.read(address..u32::MAX, bytes)).map_err(Error::Flash)?;
+            if CRC.checksum(stored) != checksum {
+                if stored.iter().any(|byte| *byte != 0xff) {
+                    self.suspect = Some(BadPage::faulty(page));
+                }
+                return Err(Error::Damaged);
+            }
+            self.suspect = None;
+            Ok(())
         }
 
         pub(crate) async fn write_field(
             &mut self,
             address: u32,
             field: Field,
-        ) -> Result<(), F::Error> {
+        ) -> Result<(), Error<F::Error>> {
             self.chunk.fill(&[&field], 0);
             wait!(self.program(address, self.layout.field_bytes))
         }
@@ -162,7 +181,7 @@ both!(
             segment: &mut Segment,
             parts: &[&[u8]],
             bytes: u32,
-        ) -> Result<(), F::Error> {
+        ) -> Result<(), Error<F::Error>> {
             let mut done = 0;
             while done < bytes {
                 let room = self.layout.locate(segment, segment.end);
@@ -181,12 +200,12 @@ both!(
             source: &Segment,
             mut offsets: Range<u32>,
             target: &mut Segment,
-        ) -> Result<(), F::Error> {
+        ) -> Result<(), Error<F::Error>> {
             while !offsets.is_empty() {
                 let from = self.layout.locate(source, offsets.start);
                 let to = self.layout.locate(target, target.end);
                 let step = step(&from, step(&to, offsets.end - offsets.start));
-                wait!(self.read(from, step))?;
+                wait!(self.read(from, step)).map_err(Error::Flash)?;
                 wait!(self.program(to.start, step))?;
                 offsets.start += step;
                 target.end += step;
@@ -195,17 +214,28 @@ both!(
         }
 
         /// Erases these pages in order, and labels them as unused.
-        pub(crate) async fn erase_pages(&mut self, pages: Range<u32>) -> Result<(), F::Error> {
+        pub(crate) async fn erase_pages(
+            &mut self,
+            pages: Range<u32>,
+        ) -> Result<(), Error<F::Error>> {
             for page in pages {
                 wait!(self.erase(page, 0))?;
             }
             Ok(())
         }
 
-        /// Does the same for those that have no label.
-        pub(crate) async fn label_pages(&mut self, pages: Range<u32>) -> Result<(), F::Error> {
+        /// Does the same for the good ones that have no label.
+        pub(crate) async fn label_pages(
+            &mut self,
+            pages: Range<u32>,
+            bad: &BadPages,
+        ) -> Result<(), Error<F::Error>> {
             for page in pages {
-                if wait!(self.read_label(page))?.is_none() {
+                if !bad.contains(self.layout.wrap(page))
+                    && wait!(self.read_label(page))
+                        .map_err(Error::Flash)?
+                        .is_none()
+                {
                     wait!(self.erase(page, 0))?;
                 }
             }
@@ -213,9 +243,25 @@ both!(
         }
 
         /// Erases a page and labels it. A page that only looks blank may be half erased.
-        pub(crate) async fn erase(&mut self, page: u32, number: u32) -> Result<(), F::Error> {
-            let address = self.layout.page_address(page);
-            wait!(self.flash.erase(address, address + self.layout.page_bytes))?;
+        pub(crate) async fn erase(
+            &mut self,
+            page: u32,
+            number: u32,
+        ) -> Result<(), Error<F::Error>> {
+            let (page, address) = (self.layout.wrap(page), self.layout.page_address(page));
+            self.suspect = Some(BadPage::refusing(page));
+            wait!(self.flash.erase(address, address + self.layout.page_bytes))
+                .map_err(Error::Flash)?;
+            if !wait!(self.is_filled(&Segment::raw(page, 1), 0, 0xff)).map_err(Error::Flash)? {
+                // An erase that the chip has ignored leaves the label.
+                if wait!(self.read_label(page))
+                    .map_err(Error::Flash)?
+                    .is_none()
+                {
+                    self.suspect = Some(BadPage::faulty(page));
+                }
+                return Err(Error::Damaged);
+            }
             let label = self.layout.label(page, number);
             self.chunk.fill(&[label.as_flattened()], 0);
             wait!(self.program(address, self.layout.label_bytes()))

@@ -12,13 +12,16 @@ use crate::journal::whole_flash;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Error<E> {
-    /// The driver failed. Repeat the call. After a reset, it has taken effect wholly or not at all.
+    /// The driver keeps failing. Repeat the call later. After a reset, it has taken effect wholly
+    /// or not at all.
     Flash(E),
-    /// Nothing was stored: [rewrite](crate::Journal::begin_anew) the log with the records that are
-    /// still needed. Either there is no room, or a rewrite was interrupted and must be repeated.
+    /// [Rewrite](crate::Journal::begin_anew) the log with the records that are still needed. Either
+    /// there is no room, or a rewrite was interrupted and must be repeated. Nothing was stored,
+    /// unless the room was lost to a page that failed during this call.
     Full,
-    /// Stored data is corrupt, or new data does not read back. A node that depends on the journal
-    /// must not start: replace the flash or erase the range, and let the node join as a new member.
+    /// Stored data is corrupt, or no page is left on which new data reads back. A node that depends
+    /// on the journal must not start: replace the flash or erase the range, and let the node join
+    /// as a new member.
     Damaged,
     /// The buffer is shorter than a record, which has this many bytes.
     BufferTooShort(usize),

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! page     label | prepared | committed | retired | the next bytes of its segment
-//! segment  rewrite, record, record, ..., rewrite, record, ...
+//! segment  bad page, ..., rewrite, record, record, ..., rewrite, record, ...
 //! record   length | payload | checksum | marker
 //! ```
 //!
@@ -12,6 +12,13 @@
 //! A page is an erase block of the driver. Small blocks lose much to their headers, so a page is a
 //! third of them, rounded down, if that holds more. So no page spans two areas of version 1.
 //!
+//! A segment skips the bad pages that it names, and on healthy flash it names none. 14c6d6c0 takes
+//! each for a rewrite that never completed, and ignores it. If the segment continues behind a
+//! skipped page, that release finds it cut short, and reports damage.
+//!
+//! A segment's number exceeds that of its predecessor by at least the pages between their starts.
+//! So the number counts the erases.
+//!
 //! Version 1 has no page headers. It divides the flash into thirds, each of which starts with two
 //! copies of its number, followed by records in the same encoding.
 
@@ -20,6 +27,7 @@ use core::ops::Range;
 use crc::{CRC_32_ISO_HDLC, Crc};
 
 use crate::Misfit;
+use crate::wear::BadPages;
 
 /// The content of a field.
 pub(crate) type Field = [u8; 8];
@@ -107,7 +115,7 @@ pub(crate) enum Version {
     Two,
 }
 
-/// Consecutive pages of the ring. Offsets count its bytes without the page headers.
+/// Consecutive good pages of the ring. Offsets count its bytes without the page headers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Segment {
     pub(crate) version: Version,
@@ -119,6 +127,7 @@ pub(crate) struct Segment {
     /// The offsets of the live records.
     pub(crate) start: u32,
     pub(crate) end: u32,
+    pub(crate) bad: BadPages,
 }
 
 impl Segment {
@@ -130,6 +139,7 @@ impl Segment {
             pages: 0,
             start: 0,
             end: 0,
+            bad: BadPages::NONE,
         }
     }
 
@@ -247,9 +257,38 @@ impl Layout {
         self.pages / 2 * (self.page_bytes - self.header_bytes())
     }
 
+    /// The same without these pages. A segment that skips any always ends with a blank field.
+    pub(crate) fn usable_bytes(&self, bad: &BadPages) -> u32 {
+        let pages = self.pages.saturating_sub(bad.count) / 2;
+        let bytes = pages * (self.page_bytes - self.header_bytes());
+        bytes.saturating_sub(bad.count.min(1) * self.field_bytes)
+    }
+
     /// The most that the live records take.
-    pub(crate) fn capacity(&self) -> u32 {
-        self.segment_bytes_max() - self.field_bytes
+    pub(crate) fn capacity(&self, bad: &BadPages) -> u32 {
+        let fields = (bad.count + 1) * self.field_bytes;
+        self.usable_bytes(bad).saturating_sub(fields)
+    }
+
+    /// The bytes of the good pages outside a segment.
+    pub(crate) fn spare_bytes(&self, bad: &BadPages, segment: &Segment) -> u32 {
+        let others = self.other_pages(segment);
+        let good = others.filter(|page| !bad.contains(self.wrap(*page)));
+        saturate(good.count()) * (self.page_bytes - self.header_bytes())
+    }
+
+    /// Whether `live` can have a successor that skips these pages, and names them on its first.
+    pub(crate) fn can_skip(&self, bad: &BadPages, live: &Segment) -> bool {
+        self.capacity(bad) != 0
+            && self.spare_bytes(bad, live) != 0
+            && self.header_bytes() + bad.count * self.field_bytes <= self.page_bytes
+    }
+
+    /// Whether a new segment with `bytes` of records fits beside `old`.
+    pub(crate) fn has_room(&self, bad: &BadPages, old: &Segment, bytes: u32) -> bool {
+        let fields = (bad.count + 2) * self.field_bytes;
+        bytes <= self.capacity(bad)
+            && (fields + bytes).min(self.segment_bytes_max()) <= self.spare_bytes(bad, old)
     }
 
     /// The bytes of a segment on each of its pages.
@@ -270,14 +309,26 @@ impl Layout {
         page.checked_rem(self.pages).unwrap_or(0)
     }
 
+    /// The page with this index among those of a segment, before it is [wrapped](Self::wrap).
+    pub(crate) fn page(&self, segment: &Segment, index: u32) -> u32 {
+        let (bad, mut distance) = (segment.bad.as_slice(), index);
+        // Each page that is skipped can bring one more into reach.
+        for _ in bad {
+            let distances =
+                (bad.iter()).map(|it| self.wrap(it.page() + self.pages - segment.first));
+            distance = index + saturate(distances.filter(|it| *it <= distance).count());
+        }
+        segment.first + distance
+    }
+
     /// The pages outside a segment, from the one behind it on.
     pub(crate) fn other_pages(&self, segment: &Segment) -> Range<u32> {
-        segment.first + segment.pages..segment.first + self.pages
+        self.page(segment, segment.pages.saturating_sub(1)) + 1..segment.first + self.pages
     }
 
     /// Where the segment that replaces this one starts. The last area is followed by the first.
     pub(crate) fn successor_page(&self, segment: &Segment) -> u32 {
-        let behind = segment.first + segment.pages;
+        let behind = self.other_pages(segment).start;
         match segment.version {
             Version::One if behind == AREAS * segment.pages => 0,
             Version::One | Version::Two => self.wrap(behind),
@@ -288,6 +339,11 @@ impl Layout {
         self.start + self.wrap(page) * self.page_bytes
     }
 
+    pub(crate) fn page_at(&self, address: u32) -> u32 {
+        let offset = address - self.start;
+        offset.checked_div(self.page_bytes).unwrap_or(0)
+    }
+
     pub(crate) fn seal_address(&self, page: u32, seal: Seal) -> u32 {
         self.page_address(page) + self.label_bytes() + seal as u32 * self.field_bytes
     }
@@ -296,7 +352,7 @@ impl Layout {
     pub(crate) fn locate(&self, segment: &Segment, offset: u32) -> Range<u32> {
         let body = self.body_bytes(segment);
         let page = offset.checked_div(body).unwrap_or(0);
-        let end = self.page_address(segment.first + page) + self.page_bytes;
+        let end = self.page_address(self.page(segment, page)) + self.page_bytes;
         end - body + (offset - page * body)..end
     }
 

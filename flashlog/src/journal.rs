@@ -8,7 +8,7 @@ use embedded_storage_async::nor_flash::NorFlash as AsyncNorFlash;
 use crate::format::{Layout, saturate};
 use crate::log::Log;
 use crate::mode::{Async, Blocking};
-use crate::{Error, OpenError};
+use crate::{Error, OpenError, Wear};
 
 /// The range of all whole pages of a driver that covers only the journal's partition.
 pub fn whole_flash<F: NorFlash>(partition: &F) -> Range<u32> {
@@ -87,8 +87,8 @@ impl<F: NorFlash> Journal<F> {
         Ok(Self::open_range(flash, range, buffer, each)?)
     }
 
-    /// Stores the concatenation of `parts` as one record, which is durable when this returns.
-    /// The buffer is not used and may be empty.
+    /// Stores the concatenation of `parts` as one record, which is durable and has been read back
+    /// when this returns. The buffer is not used and may be empty.
     ///
     /// # Errors
     ///
@@ -113,6 +113,12 @@ impl<F: NorFlash> Journal<F> {
     #[must_use]
     pub fn free(&self) -> usize {
         self.log.free() as usize
+    }
+
+    /// The erases so far and the bad pages. Compare it after a call to learn of a new bad page.
+    #[must_use]
+    pub fn wear(&self) -> Wear {
+        self.log.wear()
     }
 
     /// The driver, for use outside the journal's range.
@@ -182,6 +188,12 @@ impl<F: AsyncNorFlash> AsyncJournal<F> {
     #[must_use]
     pub fn free(&self) -> usize {
         self.log.free() as usize
+    }
+
+    /// The erases so far and the bad pages. Compare it after a call to learn of a new bad page.
+    #[must_use]
+    pub fn wear(&self) -> Wear {
+        self.log.wear()
     }
 
     /// The driver, for use outside the journal's range.

@@ -43,7 +43,7 @@
 //! [`Journal`] is the log for blocking drivers and [`AsyncJournal`] for async ones.
 //! [`open_range`](Journal::open_range) replays it, [`append`](Journal::append) adds a record, and
 //! [`begin_anew`](Journal::begin_anew) replaces all records atomically. [`OpenError`] and [`Error`]
-//! say what failed.
+//! say what failed, and [`Wear`] how long the flash will last.
 //!
 //! # Design
 //!
@@ -51,16 +51,18 @@
 //! operation can leave words that read differently from one day to the next or not at all, and
 //! pages that only look erased. A checksum that matched once proves nothing about them.
 //!
-//! The pages form a ring. The records are in a numbered *segment* of consecutive pages, which grows
-//! to at most half of the ring. Then the live records move to a new segment right behind it.
+//! The pages form a ring. The records are in a numbered *segment* of consecutive good pages, which
+//! grows to at most half of the ring. Then the live records move to a new segment right behind it.
 //!
 //! - *A rewrite is appended* like a record while the segment has room, and pages are erased only as
 //!   they are needed. So wear depends on the bytes written, and is spread over all pages.
 //! - *Opening starts a new segment*, because the words at the end of the old one may be half
 //!   programmed even if they look blank. So does the first call after an error or a cancellation.
+//! - *Every write and erase is read back.* After a mismatch or an error of the driver, the call
+//!   starts a new segment, which names the bad pages and skips them.
 //! - *A marker follows each record.* A record without one was never acknowledged, and is dropped if
 //!   nothing follows it. Any other bad record is an error.
-//! - *A new segment is read back and then sealed twice.* Only the second seal allows the old
+//! - *A new segment is verified and then sealed twice.* Only the second seal allows the old
 //!   segment to be erased. If that seal is half programmed and later fades, the first one is still
 //!   there. This is why two pages are enough.
 //! - *The old segment is then marked as retired*, so that the loss of the new one is an error and
@@ -72,7 +74,8 @@
 //!
 //! # Features
 //!
-//! `defmt` and `serde` implement those crates' traits for the error types. Both are off by default.
+//! `defmt` and `serde` implement those crates' traits for [`Wear`] and the error types. Both are
+//! off by default.
 //!
 //! # Limits
 //!
@@ -92,9 +95,11 @@ mod log;
 mod mode;
 mod records;
 mod survey;
+mod wear;
 
 pub use error::{Error, Misfit, OpenError};
 pub use journal::{AsyncJournal, Journal, whole_flash};
+pub use wear::Wear;
 
 pub use {embedded_storage, embedded_storage_async};
 

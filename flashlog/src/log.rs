@@ -7,7 +7,8 @@ use crate::format::{
 use crate::mode::both;
 use crate::records::Item;
 use crate::survey::{Active, FIRST_NUMBER};
-use crate::{Error, Misfit, OpenError};
+use crate::wear::{Attempts, BadPages, Setback};
+use crate::{Error, Misfit, OpenError, Wear};
 
 /// What is known about the flash beyond the acknowledged records. An operation changes this before
 /// its first write and restores it after its last, so an error and a dropped future are alike.
@@ -45,6 +46,9 @@ pub(crate) struct Log<F, Mode> {
     /// The acknowledged records.
     live: Segment,
     tail: Tail,
+    /// The number of the last segment that was begun. Its labels may be unreadable for now.
+    highest: u32,
+    attempts: Attempts,
 }
 
 impl<F, Mode> Log<F, Mode> {
@@ -53,17 +57,68 @@ impl<F, Mode> Log<F, Mode> {
             device: Device::new(flash, layout),
             live: Segment::new(0, 0),
             tail: Tail::Unknown,
+            highest: 0,
+            attempts: Attempts::new(BadPages::NONE),
         }
     }
 
     pub(crate) fn free(&self) -> u32 {
-        let capacity = self.device.layout.capacity();
+        let capacity = self.device.layout.capacity(&self.live.bad);
         capacity.saturating_sub(self.live.live_bytes())
+    }
+
+    pub(crate) fn wear(&self) -> Wear {
+        let (layout, live) = (&self.device.layout, &self.live);
+        let pages = layout.other_pages(live).start - live.first;
+        let erased = live.number.saturating_add(pages).saturating_sub(3);
+        Wear {
+            // One more for the round that has begun, and one for the first labels.
+            erases: erased.checked_div(layout.pages).unwrap_or(0) + 2,
+            bad_pages: live.bad.count,
+        }
+    }
+
+    fn begin_call(&mut self) {
+        self.attempts = Attempts::new(self.attempts.bad);
+        self.device.suspect = None;
+    }
+
+    /// Whether to repeat an attempt that has ended with this error, if it had one of the journal.
+    fn should_retry<E>(&mut self, error: Option<&Error<E>>) -> bool {
+        let setback = match (self.device.suspect.take(), error) {
+            (Some(page), _) => Setback::Page(page),
+            (None, Some(Error::Damaged)) => Setback::Damaged,
+            (None, Some(Error::Full)) => Setback::Full,
+            (None, None | Some(Error::Flash(_) | Error::BufferTooShort(_) | Error::Unfit)) => {
+                return false;
+            }
+        };
+        self.attempts.fail(setback, &self.device.layout, &self.live)
+    }
+
+    /// The empty segment that follows the active one, unless the numbers or the pages are used up.
+    fn successor(&mut self, active: &Active) -> Option<Segment> {
+        let (old, layout) = (&active.segment, &self.device.layout);
+        // A busy driver can make every spare page look bad.
+        if layout.spare_bytes(&self.attempts.bad, old) == 0 {
+            self.attempts.bad = self.attempts.bad.only_faulty();
+        }
+        let mut new = Segment::new(active.next, layout.successor_page(old));
+        new.bad = self.attempts.bad;
+        new.first = layout.wrap(layout.page(&new, 0));
+        if old.version == Version::Two {
+            let distance = layout.wrap(new.first + layout.pages - old.first);
+            let unused = new.number.max(self.highest.saturating_add(1));
+            new.number = unused.max(old.number.saturating_add(distance));
+        }
+        self.highest = new.number;
+        (new.number < REWRITE && layout.spare_bytes(&new.bad, old) != 0).then_some(new)
     }
 
     /// Whether the active segment can take `bytes` more.
     fn can_extend(&self, bytes: u32) -> bool {
-        self.tail == Tail::Clean && self.live.end + bytes <= self.device.layout.segment_bytes_max()
+        let usable = self.device.layout.usable_bytes(&self.live.bad);
+        self.tail == Tail::Clean && self.live.end + bytes <= usable
     }
 }
 
@@ -74,6 +129,44 @@ both!(
             &mut self,
             buffer_bytes: usize,
         ) -> Result<(), OpenError<F::Error>> {
+            loop {
+                let result = wait!(self.try_open(buffer_bytes));
+                let error = match &result {
+                    Err(OpenError::Journal(error)) => Some(error),
+                    _ => None,
+                };
+                if !self.should_retry(error) {
+                    // Records that the good pages cannot hold stay until the next rewrite.
+                    let stays = matches!(error, Some(Error::Full));
+                    return if stays { Ok(()) } else { result };
+                }
+            }
+        }
+
+        pub(crate) async fn append(&mut self, parts: &[&[u8]]) -> Result<(), Error<F::Error>> {
+            self.begin_call();
+            loop {
+                let result = wait!(self.try_append(parts));
+                if !self.should_retry(result.as_ref().err()) {
+                    return result;
+                }
+            }
+        }
+
+        pub(crate) async fn rewrite(
+            &mut self,
+            records: &[&[&[u8]]],
+        ) -> Result<(), Error<F::Error>> {
+            self.begin_call();
+            loop {
+                let result = wait!(self.try_rewrite(records));
+                if !self.should_retry(result.as_ref().err()) {
+                    return result;
+                }
+            }
+        }
+
+        async fn try_open(&mut self, buffer_bytes: usize) -> Result<(), OpenError<F::Error>> {
             let mut active = match wait!(self.device.survey())? {
                 Some(active) => active,
                 None => {
@@ -83,8 +176,7 @@ both!(
                         created => created?,
                     }
                     (segment.start, segment.end) = (0, 0);
-                    let next = FIRST_NUMBER + 1;
-                    Active { segment, next }
+                    Active::latest(segment)
                 }
             };
             let longest = wait!(self.device.scan(&mut active.segment, None))? as usize;
@@ -92,7 +184,8 @@ both!(
                 return Err(Error::BufferTooShort(longest).into());
             }
             self.live = active.segment;
-            if self.live.live_bytes() <= self.device.layout.capacity() {
+            let fits = self.live.live_bytes() <= self.device.layout.capacity(&BadPages::NONE);
+            if fits || self.live.version == Version::Two {
                 return Ok(wait!(
                     self.replace(&active, Content::LiveIn(&active.segment))
                 )?);
@@ -102,7 +195,7 @@ both!(
             let next = self.device.layout.successor_page(&self.live);
             let label = wait!(self.device.read_label(next)).map_err(Error::Flash)?;
             if label.is_some_and(|label| label.number != 0) {
-                wait!(self.device.erase(next, 0)).map_err(Error::Flash)?;
+                wait!(self.device.erase(next, 0))?;
             }
             Ok(())
         }
@@ -124,7 +217,7 @@ both!(
             Ok(())
         }
 
-        pub(crate) async fn append(&mut self, parts: &[&[u8]]) -> Result<(), Error<F::Error>> {
+        async fn try_append(&mut self, parts: &[&[u8]]) -> Result<(), Error<F::Error>> {
             let bytes = self.device.layout.record_bytes(payload_bytes(parts));
             if bytes > self.free() {
                 return Err(Error::Full);
@@ -136,25 +229,23 @@ both!(
                     return Err(Error::Full);
                 }
                 wait!(self.replace(&active, Content::LiveIn(&active.segment)))?;
+                // A page that has gone bad meanwhile takes room.
                 if !self.can_extend(bytes) {
-                    return Err(Error::Damaged);
+                    return Err(Error::Full);
                 }
             }
             let mut segment = self.live;
             self.tail = Tail::Unknown;
-            wait!(self.device.reserve(&mut segment, bytes)).map_err(Error::Flash)?;
-            wait!(self.device.push_record(&mut segment, parts)).map_err(Error::Flash)?;
+            wait!(self.device.reserve(&mut segment, bytes))?;
+            wait!(self.device.push_record(&mut segment, parts))?;
             (self.live, self.tail) = (segment, Tail::Clean);
             Ok(())
         }
 
-        pub(crate) async fn rewrite(
-            &mut self,
-            records: &[&[&[u8]]],
-        ) -> Result<(), Error<F::Error>> {
+        async fn try_rewrite(&mut self, records: &[&[&[u8]]]) -> Result<(), Error<F::Error>> {
             let content = Content::Given(records);
             let bytes = content.bytes(&self.device.layout);
-            if bytes > self.device.layout.capacity() {
+            if bytes > self.device.layout.capacity(&BadPages::NONE) {
                 return Err(Error::Full);
             }
             // The log will probably grow to its present size again. If that does not fit, it is
@@ -168,7 +259,7 @@ both!(
             }
             let mut segment = self.live;
             self.tail = Tail::Unknown;
-            wait!(self.push_rewrite(&mut segment, content)).map_err(Error::Flash)?;
+            wait!(self.push_rewrite(&mut segment, content))?;
             (self.live, self.tail) = (segment, Tail::Clean);
             Ok(())
         }
@@ -176,8 +267,7 @@ both!(
         /// The segment that an `open` would find now, without the writes to it that failed.
         async fn active(&mut self) -> Result<Active, Error<F::Error>> {
             if self.tail == Tail::Clean {
-                let (segment, next) = (self.live, self.live.number + 1);
-                return Ok(Active { segment, next });
+                return Ok(Active::latest(self.live));
             }
             let found = wait!(self.device.survey())?;
             // An area that was too full to be copied can have a number that has faded since.
@@ -200,54 +290,80 @@ both!(
             content: Content<'_>,
         ) -> Result<(), Error<F::Error>> {
             let (old, layout) = (&active.segment, self.device.layout);
-            if active.next >= REWRITE {
-                return Err(Error::Damaged);
-            }
             if self.tail == Tail::Clean {
                 self.tail = Tail::Unknown;
             }
-            let labelled = match old.version {
-                Version::One => wait!(self.device.begin_migration(old)),
+            if active.has_area {
+                self.attempts.bad = BadPages::NONE;
+            } else if core::mem::take(&mut self.attempts.is_retest_due) {
+                self.attempts.bad = wait!(self.retest(old));
+            }
+            let mut new = self.successor(active).ok_or(Error::Damaged)?;
+            if !layout.has_room(&new.bad, old, content.bytes(&layout)) {
+                // This shows that the driver works, and erases an attempt whose seal could appear.
+                wait!(self.device.erase(new.first, 0))?;
+                return Err(Error::Full);
+            }
+            match old.version {
+                Version::One => wait!(self.device.begin_migration(old))?,
                 // Labels let any range that overlaps the journal find its geometry.
-                Version::Two => wait!(self.device.label_pages(layout.other_pages(old))),
-            };
-            labelled.map_err(Error::Flash)?;
-            let mut new = Segment::new(active.next, layout.successor_page(old));
+                Version::Two => wait!(self.device.label_pages(layout.other_pages(old), &new.bad))?,
+            }
             wait!(self.create(&mut new, content))?;
             let retired = match old.version {
                 // The oldest area is erased first, so that the latest is never the one missing.
                 Version::One => wait!(self.device.erase_pages(layout.other_pages(&new))),
                 Version::Two => wait!(self.seal(old, Seal::Retired, new.number)),
             };
-            retired.map_err(Error::Flash)?;
+            retired?;
             (self.live, self.tail) = (new, Tail::Clean);
             Ok(())
         }
 
-        /// Writes a new segment, reads it back, and commits it.
+        /// The pages that are known to be faulty, and those that `old` skips and that still refuse.
+        async fn retest(&mut self, old: &Segment) -> BadPages {
+            let mut still_bad = self.attempts.bad.only_faulty();
+            for bad in old.bad.as_slice() {
+                // A later segment shows that the page works, and its seal may still appear.
+                let label = wait!(self.device.read_label(bad.page()));
+                let is_used = matches!(label, Ok(Some(label)) if label.number > old.number);
+                if bad.is_faulty() || !is_used && wait!(self.device.erase(bad.page(), 0)).is_err() {
+                    still_bad.add(*bad);
+                }
+            }
+            self.device.suspect = None;
+            still_bad
+        }
+
+        /// Writes a new segment, verifies its records, and commits it.
         async fn create(
             &mut self,
             segment: &mut Segment,
             content: Content<'_>,
         ) -> Result<(), Error<F::Error>> {
-            wait!(self.push_rewrite(segment, content)).map_err(Error::Flash)?;
+            let bad = segment.bad;
+            wait!(self.device.reserve(segment, 0))?;
+            for bad in bad.as_slice() {
+                wait!(self.device.push_field(segment, encode(bad.0)))?;
+            }
+            wait!(self.push_rewrite(segment, content))?;
             // An interrupted migration had the same number, and can have had more pages.
             if wait!(self.device.continues(segment)).map_err(Error::Flash)? {
-                wait!(self.device.erase(segment.first + segment.pages, 0)).map_err(Error::Flash)?;
+                let behind = self.device.layout.page(segment, segment.pages);
+                wait!(self.device.erase(behind, 0))?;
             }
             segment.start = 0;
-            // The first segment also shows whether this flash erases to ones.
-            let known_end = (segment.number != FIRST_NUMBER).then_some(segment.end);
+            let known_end = Some(segment.end);
             wait!(self.device.scan(segment, known_end))?;
-            wait!(self.seal(segment, Seal::Prepared, segment.number)).map_err(Error::Flash)?;
-            wait!(self.seal(segment, Seal::Committed, segment.number)).map_err(Error::Flash)
+            wait!(self.seal(segment, Seal::Prepared, segment.number))?;
+            wait!(self.seal(segment, Seal::Committed, segment.number))
         }
 
         async fn push_rewrite(
             &mut self,
             segment: &mut Segment,
             content: Content<'_>,
-        ) -> Result<(), F::Error> {
+        ) -> Result<(), Error<F::Error>> {
             let device = &mut self.device;
             let (field, bytes) = (device.layout.field_bytes, content.bytes(&device.layout));
             wait!(device.reserve(segment, field + bytes))?;
@@ -274,7 +390,7 @@ both!(
             segment: &Segment,
             seal: Seal,
             number: u32,
-        ) -> Result<(), F::Error> {
+        ) -> Result<(), Error<F::Error>> {
             let address = self.device.layout.seal_address(segment.first, seal);
             wait!(self.device.write_field(address, encode_seal(number)))
         }

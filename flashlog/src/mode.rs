@@ -39,9 +39,13 @@ macro_rules! both {
         };
         const _: () = {
             use $crate::mode::{Async, call_and_await as wait};
-            impl<$flash: embedded_storage_async::nor_flash::NorFlash> $type<$flash, Async> {
-                $($(#[$meta])* $vis async fn $name($($parameters)*) -> $output $body)*
-            }
+            #[allow(clippy::manual_async_fn, reason = "it would store each argument twice")]
+            impl<$flash: embedded_storage_async::nor_flash::NorFlash> $type<$flash, Async> {$(
+                $(#[$meta])*
+                $vis fn $name($($parameters)*) -> impl Future<Output = $output> {
+                    async move { $body }
+                }
+            )*}
         };
     };
 }

@@ -24,10 +24,10 @@ both!(
             &mut self,
             segment: &mut Segment,
             bytes: u32,
-        ) -> Result<(), F::Error> {
+        ) -> Result<(), Error<F::Error>> {
             let end = segment.end + bytes + self.layout.field_bytes;
             while self.layout.erased_bytes(segment) < end.min(self.layout.segment_bytes_max()) {
-                wait!(self.erase(segment.first + segment.pages, segment.number))?;
+                wait!(self.erase(self.layout.page(segment, segment.pages), segment.number))?;
                 segment.pages += 1;
             }
             Ok(())
@@ -37,18 +37,18 @@ both!(
             &mut self,
             segment: &mut Segment,
             field: Field,
-        ) -> Result<(), F::Error> {
+        ) -> Result<(), Error<F::Error>> {
             let address = self.layout.locate(segment, segment.end).start;
             segment.end += self.layout.field_bytes;
             wait!(self.write_field(address, field))
         }
 
-        /// Adds a record, for which pages are reserved.
+        /// Adds a record, for which pages are reserved. The marker follows only what has read back.
         pub(crate) async fn push_record(
             &mut self,
             segment: &mut Segment,
             parts: &[&[u8]],
-        ) -> Result<(), F::Error> {
+        ) -> Result<(), Error<F::Error>> {
             let (len, mut digest) = (payload_bytes(parts), CRC.digest());
             parts.iter().for_each(|part| digest.update(part));
             let checksum = digest.finalize();

@@ -2,10 +2,11 @@
 
 use crate::device::Device;
 use crate::format::{
-    BLANK, Field, Layout, REWRITE, Seal, Segment, decode_seal, encode, encode_seal, is_part_of,
-    stray_zeros,
+    BLANK, Field, Layout, REWRITE, Seal, Segment, Version, decode, decode_seal, encode,
+    encode_seal, is_part_of, stray_zeros,
 };
 use crate::mode::both;
+use crate::wear::BadPage;
 use crate::{Error, OpenError};
 
 /// The number of a new journal's first segment, which stays empty.
@@ -18,13 +19,26 @@ pub(crate) struct Active {
     pub(crate) segment: Segment,
     /// The number for its successor.
     pub(crate) next: u32,
+    /// An area of version 1 is left. It hides the seals of some pages, so none may be skipped.
+    pub(crate) has_area: bool,
 }
 
 impl Active {
-    fn area(segment: Segment) -> Self {
-        let next = segment.number.saturating_add(1);
-        Self { segment, next }
+    /// A segment that no attempt has followed.
+    pub(crate) fn latest(segment: Segment) -> Self {
+        Self {
+            segment,
+            next: segment.number.saturating_add(1),
+            has_area: segment.version == Version::One,
+        }
     }
+}
+
+/// A segment with a seal. It is smaller than a [`Segment`], which counts in an async caller's RAM.
+#[derive(Clone, Copy)]
+struct Sealed {
+    number: u32,
+    page: u32,
 }
 
 /// What the page headers say.
@@ -34,8 +48,8 @@ struct Headers {
     /// The highest number in use, by abandoned segments too.
     highest: u32,
     /// The latest segment with each seal.
-    prepared: Option<Segment>,
-    committed: Option<Segment>,
+    prepared: Option<Sealed>,
+    committed: Option<Sealed>,
     /// The latest area of version 1.
     area: Option<Segment>,
     /// Segments with a lower number are known to be replaced.
@@ -51,7 +65,7 @@ impl Headers {
             Seal::Retired => return self.floor = self.floor.max(number),
         };
         if latest.is_none_or(|latest| latest.number < number) {
-            *latest = Some(Segment::new(number, page));
+            *latest = Some(Sealed { number, page });
         }
     }
 }
@@ -78,56 +92,69 @@ both!(
     impl<F> Device<F, Mode> {
         /// Returns `None` if the range is unused.
         pub(crate) async fn survey(&mut self) -> Result<Option<Active>, OpenError<F::Error>> {
-            let headers = wait!(self.read_headers())?;
-            let is_current = |it: &Segment| it.number >= headers.floor;
+            let mut headers = Headers::default();
+            wait!(self.read_headers(&mut headers))?;
+            let is_current = |it: &Sealed| it.number >= headers.floor;
             let committed = headers.committed.filter(is_current);
             let prepared = headers.prepared.filter(is_current);
             if committed.is_none() && wait!(self.is_unused()).map_err(Error::Flash)? {
                 return Ok(None);
             }
             // The area wins a tie: firmware that was rolled back during a migration has used it.
-            if let Some(area) = headers.area.filter(is_current)
+            if let Some(area) = headers.area.filter(|it| it.number >= headers.floor)
                 && committed.is_none_or(|it| it.number <= area.number)
             {
                 // A label proves that an earlier attempt has checked the range.
                 if !headers.has_labels && !wait!(self.fits_range(&area)).map_err(Error::Flash)? {
                     return Err(OpenError::Foreign);
                 }
-                return Ok(Some(Active::area(area)));
+                return Ok(Some(Active::latest(area)));
             }
-            let Some(mut segment) = committed.or(prepared) else {
+            let Some(Sealed { number, page }) = committed.or(prepared) else {
                 if !headers.has_labels {
                     return Err(OpenError::Foreign);
                 }
                 let area = wait!(self.faded_area(headers.highest)).map_err(Error::Flash)?;
-                return Ok(Some(Active::area(area.ok_or(Error::Damaged)?)));
+                return Ok(Some(Active::latest(area.ok_or(Error::Damaged)?)));
             };
+            let mut segment = Segment::new(number, page);
             // Even a torn seal here proves that there was a later segment.
             let retired = self.layout.seal_address(segment.first, Seal::Retired);
             if wait!(self.read_field(retired)).map_err(Error::Flash)? != BLANK {
                 return Err(Error::Damaged.into());
+            }
+            loop {
+                let room = self
+                    .layout
+                    .locate(&segment, segment.bad.count * self.layout.field_bytes);
+                let field = wait!(self.probe_field(room.start)).map_err(Error::Flash)?;
+                let bad = field.and_then(decode).and_then(BadPage::decode);
+                if !bad.is_some_and(|bad| segment.bad.add(bad)) {
+                    break;
+                }
             }
             segment.pages = 1;
             while wait!(self.continues(&segment)).map_err(Error::Flash)? {
                 segment.pages += 1;
             }
             let next = headers.highest.saturating_add(1);
-            Ok(Some(Active { segment, next }))
+            Ok(Some(Active {
+                segment,
+                next,
+                has_area: headers.area.is_some(),
+            }))
         }
 
         /// Whether the page behind those of `segment` counts as part of it.
         pub(crate) async fn continues(&mut self, segment: &Segment) -> Result<bool, F::Error> {
             Ok(segment.pages < self.layout.pages / 2
-                && wait!(self.read_label(segment.first + segment.pages))?
+                && wait!(self.read_label(self.layout.page(segment, segment.pages)))?
                     .is_some_and(|label| label.number == segment.number))
         }
 
-        async fn read_headers(&mut self) -> Result<Headers, OpenError<F::Error>> {
+        async fn read_headers(&mut self, headers: &mut Headers) -> Result<(), OpenError<F::Error>> {
             let layout = self.layout;
-            let mut headers = Headers {
-                area: wait!(self.latest_area()).map_err(Error::Flash)?,
-                ..Headers::default()
-            };
+            headers.area = wait!(self.latest_area()).map_err(Error::Flash)?;
             for page in 0..layout.pages {
                 // Without a label, the bytes in the place of the seals can be any payload.
                 let Some(label) = wait!(self.read_label(page)).map_err(Error::Flash)? else {
@@ -154,7 +181,7 @@ both!(
                     }
                 }
             }
-            Ok(headers)
+            Ok(())
         }
 
         /// Whether the range is blank, but for what a power cut in the very first `open` leaves on

@@ -1,5 +1,6 @@
 //! All tests of the journal, in one program.
 
+mod aging;
 mod backend;
 mod contract;
 mod faults;

@@ -221,7 +221,7 @@ pub(crate) fn for_each_seed(seeds: u64, mut test: impl FnMut(&[u8])) {
 
 #[test]
 fn random_histories_lose_nothing() {
-    for_each_seed(500, flash_journal);
+    for_each_seed(1_000, flash_journal);
 }
 
 #[test]

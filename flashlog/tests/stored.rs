@@ -7,6 +7,7 @@ use std::path::Path;
 
 use embedded_storage::nor_flash::{NorFlash, NorFlashErrorKind, ReadNorFlash};
 use flashlog::{Error, Journal, OpenError};
+use harness::flash_chips::Defect;
 use harness::flash_histories::{Call, History, Interface, MODELS, Model, Records};
 use simulator::contract::Flash;
 
@@ -192,18 +193,42 @@ fn write_version_2(model: &Model) -> History {
     history
 }
 
+/// Its segment skips a dead page, and names that and a page with a stuck bit.
+fn write_bad_pages() -> History {
+    let mut history = History::new(MODELS[0].blank(8, Interface::Blocking), Records::new());
+    history.call(Call::Open, None).expect("a blank flash");
+    history.board.cells().dead_pages.push(4);
+    (history.board.cells().defects).push((2 * PAGE + 56, 1, Defect::StaysOne));
+    for call in [Call::Append(50), Call::Append(600)] {
+        history.call(call, None).expect("room");
+    }
+    assert_eq!(history.board.wear().map(|wear| wear.bad_pages), Some(2));
+    history
+}
+
 #[test]
 fn version_2_is_written_and_read_as_in_its_fixtures() {
-    for model in [&MODELS[0], &MODELS[6]] {
-        let name = format!("version-2-field-{}.bin", model.field_bytes);
-        let history = write_version_2(model);
+    let fixtures = [
+        (
+            "version-2-field-8.bin",
+            &MODELS[0],
+            write_version_2(&MODELS[0]),
+        ),
+        (
+            "version-2-field-32.bin",
+            &MODELS[6],
+            write_version_2(&MODELS[6]),
+        ),
+        ("version-2-bad-pages.bin", &MODELS[0], write_bad_pages()),
+    ];
+    for (name, model, history) in fixtures {
         let cells = history.board.cells();
         let written = &cells.bytes[cells.allowed.clone()];
         if let Some(folder) = std::env::var_os("SPECIMENS") {
-            std::fs::write(Path::new(&folder).join(&name), written).expect("a folder");
+            std::fs::write(Path::new(&folder).join(name), written).expect("a folder");
         }
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens");
-        let image = std::fs::read(folder.join(&name)).expect("the fixture");
+        let image = std::fs::read(folder.join(name)).expect("the fixture");
         assert!(written == image, "{name}");
         let found = model.with_image(&image, Interface::Async).open(usize::MAX);
         assert_eq!(found.as_ref(), Ok(&history.acknowledged));

@@ -1,5 +1,6 @@
 //! The async runner, under deterministic simulation and on the real links.
 
+mod aging;
 mod calls;
 mod devices;
 mod faults;

@@ -199,6 +199,7 @@ fn a_failed_flash_stops_the_runner_and_the_next_run_repeats_the_write() {
     assert_eq!(world.finish(write), Err(WriteError::Stopped));
     assert!(settings.get(0).is_none());
 
+    chip.cells().is_off = false;
     spawn(&world, runner);
     assert_eq!(world.finish(settings.changes().next()).0, 0);
     world.finish(settings.set(1, b"b")).unwrap();

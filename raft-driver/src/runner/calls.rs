@@ -6,6 +6,7 @@
 use core::cell::{Cell, Ref, RefCell};
 use core::task::Waker;
 
+use flashlog::Wear;
 use heapless::Deque;
 use raft_core::{LogIndex, Status};
 
@@ -41,6 +42,7 @@ pub(super) struct Shared<S> {
     pub(super) is_voter: Cell<bool>,
     /// A read or a command has succeeded in this start.
     pub(super) is_current: Cell<bool>,
+    pub(super) wear: Cell<Maybe<Wear>>,
     /// `SNAPSHOT`, once there is a runner.
     pub(super) snapshot_bytes_max: Cell<usize>,
     /// The first command that could not be applied, or zero.
@@ -64,6 +66,7 @@ impl<S: StateMachine> Shared<S> {
             status: Cell::new(Maybe::None),
             is_voter: Cell::new(false),
             is_current: Cell::new(false),
+            wear: Cell::new(Maybe::None),
             snapshot_bytes_max: Cell::new(0),
             skipped: Cell::new(LogIndex::ZERO),
             has_failed: Cell::new(false),
@@ -78,6 +81,15 @@ impl<S: StateMachine> Shared<S> {
 
     pub(super) fn skipped(&self) -> Option<LogIndex> {
         Some(self.skipped.get()).filter(|index| *index != LogIndex::ZERO)
+    }
+
+    /// Publishes the wear of the flash, and reports more bad pages than were known.
+    pub(super) fn note_wear(&self, wear: Option<Wear>) {
+        let Some(wear) = wear else { return };
+        let known = self.wear.replace(Maybe::Some(wear)).into_option();
+        if wear.bad_pages > known.map_or(0, |known| known.bad_pages) {
+            self.report(Event::FlashWorn(wear));
+        }
     }
 
     pub(super) fn register_runner(&self, waker: &Waker) {

@@ -58,7 +58,8 @@ impl core::error::Error for CallError {}
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum Error<D, L> {
-    /// The storage has failed or was refused. If the fault was a passing one, run again.
+    /// The storage has failed or was refused. An error of a flash driver is returned only after
+    /// it has lasted for about 32 election timeouts. If the fault was a passing one, run again.
     Storage(D),
     /// The journal is another program's, such as that of `replication-driver`. Choose another
     /// range, or call [`forget`](super::Runner::forget) if its content is not needed.
@@ -204,6 +205,12 @@ pub enum Event {
         /// If there are too many members, remove a dead one or raise `MEMBERS` on all nodes.
         reason: ChangeError,
     },
+    /// The flash has a bad page, which the journal now skips. Nothing is lost, but plan to replace
+    /// the board. It is reported for each further page, and again after a reset.
+    FlashWorn(flashlog::Wear),
+    /// The flash driver keeps failing, so the node restarts after a pause. Commands in flight end
+    /// in [`CallError::Unknown`].
+    FlashFailed,
 }
 
 impl fmt::Display for Event {
@@ -235,6 +242,12 @@ impl fmt::Display for Event {
             Self::AdmissionRefused { node, reason } => {
                 write!(f, "node {} cannot join: {reason}", node.value())
             }
+            Self::FlashWorn(wear) => write!(
+                f,
+                "bad pages in the flash: {}; plan to replace the board",
+                wear.bad_pages
+            ),
+            Self::FlashFailed => f.write_str("the flash driver keeps failing; the node restarts"),
         }
     }
 }

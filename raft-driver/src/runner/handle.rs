@@ -3,6 +3,7 @@
 use core::future::poll_fn;
 use core::task::Poll;
 
+use flashlog::Wear;
 use quorum::NodeId;
 use raft_core::Status;
 
@@ -176,6 +177,14 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.shared.is_voter.get()
+    }
+
+    /// The erases and the bad pages of the flash, as of the node's last write.
+    /// [`Wear::erases_left`] gives the remaining endurance. Returns `None` before the first write,
+    /// and if the storage is not a flash.
+    #[must_use]
+    pub fn wear(&self) -> Option<Wear> {
+        self.shared.wear.get().into_option()
     }
 
     /// Waits for the next event. The latest four are kept, and each goes to one caller. They are also

@@ -18,7 +18,7 @@ use super::replay::Replay;
 use super::staging::{Bytes, Job, Staged, Staging};
 use super::starts::{StartRecord, Starts};
 use super::storage::Records;
-use super::{Buffers, Error, Handle, Settings, StateMachine, Storage, opaque};
+use super::{Buffers, Error, Event, Handle, Settings, StateMachine, Storage, opaque};
 use crate::node::record_bytes_max;
 use crate::{Failure, Stored};
 
@@ -26,6 +26,9 @@ use crate::{Failure, Stored};
 const OVERHEAD_BYTES_MAX: usize = 128;
 /// In election timeouts. Two running boards with one id end each other's starts sooner.
 const STABLE_START: u64 = 20;
+/// How often in a row a start is repeated after an error of the flash driver. The pauses double
+/// from a quarter of an election timeout, and add up to about 32.
+const RETRIES_MAX: u8 = 7;
 
 /// Runs a node. [`new`](super::new) makes it.
 pub struct Runner<
@@ -71,6 +74,9 @@ where
 {
     /// Starts the node from its storage, and runs it until it fails.
     ///
+    /// If the flash driver keeps failing, the node [restarts](Event::FlashFailed) after growing
+    /// pauses. The runner itself never drops a flash operation in flight.
+    ///
     /// The future can be dropped at any point, which is as safe as a power cut. Commands in flight
     /// end in [`CallError::Unknown`](super::CallError::Unknown), and other calls wait for the next
     /// `run`. An async flash driver must finish or abort a dropped operation before it starts the
@@ -79,10 +85,11 @@ where
         let shared = self.handle.shared;
         shared.has_failed.set(false);
         let (mut was_blank, mut is_superseded, mut restarts) = (false, false, 0);
+        let mut retries = 0;
         loop {
             let timeout = self.settings.raft.election_timeout_min();
             let stable_at = (self.timer.now()).saturating_add(timeout.saturating_mul(STABLE_START));
-            let Err(error) = self.start(&mut was_blank).await;
+            let Err(error) = self.start(&mut was_blank, &mut retries).await;
             if self.timer.now() >= stable_at {
                 restarts = 0;
             }
@@ -98,6 +105,13 @@ where
                 Error::Node(Failure::Amnesia) => self.starts.is_rolled_back = true,
                 // Without the mark, each reset would take the start numbers from the replacement.
                 Error::Superseded => (self.starts.is_rolled_back, is_superseded) = (true, true),
+                Error::Storage(ref error) if D::is_transient(error) && retries < RETRIES_MAX => {
+                    shared.report(Event::FlashFailed);
+                    let pause = timeout.saturating_div(4).saturating_mul(1 << retries);
+                    retries += 1;
+                    let end = self.timer.now().saturating_add(pause);
+                    self.timer.sleep_until(end).await;
+                }
                 _ => {
                     shared.has_failed.set(true);
                     shared.wake_callers();
@@ -143,6 +157,7 @@ where
     async fn start(
         &mut self,
         was_blank: &mut bool,
+        retries: &mut u8,
     ) -> Result<Infallible, Error<D::Error, L::DriverError>> {
         let _running = Running(self.handle);
         self.check_sizes()?;
@@ -216,12 +231,18 @@ where
             staged.job.set(Job::StartOnly);
         }
         let is_rewrite = matches!(staged.job.get(), Job::Rewrite | Job::StartOnly);
+        let is_writing = Cell::new(false);
         let mut storing = pin!(async {
             loop {
                 poll_fn(|_| ready_if(staged.is_due())).await;
-                if let Err(error) = staged.write(&mut journal, record).await {
+                is_writing.set(true);
+                let written = staged.write(&mut journal, record).await;
+                is_writing.set(false);
+                handle.shared.note_wear(journal.wear());
+                if let Err(error) = written {
                     return Error::Storage(error);
                 }
+                *retries = 0;
                 handle.shared.wake_runner();
             }
         });
@@ -245,11 +266,20 @@ where
             result
         });
         // Only `serving` stages writes, so `storing` needs no waker while it is idle.
-        poll_fn(|context| match serving.as_mut().poll(context) {
+        let result = poll_fn(|context| match serving.as_mut().poll(context) {
             Poll::Ready(result) => Poll::Ready(result),
             Poll::Pending => storing.as_mut().poll(context).map(Err),
         })
-        .await
+        .await;
+        // Some drivers panic or stay busy if an operation is dropped. No new write begins here.
+        poll_fn(|context| {
+            if is_writing.get() {
+                let _ = storing.as_mut().poll(context);
+            }
+            ready_if(!is_writing.get())
+        })
+        .await;
+        result
     }
 }
 

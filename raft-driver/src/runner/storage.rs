@@ -5,7 +5,7 @@ use core::ops::Range;
 
 use flashlog::embedded_storage::nor_flash::NorFlash;
 use flashlog::embedded_storage_async::nor_flash::NorFlash as AsyncNorFlash;
-use flashlog::{AsyncJournal, Journal, OpenError};
+use flashlog::{AsyncJournal, Journal, OpenError, Wear};
 
 use super::opaque;
 use crate::Stored;
@@ -20,6 +20,7 @@ pub(super) use sealed::{Open, Records};
 
 #[expect(async_fn_in_trait, reason = "embedded executors do not need `Send`")]
 mod sealed {
+    use super::Wear;
     use crate::Stored;
 
     pub trait Open<E> {
@@ -30,6 +31,11 @@ mod sealed {
         /// The length of a range with so many bytes free, if this storage is smaller.
         fn larger_range_needed(&self, _free: usize) -> Option<usize> {
             None
+        }
+
+        /// Whether a later attempt may succeed.
+        fn is_transient(_error: &E) -> bool {
+            false
         }
 
         /// Gives the records to `each`, oldest first. `buffer` has room for the longest.
@@ -45,6 +51,10 @@ mod sealed {
         async fn append(&mut self, parts: &[&[u8]]) -> Result<Stored, E>;
 
         async fn rewrite(&mut self, records: &[&[&[u8]]]) -> Result<Stored, E>;
+
+        fn wear(&self) -> Option<Wear> {
+            None
+        }
     }
 }
 
@@ -59,8 +69,8 @@ fn outcome<E>(result: Result<(), flashlog::Error<E>>) -> Result<Stored, OpenErro
 /// A range of two or more whole pages of a flash with an async driver. The node goes on sending and
 /// receiving while the driver writes or erases.
 ///
-/// Half of the pages must hold `WINDOW + SNAPSHOT` and about 300 bytes. The range never changes;
-/// [`flashlog`] has the other rules.
+/// Half of the good pages must hold `WINDOW + SNAPSHOT` and about 300 bytes, so add two pages as
+/// spares. The range never changes; [`flashlog`] has the other rules.
 pub struct AsyncFlash<F>(pub F, pub Range<u32>);
 
 opaque!([F] AsyncFlash<F>, "AsyncFlash");
@@ -79,6 +89,10 @@ impl<F: AsyncNorFlash> Open<OpenError<F::Error>> for AsyncFlash<F> {
         Some(AsyncJournal::<F>::range_bytes_min(free)).filter(|bytes| *bytes > self.1.len())
     }
 
+    fn is_transient(error: &OpenError<F::Error>) -> bool {
+        matches!(error, OpenError::Journal(flashlog::Error::Flash(_)))
+    }
+
     fn open(
         &mut self,
         buffer: &mut [u8],
@@ -95,6 +109,10 @@ impl<F: AsyncNorFlash> Records<OpenError<F::Error>> for AsyncJournal<F> {
 
     async fn rewrite(&mut self, records: &[&[&[u8]]]) -> Result<Stored, OpenError<F::Error>> {
         outcome(self.begin_anew(records).await)
+    }
+
+    fn wear(&self) -> Option<Wear> {
+        Some(self.wear())
     }
 }
 
@@ -118,6 +136,10 @@ impl<F: NorFlash> Open<OpenError<F::Error>> for BlockingFlash<F> {
         Some(Journal::<F>::range_bytes_min(free)).filter(|bytes| *bytes > self.1.len())
     }
 
+    fn is_transient(error: &OpenError<F::Error>) -> bool {
+        matches!(error, OpenError::Journal(flashlog::Error::Flash(_)))
+    }
+
     async fn open(
         &mut self,
         buffer: &mut [u8],
@@ -134,5 +156,9 @@ impl<F: NorFlash> Records<OpenError<F::Error>> for Journal<F> {
 
     async fn rewrite(&mut self, records: &[&[&[u8]]]) -> Result<Stored, OpenError<F::Error>> {
         outcome(self.begin_anew(records))
+    }
+
+    fn wear(&self) -> Option<Wear> {
+        Some(self.wear())
     }
 }

@@ -29,6 +29,10 @@ pub(super) struct Ether {
     pub(super) erase_time: Cell<u64>,
     /// Every `receive` fails at once.
     pub(super) is_broken: Cell<bool>,
+    /// Every `receive` fails for good.
+    pub(super) is_closed: Cell<bool>,
+    /// The writes and erases that have begun and not returned.
+    pub(super) flash_operations: Cell<u32>,
     pub(super) sent: RefCell<Vec<Sent>>,
     pub(super) random: Cell<u64>,
     pub(super) alarms: RefCell<BTreeMap<(u64, usize), Waker>>,
@@ -124,6 +128,9 @@ impl Link for Hardware {
     async fn receive(&mut self, buffer: &mut [u8]) -> Result<(NodeId, usize), links::Error<()>> {
         let (Hardware(board, ether, _), mut _alarm) = (&*self, None);
         poll_fn(|context| {
+            if ether.is_closed.get() {
+                return Poll::Ready(Err(links::Error::Closed));
+            }
             if ether.is_broken.get() {
                 return Poll::Ready(Err(links::Error::Driver(())));
             }
@@ -141,6 +148,16 @@ impl Link for Hardware {
             Poll::Ready(Ok((from, frame.len())))
         })
         .await
+    }
+}
+
+impl Ether {
+    async fn operate_flash<T>(&self, micros: u64, operation: impl Future<Output = T>) -> T {
+        self.flash_operations.update(|count| count + 1);
+        self.sleep(micros).await;
+        let result = operation.await;
+        self.flash_operations.update(|count| count - 1);
+        result
     }
 }
 
@@ -165,12 +182,11 @@ impl NorFlash for Hardware {
     const ERASE_SIZE: usize = 1024;
 
     async fn erase(&mut self, from: u32, to: u32) -> Result<(), NorFlashErrorKind> {
-        self.1.sleep(self.1.erase_time.get()).await;
-        self.2.erase(from, to).await
+        let erase = self.2.erase(from, to);
+        self.1.operate_flash(self.1.erase_time.get(), erase).await
     }
 
     async fn write(&mut self, offset: u32, bytes: &[u8]) -> Result<(), NorFlashErrorKind> {
-        self.1.sleep(500).await;
-        self.2.write(offset, bytes).await
+        self.1.operate_flash(500, self.2.write(offset, bytes)).await
     }
 }

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 use harness::flash_chips::{Chip, Kind};
+use raft_driver::flashlog::OpenError;
 use raft_driver::flashlog::embedded_storage::nor_flash::NorFlashErrorKind;
-use raft_driver::flashlog::{self, OpenError};
 use raft_driver::runner::{self, AsyncFlash, Error, Handle, Resources, Settings, StateMachine};
 use raft_driver::{Duration, NodeId, Role};
 
@@ -145,7 +145,8 @@ impl Sim {
     ) -> (Handle<'static, S>, Runner<S>) {
         self.cut_power(board);
         let (hardware, resources) = (self.hardware(board), Box::leak(Box::new(Small::new())));
-        let flash = AsyncFlash(hardware.clone(), RANGE);
+        let range = 0..self.chips[board].cells().bytes.len() as u32;
+        let flash = AsyncFlash(hardware.clone(), range);
         runner::new(
             self.settings(board),
             flash,
@@ -189,11 +190,10 @@ impl Sim {
         self.chips[board].cells().drift();
     }
 
-    /// Whether the flash of a board has failed as the test had planned. Any other stop is a bug.
+    /// Whether the flash of a board has lost power as the test had planned. Any stop is a bug.
     pub(super) fn is_torn(&self, board: usize) -> bool {
         match &*self.stops[board].borrow() {
-            None => false,
-            Some(Error::Storage(OpenError::Journal(flashlog::Error::Flash(_)))) => true,
+            None => self.chips[board].cells().is_off,
             Some(stop) => panic!("board {board} has stopped: {stop}"),
         }
     }

@@ -167,6 +167,7 @@ assert_all! { [Format + Serialize + DeserializeOwned]
     flashlog::Error<u8>,
     flashlog::Misfit,
     flashlog::OpenError<u8>,
+    flashlog::Wear,
     links::Error<u8>,
     links::can::Settings,
     links::fragments::Counters,

@@ -1,4 +1,5 @@
-//! Models of flash chips behind their drivers, blocking and async, with a fault at any word.
+//! Models of flash chips behind their drivers, blocking and async, with a fault at any word
+//! and the defects of old age.
 //!
 //! A model panics on what the chip or its driver forbids: an unaligned call, a word that is
 //! programmed twice, and a buffer that DMA cannot use. It also panics on access outside the range
@@ -64,6 +65,17 @@ impl Tear {
     }
 }
 
+/// What is wrong with a worn bit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Defect {
+    /// It can no longer be programmed.
+    StaysOne,
+    /// It can no longer be erased.
+    StaysZero,
+    /// It reads differently each time.
+    Unstable,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Word {
     Erased,
@@ -84,8 +96,20 @@ pub struct Cells {
     pub allowed: Range<usize>,
     /// After this many more words and pages, one is torn and its call fails.
     pub fault: Option<(usize, Tear)>,
+    /// Whether that fault is a power cut, as it is at first, or only fails its own call.
+    pub fault_cuts_power: bool,
+    /// After a power cut, every call fails until the next [`Cells::drift`].
+    pub is_off: bool,
     /// These reads fail, counted from now.
     pub failing_reads: Range<usize>,
+    /// These writes and erases fail and do nothing, counted from now.
+    pub refused: Range<usize>,
+    /// These writes and erases succeed and do nothing, counted from now.
+    pub ignored: Range<usize>,
+    /// The pages on which every write and erase fails and does nothing.
+    pub dead_pages: Vec<usize>,
+    /// The address and the mask of worn bits.
+    pub defects: Vec<(usize, u8, Defect)>,
     kind: Kind,
     word_bytes: usize,
     other: Vec<u8>,
@@ -98,6 +122,7 @@ pub struct Cells {
 impl Cells {
     /// Lets time pass, in which half programmed and half erased words change their appearance.
     pub fn drift(&mut self) {
+        self.is_off = false;
         for (index, word) in self.torn.clone().zip(&mut self.words[self.torn.clone()]) {
             let range = index * self.word_bytes..(index + 1) * self.word_bytes;
             match word {
@@ -123,7 +148,31 @@ impl Cells {
     fn next_tear(&mut self) -> Option<Tear> {
         let (steps, tear) = self.fault.take()?;
         self.fault = steps.checked_sub(1).map(|steps| (steps, tear));
+        self.is_off = self.fault.is_none() && self.fault_cuts_power;
         self.fault.is_none().then_some(tear)
+    }
+
+    /// Runs a write or an erase of a page, as far as the chip's age allows.
+    fn operate(&mut self, page: usize, operation: impl FnOnce(&mut Self) -> Outcome) -> Outcome {
+        let (is_refused, is_ignored) = (count(&mut self.refused), count(&mut self.ignored));
+        if self.is_off || is_refused || self.dead_pages.contains(&page) {
+            return Err(NorFlashErrorKind::Other);
+        }
+        if is_ignored {
+            return Ok(());
+        }
+        let before: Vec<u8> = self.defects.iter().map(|it| self.bytes[it.0]).collect();
+        let outcome = operation(self);
+        for (&(at, mask, defect), before) in self.defects.iter().zip(before) {
+            for byte in [&mut self.bytes[at], &mut self.other[at]] {
+                match defect {
+                    Defect::StaysOne => *byte |= before & mask,
+                    Defect::StaysZero => *byte &= before | !mask,
+                    Defect::Unstable => {}
+                }
+            }
+        }
+        outcome
     }
 
     /// Moves the word at `at` towards `target`, as far as the tear says.
@@ -169,6 +218,15 @@ impl Cells {
     }
 }
 
+type Outcome = Result<(), NorFlashErrorKind>;
+
+/// Counts an operation, and returns whether it is among these.
+fn count(operations: &mut Range<usize>) -> bool {
+    let is_among = operations.contains(&0);
+    *operations = operations.start.saturating_sub(1)..operations.end.saturating_sub(1);
+    is_among
+}
+
 /// A handle to a chip that reads, writes and erases units of these sizes. Clones share the chip.
 #[derive(Clone)]
 pub struct Chip<const READ: usize, const WRITE: usize, const PAGE: usize>(Rc<RefCell<Cells>>);
@@ -190,7 +248,13 @@ impl<const READ: usize, const WRITE: usize, const PAGE: usize> Chip<READ, WRITE,
             erases: vec![0; image.len() / PAGE],
             allowed: 0..image.len(),
             fault: None,
+            fault_cuts_power: true,
+            is_off: false,
             failing_reads: 0..0,
+            refused: 0..0,
+            ignored: 0..0,
+            dead_pages: Vec::new(),
+            defects: Vec::new(),
             kind,
             word_bytes: WRITE,
             other: image.to_vec(),
@@ -232,21 +296,26 @@ impl<const READ: usize, const WRITE: usize, const PAGE: usize> ReadNorFlash
         check_buffer(bytes);
         let (mut cells, at) = (self.cells(), offset as usize);
         cells.check_access(at, bytes.len());
-        let Range { start, end } = cells.failing_reads;
-        cells.failing_reads = start.saturating_sub(1)..end.saturating_sub(1);
-        if start == 0 && end > 0 {
+        if count(&mut cells.failing_reads) || cells.is_off {
             return Err(NorFlashErrorKind::Other);
         }
         if at + bytes.len() <= cells.torn.start * WRITE || cells.torn.end * WRITE <= at {
             bytes.copy_from_slice(&cells.bytes[at..at + bytes.len()]);
-            return Ok(());
+        } else {
+            for (byte, index) in bytes.iter_mut().zip(at..) {
+                *byte = match cells.words[index / WRITE] {
+                    Word::Unreadable(true) => return Err(NorFlashErrorKind::Other),
+                    Word::Noisy => cells.bytes[index] | cells.random(),
+                    _ => cells.bytes[index],
+                };
+            }
         }
-        for (byte, index) in bytes.iter_mut().zip(at..) {
-            *byte = match cells.words[index / WRITE] {
-                Word::Unreadable(true) => return Err(NorFlashErrorKind::Other),
-                Word::Noisy => cells.bytes[index] | cells.random(),
-                _ => cells.bytes[index],
-            };
+        for index in 0..cells.defects.len() {
+            if let (place, mask, Defect::Unstable) = cells.defects[index]
+                && let Some(byte) = bytes.get_mut(place.wrapping_sub(at))
+            {
+                *byte ^= mask & cells.random();
+            }
         }
         Ok(())
     }
@@ -267,16 +336,23 @@ impl<const READ: usize, const WRITE: usize, const PAGE: usize> NorFlash
         let mut cells = self.cells();
         for page in (from as usize..to as usize).step_by(PAGE) {
             cells.check_access(page, PAGE);
-            cells.erases[page / PAGE] += 1;
-            let Some(tear) = cells.next_tear() else {
-                cells.bytes[page..page + PAGE].fill(0xff);
-                cells.words[page / WRITE..(page + PAGE) / WRITE].fill(Word::Erased);
-                continue;
-            };
-            for at in (page..page + PAGE).step_by(WRITE) {
-                cells.change(at, &[0xff; WRITE], tear, Word::Erased);
+            let words = page / WRITE..(page + PAGE) / WRITE;
+            // No program can notice that an erase of a page that looks blank was ignored.
+            if cells.ignored.contains(&0) && cells.bytes[page..page + PAGE] == [0xff; PAGE] {
+                cells.words[words.clone()].fill(Word::Erased);
             }
-            return Err(NorFlashErrorKind::Other);
+            cells.operate(page / PAGE, |cells| {
+                cells.erases[page / PAGE] += 1;
+                let Some(tear) = cells.next_tear() else {
+                    cells.bytes[page..page + PAGE].fill(0xff);
+                    cells.words[words].fill(Word::Erased);
+                    return Ok(());
+                };
+                for at in (page..page + PAGE).step_by(WRITE) {
+                    cells.change(at, &[0xff; WRITE], tear, Word::Erased);
+                }
+                Err(NorFlashErrorKind::Other)
+            })?;
         }
         Ok(())
     }
@@ -286,16 +362,18 @@ impl<const READ: usize, const WRITE: usize, const PAGE: usize> NorFlash
         check_buffer(bytes);
         let (mut cells, mut torn) = (self.cells(), None);
         cells.check_access(offset as usize, bytes.len());
-        for (at, word) in (offset as usize..).step_by(WRITE).zip(bytes.chunks(WRITE)) {
-            let is_erased = cells.words[at / WRITE] == Word::Erased;
-            assert!(is_erased, "the word at {at} is programmed twice");
-            torn = torn.or_else(|| cells.next_tear());
-            cells.change(at, word, torn.unwrap_or(Tear::Finished), Word::Programmed);
-            if torn.is_some() && cells.kind != Kind::Serial {
-                break;
+        cells.operate(offset as usize / PAGE, |cells| {
+            for (at, word) in (offset as usize..).step_by(WRITE).zip(bytes.chunks(WRITE)) {
+                let is_erased = cells.words[at / WRITE] == Word::Erased;
+                assert!(is_erased, "the word at {at} is programmed twice");
+                torn = torn.or_else(|| cells.next_tear());
+                cells.change(at, word, torn.unwrap_or(Tear::Finished), Word::Programmed);
+                if torn.is_some() && cells.kind != Kind::Serial {
+                    break;
+                }
             }
-        }
-        torn.map_or(Ok(()), |_| Err(NorFlashErrorKind::Other))
+            torn.map_or(Ok(()), |_| Err(NorFlashErrorKind::Other))
+        })
     }
 }
 

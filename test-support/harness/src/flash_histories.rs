@@ -5,10 +5,10 @@ use std::ops::Range;
 use std::task::{Context, Poll, Waker};
 
 use embedded_storage::nor_flash::NorFlashErrorKind;
-use flashlog::{AsyncJournal, Error, Journal, OpenError};
+use flashlog::{AsyncJournal, Error, Journal, OpenError, Wear};
 
 use crate::bytes::Bytes;
-use crate::flash_chips::{Cells, Chip, Kind, Tear};
+use crate::flash_chips::{Cells, Chip, Defect, Kind, Tear};
 
 pub mod released;
 
@@ -29,6 +29,8 @@ pub trait Board {
     fn rewrite(&mut self, records: &[&[&[u8]]], polls: usize) -> Outcome<()>;
     /// The free bytes, if the journal is open.
     fn free(&self) -> Option<usize>;
+    /// The wear, if a journal of this release is open.
+    fn wear(&self) -> Option<Wear>;
     /// The firmware that the next `open` runs.
     fn interface(&mut self) -> &mut Interface;
 }
@@ -131,6 +133,14 @@ impl<const READ: usize, const WRITE: usize, const PAGE: usize> Board
         }
     }
 
+    fn wear(&self) -> Option<Wear> {
+        match &self.journal {
+            Opened::Closed | Opened::Released(_) => None,
+            Opened::Blocking(journal) => Some(journal.wear()),
+            Opened::Async(journal) => Some(journal.wear()),
+        }
+    }
+
     fn interface(&mut self) -> &mut Interface {
         &mut self.interface
     }
@@ -220,8 +230,14 @@ pub enum Call<'a> {
 /// What interrupts a call. A power cut is a tear that is followed by [`Call::Open`].
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
-    /// The word or page with this index is torn, and the driver returns an error.
+    /// The word or page with this index is torn, and the driver fails for the rest of the call.
     Tear(usize, Tear),
+    /// The same, but the driver fails only once.
+    Glitch(usize, Tear),
+    /// From the write or erase with this index on, this many fail and do nothing.
+    Refused(usize, usize),
+    /// The same, but the driver reports success.
+    Ignored(usize, usize),
     /// The future is dropped after this many polls.
     Cancel(usize),
     /// From the read with this index on, this many fail.
@@ -239,6 +255,8 @@ pub struct History {
     /// The results of the calls that have failed since.
     in_doubt: Vec<Records>,
     has_failed_rewrite: bool,
+    /// The journal has had a reason to skip a page, so it can have less room.
+    is_worn: bool,
     records: u8,
 }
 
@@ -251,6 +269,7 @@ impl History {
             payload: Vec::new(),
             in_doubt: Vec::new(),
             has_failed_rewrite: false,
+            is_worn: false,
             records: 0,
         }
     }
@@ -270,15 +289,24 @@ impl History {
     /// or if the call fails without a cause.
     pub fn call(&mut self, call: Call<'_>, fault: Option<Fault>) -> Result<(), Error<()>> {
         let mut polls = usize::MAX;
-        self.board.cells().drift();
+        let mut cells = self.board.cells();
+        cells.drift();
+        cells.fault_cuts_power = !matches!(fault, Some(Fault::Glitch(..)));
         match fault {
-            Some(Fault::Tear(step, tear)) => self.board.cells().fault = Some((step, tear)),
-            Some(Fault::Cancel(after)) => polls = after,
-            Some(Fault::Reads(from, count)) => {
-                self.board.cells().failing_reads = from..from + count
+            Some(Fault::Tear(step, tear) | Fault::Glitch(step, tear)) => {
+                cells.fault = Some((step, tear));
             }
+            Some(Fault::Refused(from, count)) => cells.refused = from..from + count,
+            Some(Fault::Ignored(from, count)) => cells.ignored = from..from + count,
+            Some(Fault::Cancel(after)) => polls = after,
+            Some(Fault::Reads(from, count)) => cells.failing_reads = from..from + count,
             None => {}
         }
+        let is_unstable = cells.defects.iter().any(|it| it.2 == Defect::Unstable);
+        let may_be_damaged = is_unstable || !cells.ignored.is_empty();
+        self.is_worn |= cells.defects.len() + cells.dead_pages.len() > 0
+            || cells.refused.len().max(cells.ignored.len()) > 2;
+        drop(cells);
         let (result, may_be_full) = match (call, self.board.free()) {
             (Call::Open, _) | (_, None) => (self.open(polls), false),
             (Call::Append(len), Some(free)) => {
@@ -298,10 +326,12 @@ impl History {
             }
         };
         let is_released = *self.board.interface() == Interface::Released;
-        // An area that is too full is not copied, so what was in doubt stays so.
-        let is_settled = is_released || !matches!(call, Call::Open) || self.board.free() != Some(0);
+        // Records that do not fit are not copied, so what was in doubt stays so.
+        let is_copied = !self.is_worn && self.board.free() != Some(0);
+        let is_settled = is_released || !matches!(call, Call::Open) || is_copied;
         let mut cells = self.board.cells();
-        (cells.fault, cells.failing_reads) = (None, 0..0);
+        (cells.fault, cells.is_off) = (None, false);
+        (cells.failing_reads, cells.refused, cells.ignored) = (0..0, 0..0, 0..0);
         match (result, fault) {
             (Ok(()), _) => {
                 self.has_failed_rewrite = false;
@@ -310,7 +340,10 @@ impl History {
                 }
                 Ok(())
             }
-            (Err(OpenError::Journal(Error::Full)), _) if may_be_full => Err(Error::Full),
+            (Err(OpenError::Journal(Error::Full)), _) if may_be_full || self.is_worn => {
+                Err(Error::Full)
+            }
+            (Err(OpenError::Journal(Error::Damaged)), _) if may_be_damaged => Err(Error::Damaged),
             // The released journal also fails at every word that is unreadable.
             (Err(OpenError::Journal(Error::Flash(_))), _) if fault.is_some() || is_released => {
                 Err(Error::Flash(()))
@@ -331,27 +364,50 @@ impl History {
     fn settle(&mut self, result: Outcome<()>, next: Records) -> Outcome<()> {
         match result {
             Ok(()) => self.acknowledged = next,
-            Err(OpenError::Journal(Error::Full)) => {}
+            Err(OpenError::Journal(Error::Full)) if !self.is_worn => {}
             Err(_) => self.in_doubt.push(next),
         }
         result
     }
 }
 
-/// The fuzz target: a chip that is blank or has a released journal, calls with faults, and then one
-/// flipped bit or forged fields.
+/// Wears out a bit or a page. Half of the bits are in the header or the first fields of a page.
+fn age(model: &Model, cells: &mut Cells, bytes: &mut Bytes<'_>) {
+    let pages = cells.allowed.len() / model.page_bytes;
+    let page = cells.allowed.start / model.page_bytes + bytes.below(pages);
+    let reach = [model.page_bytes, 8 * model.field_bytes][bytes.below(2)];
+    let at = page * model.page_bytes + usize::from(bytes.u16()) % reach;
+    let defects = [Defect::StaysOne, Defect::StaysZero, Defect::Unstable];
+    match defects.get(bytes.below(4)) {
+        Some(defect) => cells.defects.push((at, 1 << bytes.below(8), *defect)),
+        None => cells.dead_pages.push(page),
+    }
+}
+
+/// The fuzz target: a chip that is blank, has a released journal or ages, calls with faults, and
+/// then one flipped bit or forged fields.
 pub fn flash_journal(data: &[u8]) {
     let mut bytes = Bytes::new(data);
     let model = &MODELS[bytes.below(MODELS.len())];
-    let choice = bytes.below(4);
+    let choice = bytes.below(8);
+    let ages = choice >= 4;
     let interface = [Interface::Blocking, Interface::Async][choice % 2];
-    let mut history = match choice >= 2 && model.field_bytes == 8 {
-        true => released::migrated(model, interface, &mut bytes),
-        false => History::new(model.blank(2 + bytes.below(7), interface), Records::new()),
+    let mut history = match choice {
+        2 | 3 if model.field_bytes == 8 => released::migrated(model, interface, &mut bytes),
+        0..4 => History::new(model.blank(2 + bytes.below(7), interface), Records::new()),
+        _ => History::new(model.blank(6 + bytes.below(5), interface), Records::new()),
     };
+    let mut defects_left = if ages { 2 } else { 0 };
+    if ages {
+        history.call(Call::Open, None).expect("a new chip");
+    }
     // The journal tolerates one half done operation until a call succeeds.
     let mut is_half_done = false;
     for _ in 0..bytes.below(100) {
+        if defects_left > 0 && bytes.one_in(10) {
+            age(model, &mut history.board.cells(), &mut bytes);
+            defects_left -= 1;
+        }
         let lens = [bytes.below(256), bytes.below(64)];
         let call = match bytes.below(8) {
             0 => Call::Open,
@@ -360,19 +416,32 @@ pub fn flash_journal(data: &[u8]) {
         };
         let tears = Tear::all(model.kind);
         let tear = bytes.below(if is_half_done { 2 } else { tears.len() });
-        let fault = match bytes.below(8) {
+        let fault = match bytes.below(12) {
             0 => Some(Fault::Tear(bytes.below(256), tears[tear])),
             1 | 2 => Some(Fault::Tear(bytes.below(24), tears[tear])),
             3 => Some(Fault::Cancel(bytes.below(256))),
             4 => Some(Fault::Reads(bytes.below(64), bytes.below(256))),
+            5 => Some(Fault::Glitch(bytes.below(64), tears[tear])),
+            6 if ages => Some(Fault::Refused(bytes.below(16), bytes.below(24))),
+            7 if ages => Some(Fault::Ignored(bytes.below(16), bytes.below(24))),
             _ => None,
         };
         match history.call(call, fault) {
             Ok(()) => is_half_done = false,
-            Err(_) => is_half_done |= tear >= 2 && matches!(fault, Some(Fault::Tear(..))),
+            Err(_) => {
+                is_half_done |=
+                    tear >= 2 && matches!(fault, Some(Fault::Tear(..) | Fault::Glitch(..)))
+            }
         }
     }
-    history.call(Call::Open, None).expect("no fault");
+    // Only an unstable bit can keep the journal from going on.
+    let calls = [Call::Open, Call::Rewrite(&[3]), Call::Append(9)];
+    for call in calls.into_iter().take(if ages { 3 } else { 1 }) {
+        match history.call(call, None) {
+            Err(Error::Damaged) => return,
+            result => result.expect("no fault"),
+        }
+    }
     let Range { start, end } = history.board.cells().allowed;
     let place = |bytes: &mut Bytes<'_>| start + usize::from(bytes.u16()) % (end - start);
     if bytes.one_in(2) {
