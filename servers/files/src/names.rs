@@ -47,7 +47,7 @@ pub struct Names {
     last_trashed: u64,
     /// The open ones.
     pub shifts: BTreeMap<ShiftId, Shift>,
-    last_shift: ShiftId,
+    pub(crate) last_shift: ShiftId,
     /// Servers that were drained. Their ids are not used again.
     retired: BTreeSet<ServerId>,
     /// How many copies were ever found missing or damaged.

@@ -17,6 +17,7 @@ pub(crate) mod options;
 mod rescue;
 mod scrub;
 pub(crate) mod space;
+mod split;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -36,7 +37,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::agent::{Agent, SEGMENT_BYTES};
-use crate::chunk::{CHUNK_BYTES_MAX, FileId};
+use crate::chunk::{CHUNK_BYTES_MAX, FileId, ShiftId};
 use crate::names::{Names, Profile, View};
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
@@ -70,6 +71,7 @@ pub(crate) struct Node {
     cluster: u64,
     /// When the last successful query for the view began.
     refreshed: Mutex<Option<Instant>>,
+    last_shift: Mutex<Option<ShiftId>>,
     complaints: Complaints,
 }
 
@@ -279,6 +281,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         disk: Disk::open(&options.dir, cluster)?,
         network: Network::new(peers, buffers.peers.clone())?,
         holders: Mutex::default(),
+        has_compared: watch::Sender::new(false),
     });
     io.meet(&contacts.all);
     let node = Node {
@@ -292,6 +295,7 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
         folder,
         cluster,
         refreshed: Mutex::default(),
+        last_shift: Mutex::default(),
         complaints: Complaints::default(),
     };
     Ok((Arc::new(node), listener, contacts))
@@ -362,6 +366,7 @@ pub(crate) async fn serve(options: Options) -> anyhow::Result<()> {
         stop = node.serve_peers(listener) => Err(stop.into()),
         failure = node.failure() => Err(failure),
         failure = rescue::run(&node) => Err(failure),
+        failure = split::run(&node) => Err(failure),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     };

@@ -15,6 +15,7 @@ mod recovery;
 mod requests;
 mod settings;
 mod simulation;
+mod split;
 mod support;
 mod upgrade;
 

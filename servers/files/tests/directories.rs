@@ -19,6 +19,7 @@ async fn recover_refuses_what_would_split_or_mix_clusters_and_changes_nothing() 
     cluster.add(2, 2, Role::ChunksOnly).await?;
     cluster.settle().await?;
     cluster.run("backup saved").await?;
+    call(&cluster.servers[&1].client, "PUT /newer", &[], "").await?;
     let foreign = cluster.root.path().join("foreign");
     other.run(&format!("backup {}", foreign.display())).await?;
     cluster.kill(1).await?;

@@ -255,6 +255,9 @@ async fn recover(cluster: &mut Cluster, row: &str, survivors: &[u64]) -> Result<
         cluster.run("purge --after-restore").await,
         "has not compared",
     );
+    for line in ["lost", "purge --after-restore"] {
+        refused(cluster.run(line).await, "restore --follow");
+    }
     // Commands go to the first running server, and it has to hold the names.
     let at = format!("--endpoint http://{}", cluster.servers[&first].listen);
     let servers = cluster.status().await?.servers;

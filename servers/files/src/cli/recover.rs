@@ -161,12 +161,33 @@ fn install(directory: &mut Directory, new: TempDir) -> Result<Option<String>> {
         fs::rename(&names, &aside)?;
         note = Some(format!(
             "The old names are in {}; delete them when all is well.",
-            aside.display()
+            describe(&aside).unwrap_or_else(|| aside.display().to_string())
         ));
     }
     fs::rename(new.keep(), names)?;
     directory.folder.sync_names()?;
     Ok(note)
+}
+
+fn describe(names: &Path) -> Option<String> {
+    let last = inspect(names).ok()?.last;
+    let (path, term, index) = (names.display(), last.term, last.index);
+    Some(format!("{path} (term {term}, index {index})"))
+}
+
+/// A line for each folder of names that was set aside and can be read.
+fn earlier_names(directory: &Directory) -> String {
+    let entries = fs::read_dir(directory.folder.path()).into_iter().flatten();
+    let is_old = |it: &fs::DirEntry| it.file_name().to_string_lossy().starts_with("names.old-");
+    let old = entries.flatten().filter(is_old);
+    let mut old = Vec::from_iter(old.filter_map(|it| describe(&it.path())));
+    old.sort();
+    if !old.is_empty() {
+        let cure =
+            "\nTo bring earlier names back, move `names` away and rename one of these to it:";
+        old.insert(0, cure.into());
+    }
+    old.join("\n  ")
 }
 
 /// Makes the names of a Raft group whose only member is this server.
@@ -175,8 +196,9 @@ async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir
     ensure!(
         backup.is_some() || old.exists(),
         "server {} has no folder `names`; recover at a server that has one, or give a backup with \
-         --from",
-        own.id
+         --from{}",
+        own.id,
+        earlier_names(directory)
     );
     ensure!(
         own.raft.is_some(),
@@ -195,20 +217,21 @@ async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir
         }
         None => {
             let cure = "Recover at another server, or give a backup with --from";
-            let survivor = copy_names(&old, new.path()).map_err(|error| explain(&error, cure))?;
+            let cure = format!("{cure}{}", earlier_names(directory));
+            let survivor = copy_names(&old, new.path()).map_err(|error| explain(&error, &cure))?;
             let (term, index) = (survivor.last.term, survivor.last.index);
             eprintln!(
                 "The names of server {} end at term {term}, index {index}.",
                 own.id
             );
             let recovered = builder.recover(survivor.group, Names::default());
-            recovered.map_err(|error| explain(&error, cure))?
+            recovered.map_err(|error| explain(&error, &cure))?
         }
     };
     let raft = raft.with_timeout(TIMEOUT);
     let result = take_over(directory, &raft).await;
     let stopped = raft.shutdown().await;
-    let index = result?;
+    let (index, is_restored) = result?;
     stopped?;
     if backup.is_some() {
         eprintln!("The backup ends at index {index}.");
@@ -223,6 +246,12 @@ async fn prepare(directory: &Directory, backup: Option<&Path>) -> Result<TempDir
                 own.last.index
             );
         }
+    } else if is_restored {
+        eprintln!(
+            "warning: these names come from a recovery, which has raised their term. A survivor \
+             with a lower term may have newer objects.{}",
+            earlier_names(directory)
+        );
     }
     Ok(new)
 }
@@ -243,8 +272,9 @@ fn copy_names(from: &Path, to: &Path) -> std::io::Result<Survivor> {
     inspect(to)
 }
 
-/// Checks the names, and tells them that they were recovered. Returns the index that they had.
-async fn take_over(directory: &Directory, raft: &Handle<Names>) -> Result<u64> {
+/// Checks the names, and tells them that they were recovered. Returns the index that they had, and
+/// whether they came from a recovery that is not finished.
+async fn take_over(directory: &Directory, raft: &Handle<Names>) -> Result<(u64, bool)> {
     let (names, contacts) = (raft.read(Names::clone).await?, &directory.contacts);
     let saved = names.view.servers.values().map(|it| it.profile.clone());
     let mut saved: Vec<_> = saved.collect();
@@ -281,7 +311,7 @@ async fn take_over(directory: &Directory, raft: &Handle<Names>) -> Result<u64> {
         gap: (1 << 32) + (node_io::random()? >> 16),
     };
     raft.execute(&Command::Recovered(recovery)).await??;
-    Ok(names.view.index)
+    Ok((names.view.index, names.view.is_restored))
 }
 
 /// The highest shift on this disk, and whether a file there is an intact chunk of these names.

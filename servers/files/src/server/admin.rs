@@ -80,6 +80,13 @@ fn json(value: &impl Serialize) -> Result<Body> {
 
 pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
     let agent = &node.agent;
+    // The names store their refusals, so the text of a released one cannot change there.
+    let advise = |error| match error {
+        Error::Refused(why) if agent.view().is_restored => Error::Refused(format!(
+            "{why}. If it has names from before the recovery, first run `files restore --follow` there"
+        )),
+        error => error,
+    };
     let change = match order {
         Order::Status => {
             let (names, raft, cluster) = (
@@ -120,7 +127,7 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
         }
         Order::Lost(after) => {
             let names = node.io.names().await?;
-            names.view.ensure_all_counted()?;
+            names.view.ensure_all_counted().map_err(advise)?;
             let page = move || names.unreadable(&after).take(PAGE_MAX).collect::<Vec<_>>();
             return json(&blocking(page).await);
         }
@@ -142,6 +149,7 @@ pub(crate) async fn answer(node: &Node, order: Order) -> Result<Body> {
         Error::PreconditionFailed => {
             Error::Refused("the key exists; give --replace to move that object to the trash".into())
         }
+        error if matches!(change, Change::AllowDeletion) => advise(error),
         error => error,
     };
     while agent.change(change.clone()).await.map_err(explain)? == Answer::HasMore(true) {}

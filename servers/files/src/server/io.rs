@@ -30,6 +30,8 @@ pub(crate) struct Io {
     pub(crate) network: Arc<Network>,
     /// The other servers that hold the names, beginning with the one that answered last.
     pub(crate) holders: Mutex<Vec<ServerId>>,
+    /// Whether it has asked the other servers for names that supersede its own.
+    pub(crate) has_compared: tokio::sync::watch::Sender<bool>,
 }
 
 pub(crate) async fn within<T>(time: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
@@ -109,10 +111,23 @@ impl Io {
         reached
     }
 
+    async fn await_comparison(&self) -> Result<()> {
+        let mut has_compared = self.has_compared.subscribe();
+        if *has_compared.borrow() {
+            return Ok(());
+        }
+        // Without a majority there is no comparison, and this says why.
+        let read = self.member()?.read(|_| ());
+        read.await.map_err(Error::unavailable)?;
+        let compared = async { has_compared.changed().await.map_err(Error::unavailable) };
+        within(NAMES_TIMEOUT, compared).await
+    }
+
     /// Answers a request without the help of another server's port for chunks.
     pub(crate) async fn answer(&self, request: Request, data: Bytes) -> Result<(Reply, Bytes)> {
         let reply = match request {
             Request::Execute(command) => {
+                self.await_comparison().await?;
                 self.require_version(command.version()).await?;
                 let answer = self.member()?.execute(&command).await;
                 Reply::Answer(answer.map_err(Error::unavailable)??)

@@ -29,7 +29,7 @@ use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
 
 const SUSPICION: Phi = Phi::new(8);
-const PING_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(2);
 const UPLOAD_TIME: Duration = Duration::from_secs(7 * 86_400);
 const SHIFT_SILENCE: Duration = Duration::from_secs(600);
 /// A plan looks at every chunk, so a large cluster makes one less often unless something changes.

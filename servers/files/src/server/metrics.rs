@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Node;
 use super::space::Space;
+use crate::chunk::ShiftId;
 use crate::lock;
 use crate::names::{COPIES_MIN, Health, Server};
 use crate::plan::Census;
@@ -49,6 +50,8 @@ pub struct Report {
     /// Since the last pass ended, or else the first began.
     pub scrub_age_seconds: u64,
     pub is_scrub_overdue: bool,
+    /// Of its names, while they have a majority and bear this cluster's id.
+    pub last_shift: Option<ShiftId>,
 }
 
 impl Report {
@@ -59,6 +62,7 @@ impl Report {
             space: node.io.disk.space(),
             scrub_age_seconds: age.as_secs(),
             is_scrub_overdue: age > node.options.scrub_time,
+            last_shift: *lock(&node.last_shift),
         }
     }
 }

@@ -1,0 +1,107 @@
+//! Mistakes in a recovery: a step that is left out, or done at the wrong server.
+
+use std::fs;
+
+use anyhow::{Context as _, Result};
+use files::client::Client;
+use files::local::Cluster;
+use raft_driver::server::inspect;
+
+use crate::recovery::stop_all;
+use crate::support::*;
+
+/// Waits until a server has exited because its names are superseded.
+async fn superseded(cluster: &mut Cluster) -> Result<u64> {
+    let find = async || {
+        let mut servers = cluster.servers.iter();
+        let found = servers.find(|it| it.1.log().contains("has other names, from a recovery"));
+        Ok(*found.context("no server has stopped")?.0)
+    };
+    let id = cluster.until(find).await?;
+    let process = cluster
+        .servers
+        .get_mut(&id)
+        .and_then(|it| it.process.take());
+    assert!(!process.context("no process")?.wait().await?.success());
+    Ok(id)
+}
+
+async fn follow(cluster: &mut Cluster, id: u64) -> Result<()> {
+    cluster.run(&format!("restore --dir {id} --follow")).await?;
+    cluster.serve(id)
+}
+
+#[tokio::test]
+async fn a_majority_with_names_from_before_a_recovery_stops() -> Result<()> {
+    let mut cluster = start(3, "").await?;
+    stop_all(&mut cluster).await?;
+    cluster.run("recover --dir 1").await?;
+    cluster.serve(1)?;
+    call(&cluster.servers[&1].client, "PUT /recovered", &[], "").await?;
+    cluster.serve(2)?;
+    cluster.serve(3)?;
+    let endpoint = format!("http://{}", cluster.servers[&2].listen);
+    let client = Client::new(&endpoint, cluster.key.clone(), None)?;
+    let id = tokio::select! {
+        id = superseded(&mut cluster) => id?,
+        Ok(_) = call(&client, "PUT /superseded", &[], "") => panic!("the old names took a write"),
+    };
+    let advice = format!("run `files restore --dir {id} --follow` here");
+    let log = cluster.servers[&id].log();
+    assert!(log.contains("server 1 has other") && log.contains(&advice));
+    cluster.kill(5 - id).await?;
+    for id in [2, 3] {
+        follow(&mut cluster, id).await?;
+    }
+    let status = cluster.settle().await?;
+    holds(status.voters == [1, 2, 3] && status.buckets == 2)
+}
+
+#[tokio::test]
+async fn of_two_recoveries_exactly_one_goes_on() -> Result<()> {
+    let mut cluster = start(2, "").await?;
+    stop_all(&mut cluster).await?;
+    cluster.run("recover --dir 1").await?;
+    cluster.run("recover --dir 2").await?;
+    cluster.serve(1)?;
+    cluster.serve(2)?;
+    let id = superseded(&mut cluster).await?;
+    follow(&mut cluster, id).await?;
+    holds(cluster.settle().await?.voters == [1, 2])
+}
+
+#[tokio::test]
+async fn names_that_were_set_aside_are_shown_and_come_back() -> Result<()> {
+    let mut cluster = start(1, "").await?;
+    stop_all(&mut cluster).await?;
+    let dry_run = || {
+        let mut command = std::process::Command::new(PROGRAM);
+        command.args(["recover", "--dir", "1", "--dry-run"]);
+        let output = command.current_dir(&cluster.root).output()?;
+        anyhow::Ok(String::from_utf8(output.stderr)?)
+    };
+    let names = cluster.servers[&1].directory.join("names");
+    let shown_as = |number: u32| {
+        let last = inspect(&names)?.last;
+        let (term, index) = (last.term, last.index);
+        anyhow::Ok(format!("names.old-{number} (term {term}, index {index})"))
+    };
+    let (original, before) = (shown_as(1)?, dry_run()?);
+    assert!(!before.contains("from a recovery"), "{before}");
+    cluster.run("recover --dir 1").await?;
+    let said = dry_run()?;
+    assert!(
+        said.contains("from a recovery") && said.contains(&original),
+        "{said}"
+    );
+
+    let recovered = shown_as(2)?;
+    let said = cluster.run("restore --dir 1 --follow").await?;
+    assert!(said.contains(&recovered), "{said}");
+    refused(cluster.run("recover --dir 1").await, &recovered);
+    fs::remove_dir(&names)?;
+    refused(cluster.run("recover --dir 1").await, "rename one of these");
+    fs::rename(names.with_extension("old-1"), &names)?;
+    assert_eq!(dry_run()?, before);
+    Ok(())
+}
