@@ -56,8 +56,8 @@ const SUBJECTS: [Subject; 13] = [
     Subject {
         name: "raft-core",
         files: &[
-            "node/lane.rs",
-            "wire/plain.rs",
+            "node/fast_path.rs",
+            "wire/fast_path.rs",
             "read.rs",
             "read/*.rs",
             "node/read.rs",
