@@ -207,7 +207,7 @@ impl Replica for Engine {
     }
 
     fn receive_part(&mut self, from: NodeId) {
-        self.transfer.hear_part(from);
+        self.transfer.hear_part(from, Clock::now());
     }
 
     fn unreachable(&mut self, _: NodeId) -> anyhow::Result<()> {

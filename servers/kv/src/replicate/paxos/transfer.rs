@@ -20,6 +20,8 @@ const INTERVAL: Duration = Duration::from_millis(200);
 const PIECE_TIME_MAX: Duration = Duration::from_secs(1);
 /// After how long another source is tried.
 const SOURCE_TIME_MAX: Duration = Duration::from_secs(4);
+/// How long parts of frames count as progress. They may belong to other frames than the piece.
+const ARRIVAL_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// A transfer to this node.
 #[derive(Debug)]
@@ -27,7 +29,9 @@ struct Incoming {
     from: NodeId,
     state: State,
     offset: u64,
-    /// When the last piece was stored, and when the next was last asked for.
+    /// When the transfer began, or its last piece was stored.
+    stored: Clock,
+    /// When the source last made progress, and when the next piece was last asked for.
     progress: Clock,
     asked: Clock,
     is_storing: bool,
@@ -55,9 +59,12 @@ impl Transfer {
         self.incoming.is_some()
     }
 
-    /// Begins to fetch what somebody offers, unless another transfer goes on. Returns what to ask whom.
+    /// Begins to fetch an offered snapshot, and returns the first request. A running transfer gives
+    /// way only to its own source, which offers another snapshot once it has dropped the old one.
     pub(super) fn begin(&mut self, from: NodeId, state: State) -> Option<(NodeId, Body<'static>)> {
-        if self.incoming.is_some() {
+        let goes_on =
+            |it: &Incoming| it.is_storing || it.from != from || it.state.snapshot == state.snapshot;
+        if self.incoming.as_ref().is_some_and(goes_on) {
             return None;
         }
         let (size, last) = (state.snapshot.size, state.snapshot.last.index);
@@ -67,6 +74,7 @@ impl Transfer {
             from,
             state,
             offset: 0,
+            stored: now,
             progress: now,
             asked: now,
             is_storing: false,
@@ -82,9 +90,10 @@ impl Transfer {
     }
 
     /// The piece that was asked for may be arriving.
-    pub(super) fn hear_part(&mut self, from: NodeId) {
-        if let Some(incoming) = self.incoming.as_mut().filter(|it| it.from == from) {
-            (incoming.asked, incoming.progress) = (Clock::now(), Clock::now());
+    pub(super) fn hear_part(&mut self, from: NodeId, now: Clock) {
+        let counts = |it: &&mut Incoming| it.from == from && now < it.stored + ARRIVAL_TIME_MAX;
+        if let Some(incoming) = self.incoming.as_mut().filter(counts) {
+            (incoming.asked, incoming.progress) = (now, now);
         }
     }
 
@@ -125,7 +134,8 @@ impl Transfer {
         match stored {
             Ok(()) => {
                 let incoming = self.incoming.as_mut()?;
-                (incoming.is_storing, incoming.progress) = (false, Clock::now());
+                let now = Clock::now();
+                (incoming.is_storing, incoming.stored, incoming.progress) = (false, now, now);
                 let whole = self
                     .incoming
                     .take_if(|it| it.offset == it.state.snapshot.size);
@@ -143,5 +153,38 @@ impl Transfer {
     pub(super) fn go_on(&mut self) -> Option<(NodeId, Body<'static>)> {
         self.incoming.as_ref().filter(|it| !it.is_storing)?;
         self.next()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SOURCE: NodeId = NodeId::new(1);
+
+    fn offer(size: u64) -> State {
+        let mut state = State::default();
+        state.snapshot.size = size;
+        state
+    }
+
+    #[test]
+    fn a_snapshot_that_its_source_has_replaced_is_not_waited_for() {
+        let mut transfer = Transfer::default();
+        assert!(transfer.begin(SOURCE, offer(1)).is_some());
+        assert!(transfer.begin(SOURCE, offer(1)).is_none());
+        assert!(transfer.begin(NodeId::new(2), offer(2)).is_none());
+        let fetch = transfer.begin(SOURCE, offer(2));
+        assert!(matches!(fetch, Some((SOURCE, Body::Fetch(it, 0))) if it.size == 2));
+    }
+
+    #[test]
+    fn parts_of_other_frames_do_not_hide_a_lost_piece_for_ever() {
+        let mut transfer = Transfer::default();
+        transfer.begin(SOURCE, offer(1));
+        let began = transfer.incoming.as_ref().unwrap().stored;
+        transfer.hear_part(SOURCE, began + SOURCE_TIME_MAX);
+        transfer.hear_part(SOURCE, began + ARRIVAL_TIME_MAX);
+        assert_eq!(transfer.incoming.unwrap().progress, began + SOURCE_TIME_MAX);
     }
 }
