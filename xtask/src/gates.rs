@@ -168,6 +168,16 @@ pub(crate) const GATES: &[Gate] = &[
     },
 ];
 
+/// The gates whose builds do not fit into CI's time. The soak test runs them.
+pub(crate) const LONG: [&str; 6] = [
+    "features",
+    "templates",
+    "big-endian",
+    "museum",
+    "fuzz",
+    "outside",
+];
+
 /// The crates that promise `no_std`, no allocation, no panic and no unsafe code.
 pub(crate) const CORE_CRATES: [&str; 10] = [
     "quorum",

@@ -160,6 +160,9 @@ fn main() -> ExitCode {
         help();
         return ExitCode::from(2);
     };
+    if words == ["checks"] {
+        println!("Left to `cargo xtask long`: {}.", long_steps());
+    }
     let start = Instant::now();
     let reports = match gates[..] {
         [gate] => Ok(vec![run(&context, gate)]),
@@ -179,11 +182,16 @@ fn main() -> ExitCode {
     close(&reports, start.elapsed())
 }
 
+fn long_steps() -> String {
+    gates::LONG.map(usual_name).join(", ")
+}
+
 /// The gates that the words name, in the order of the table; `None` when a word is unknown or there is none.
 fn chosen(words: &[String]) -> Option<Vec<&'static Gate>> {
     let names = |word: &str, gate: &Gate| match word {
         "test" => true,
-        "checks" => gate.word != "unit",
+        "checks" => gate.word != "unit" && !gates::LONG.contains(&gate.word),
+        "long" => gates::LONG.contains(&gate.word),
         _ => is_same(gate.word, word),
     };
     let is_known = |word: &String| GATES.iter().any(|gate| names(word, gate));
@@ -198,9 +206,10 @@ fn help() {
     eprintln!("cargo xtask [--verbose] STEP...\n");
     eprintln!("  {:<11} every step below, three at a time", "test");
     eprintln!(
-        "  {:<11} the same without `unit`, to follow `cargo test`",
+        "  {:<11} what CI runs after `cargo test`: the same without `unit` and the long steps",
         "checks"
     );
+    eprintln!("  {:<11} the long steps: {}", "long", long_steps());
     for gate in GATES {
         eprintln!("  {:<11} {}", usual_name(gate.word), gate.what);
     }
@@ -324,7 +333,8 @@ mod tests {
         assert_eq!(words(&["test"]).map(|all| all.len()), Some(GATES.len()));
         let mut all_but_unit = words(&["test"]).unwrap();
         all_but_unit.retain(|word| *word != "unit");
-        assert_eq!(words(&["checks"]), Some(all_but_unit));
+        assert_eq!(words(&["checks", "long"]), Some(all_but_unit));
+        assert_eq!(words(&["long"]), Some(gates::LONG.to_vec()));
         assert_eq!(words(&["fmt", "nonsense"]), None);
         assert_eq!(words(&[]), None);
     }

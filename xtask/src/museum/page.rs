@@ -161,7 +161,7 @@ impl Page {
              noticed; medians of the trials. `–` means not within some seconds, an empty cell that it was not tried. The last \
              column is the length of the shrunk counterexample from `worlds`, which is the simulation.\n\n\
              `cargo xtask mutation --write` examines all mutants, or those that are chosen, and replaces their cells. It \
-             refuses when a checker misses what it noticed here; so does CI, for what is noticed quickly.\n\n\
+             refuses when a checker misses what it noticed here; so does the plain step, for what is noticed quickly.\n\n\
              {} of {} mutants are noticed; of {} against safety {} by two checkers or more.\n",
             mutants
                 .iter()
