@@ -169,10 +169,11 @@ pub(crate) const GATES: &[Gate] = &[
 ];
 
 /// The gates whose builds do not fit into CI's time. The soak test runs them.
-pub(crate) const LONG: [&str; 6] = [
+pub(crate) const LONG: [&str; 7] = [
     "features",
     "templates",
     "big-endian",
+    "boards",
     "museum",
     "fuzz",
     "outside",
