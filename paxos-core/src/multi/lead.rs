@@ -144,8 +144,14 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     ///
     /// If the snapshot contains an [`Entry::Stop`](super::Entry::Stop), this epoch is over. Start
     /// the next one with [`enter`](Self::enter) instead.
+    ///
+    /// A leader steps down if the snapshot has slots that it does not know to be chosen. A higher
+    /// ballot may have chosen other entries there, while its followers would apply its own.
     #[doc(alias = "InstallSnapshot")]
     pub fn install(&mut self, slot: Slot) {
+        if matches!(self.phase, Phase::Leading { .. }) && slot > self.log.chosen() {
+            self.become_following();
+        }
         self.log.install(slot);
         self.applied = self.applied.max(slot);
         self.pending.accepted = true;

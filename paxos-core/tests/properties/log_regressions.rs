@@ -256,3 +256,24 @@ fn contact_with_a_member_does_not_cancel_the_prepare_for_it() {
     }
     assert_eq!(cluster.nodes[1].role(), Role::Leader);
 }
+
+/// The deposed leader announced the slot as chosen, and its follower applied the stale proposal.
+#[test]
+fn a_leader_that_installs_a_snapshot_does_not_announce_its_slots() {
+    let mut cluster = Cluster::led_by(5, 0);
+    cluster.settle();
+    for (old, new) in (0..2).flat_map(|old| (2..5).map(move |new| (member(old), member(new)))) {
+        cluster.cut.extend([(old, new), (new, old)]);
+    }
+    cluster.nodes[0].propose(6).expect("it leads");
+    cluster.settle();
+    cluster.lead(2);
+    cluster.nodes[2].propose(7).expect("it leads");
+    cluster.settle();
+    assert_eq!(cluster.applied[2], [COMMAND]);
+
+    cluster.nodes[0].install(Slot::new(1));
+    let _ = cluster.nodes[0].propose(8);
+    cluster.settle();
+    assert_eq!(cluster.applied[1], []);
+}
