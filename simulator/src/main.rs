@@ -52,6 +52,8 @@ enum Word {
     Prove(command::prove::Arguments),
     /// Merges the reports of a soak test's slices.
     Report(command::report::Arguments),
+    /// Writes the steps of simulated Multi-Paxos nodes, for the checker in `proof/`.
+    TracePaxos(command::trace_paxos::Arguments),
     /// Minimises the trace of a failing seed.
     Shrink(command::shrink::Arguments),
     /// Runs groups on every link graph of three, four and five nodes.
@@ -80,6 +82,7 @@ fn main() -> ExitCode {
         Word::PaxosHistories(arguments) => command::paxos_histories::main(&arguments),
         Word::Prove(arguments) => command::prove::main(&arguments),
         Word::Report(arguments) => command::report::main(&arguments),
+        Word::TracePaxos(arguments) => command::trace_paxos::main(&arguments),
         Word::Shrink(arguments) => command::shrink::main(&arguments),
         Word::Topologies(arguments) => command::topologies::main(&arguments),
         Word::Coverage(arguments) => command::coverage::main(&arguments),

@@ -103,7 +103,7 @@ impl Group {
     }
 
     /// Who must promise, and who must accept; none for a number that stands for no group.
-    fn rule(self) -> Option<ReadWrite<Quorums, Quorums>> {
+    pub(super) fn rule(self) -> Option<ReadWrite<Quorums, Quorums>> {
         let mut voters = self.voters().iter();
         let rule = match self.0 % 16 {
             GRID => {

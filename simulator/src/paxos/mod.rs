@@ -14,6 +14,7 @@ mod log;
 mod operators;
 mod plain;
 mod registers;
+pub mod trace;
 
 use core::fmt::Debug;
 

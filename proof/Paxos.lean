@@ -1,0 +1,2 @@
+import Paxos.Runs
+import Paxos.Theorems
