@@ -18,6 +18,7 @@ use crate::museum;
 use crate::outside;
 use crate::playground;
 use crate::promises;
+use crate::proof;
 use crate::scripts;
 use crate::style;
 use crate::sysroot::{self, Sysroot};
@@ -145,6 +146,11 @@ pub(crate) const GATES: &[Gate] = &[
         word: "simulate",
         what: "deterministic simulation and model checking of Raft, Paxos and the driver",
         run: simulate,
+    },
+    Gate {
+        word: "proof",
+        what: "the Lean proofs of Raft and Multi-Paxos hold, and their models allow what simulated nodes do",
+        run: proof::gate,
     },
     Gate {
         word: "museum",

@@ -22,10 +22,10 @@ pub(crate) const ONE_OF_SEVERAL: &str = "--one-of-several";
 
 /// The gates of the lanes after the first, in their order, and what `nice` is told for them.
 ///
-/// `simulate` and `boards` need programs of the first lane, so they come when those are built. `bare-metal` is the last
+/// `simulate`, `proof` and `boards` need programs of the first lane, so they come when those are built. `bare-metal` is the last
 /// of all, because its many small programs keep every processor busy.
 const APART: [(&str, &[&str]); 2] = [
-    ("5", &["museum", "simulate", "boards"]),
+    ("5", &["museum", "simulate", "proof", "boards"]),
     (
         "15",
         &[

@@ -24,6 +24,7 @@ mod mutate;
 mod outside;
 mod playground;
 mod promises;
+mod proof;
 mod scripts;
 mod soak;
 mod source;

@@ -87,6 +87,12 @@ pub(super) fn all(context: &Context) -> Result<Vec<Station>> {
         let step = gates::LONG.get(usize::try_from(number)?);
         Ok(step.map(|step| xtask(context, &[step])))
     }));
+    stations.push(Station::new("proof", |context, number| {
+        let mut slice = xtask(context, &["proof"]);
+        slice.line = format!("SOAK={} {}", number + 1, slice.line);
+        slice.commands[0].env("SOAK", (number + 1).to_string());
+        Ok(Some(slice))
+    }));
     stations.push(Station::new("models", models));
     stations.extend(simulator::stations());
     Ok(stations)
