@@ -33,6 +33,7 @@ pub(crate) use trial::{Arms, TESTS, Trial};
 
 const MUTANTS: &str = "simulator/museum";
 const PAGE: &str = "docs/museum.md";
+const RESULTS: &str = "simulator/mutation-results.tsv";
 const USAGE: &str = "cargo xtask mutation [--mutant N]... [--checker NAME]... [--trials K] [--seconds-max S] [--jobs J] [--ablate] [--write] [--known] [--smoke]";
 
 /// What the command line asks for.
@@ -115,8 +116,7 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
     } else {
         copy.simulator(context)?
     };
-    let known = checkers(&simulator)?;
-    let mut checkers = known.clone();
+    let mut checkers = checkers(&simulator)?;
     checkers.retain(|name| arguments.checkers.is_empty() || arguments.checkers.contains(name));
     ensure!(
         !checkers.is_empty(),
@@ -136,7 +136,7 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
         control(&arms, &checkers, arguments.seconds_max.min(5))?;
     }
     let findings = Findings::read(copy.home().join("findings.txt"), copy.subject());
-    let mut page = Page::read(&fs::read_to_string(context.root.join(PAGE))?);
+    let mut page = Page::read(&fs::read_to_string(context.root.join(RESULTS))?);
     let mut rows = Lab::new(arms, findings, &page, &arguments).examine_all(&chosen, &checkers)?;
     // Those that the chosen checkers do not concern are not judged.
     rows.retain(|row| !row.results.is_empty());
@@ -150,7 +150,8 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
     let escaped: Vec<String> = escaped.map(|row| row.mutant.name.clone()).collect();
     if arguments.writes {
         rows.iter().for_each(|row| page.enter(row));
-        fs::write(context.root.join(PAGE), page.print(&all, &known))?;
+        fs::write(context.root.join(RESULTS), page.write(&all))?;
+        fs::write(context.root.join(PAGE), page.summary(&all))?;
     }
     ensure!(
         escaped.is_empty(),
@@ -165,7 +166,7 @@ fn nothing_is_lost(page: &Page, rows: &[Row<'_>]) -> Result<()> {
     let losses = page.losses(rows);
     ensure!(
         losses.is_empty(),
-        "{PAGE} says that more is noticed:\n   {}\n   If a checker need not notice a mutant, the mutant says why: `Missed: CHECKER, because ...`",
+        "{RESULTS} says that more is noticed:\n   {}\n   If a checker need not notice a mutant, the mutant says why: `Missed: CHECKER, because ...`",
         losses.join("\n   ")
     );
     Ok(())
@@ -224,12 +225,12 @@ pub(crate) fn misfits(context: &Context) -> Result<Vec<String>> {
         let composed = compose::compose(file, &text, &mutants);
         misfits.extend(composed.err().map(|error| format!("{error:#}")));
     }
-    let page = Page::read(&fs::read_to_string(context.root.join(PAGE))?);
+    let page = Page::read(&fs::read_to_string(context.root.join(RESULTS))?);
     let unnoticed = |mutant: &&Mutant| mutant.equivalent.is_none() && !page.is_noticed(mutant);
     for mutant in mutants.iter().filter(unnoticed) {
         let (name, number) = (&mutant.name, mutant.number);
         misfits.push(format!(
-            "{name}: {PAGE} lists no check that catches it; run `cargo xtask mutation --mutant {number} --write`"
+            "{name}: {RESULTS} lists no check that catches it; run `cargo xtask mutation --mutant {number} --write`"
         ));
     }
     misfits.extend(by_test::misfits(context)?);
@@ -253,7 +254,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     let mut checkers = checkers(&arms.simulator)?;
     checkers.retain(|name| name != TESTS);
     control(&arms, &checkers, CONTROL_SECONDS)?;
-    let page = Page::read(&fs::read_to_string(context.root.join(PAGE))?);
+    let page = Page::read(&fs::read_to_string(context.root.join(RESULTS))?);
     let mut rows = Vec::new();
     for checker in &checkers {
         for (mutant, cell) in page.quick(&mutants, checker) {
@@ -278,7 +279,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     }
     nothing_is_lost(&page, &rows)?;
     println!(
-        "   {} mutants fit; {} times one was noticed as {PAGE} says",
+        "   {} mutants fit; {} times one was noticed as {RESULTS} says",
         mutants.len(),
         rows.len()
     );

@@ -1,11 +1,11 @@
-//! docs/museum.md: who notices which mutant, and whether somebody has ceased to.
+//! The recorded results: which checker catches which mutant.
 //!
-//! The page is what later runs are measured by, so it is read as well as written. A run replaces the cells of what it
-//! examined. No checker may lose a mutant that it noticed, unless the mutant's file says why it may.
+//! Later runs are compared with them, and replace the results that they examine. No checker may
+//! lose a mutant, unless the mutant's file says why.
 //!
-//! How many seeds it takes until a mutant is noticed is chance: with other seeds, two of three mutants of `paxos-histories` take
-//! less than half or more than twice as many. So no single row is judged by them. But when most mutants of a checker take more
-//! than twice the seeds, the checker has become worse.
+//! The number of seeds until a mutant is caught is random: with other seeds, two in three mutants of
+//! `paxos-histories` take less than half or more than twice as many. So a single count proves
+//! nothing, but a checker has become worse if most of its mutants take more than twice the seeds.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -14,9 +14,22 @@ use super::mutant::{Kind, Mutant};
 use super::table::{Row, cell};
 use super::trial::world;
 
-/// The columns behind those of the checkers.
+const INTRODUCTION: &str = "\
+# Mutation testing with hand-written mutants
+
+Each [mutant](../simulator/museum/README.md) removes one rule of a protocol or of the test harness.
+`cargo xtask mutation --write` runs the checkers against them, and writes this page and
+[mutation-results.tsv](../simulator/mutation-results.tsv). That file says how much work each checker needed
+(the median of the trials), and which invariant or test failed; `–` is a miss. A mutant's own file
+explains an expected miss.
+
+| Rules of | Mutants | Caught | By two checkers or more |
+|---|--:|--:|--:|
+";
+
+/// Results that stand in the place of a checker's name.
 const ABLATION: &str = "without the oracle that noticed";
-const STORY: &str = "story";
+const SHRUNK: &str = "shrunk trace";
 
 /// So many seeds are few: one more or less says nothing.
 const FEW_SEEDS: u64 = 10;
@@ -32,28 +45,23 @@ pub(super) struct Page(BTreeMap<(u32, String), String>);
 
 impl Page {
     pub(super) fn read(text: &str) -> Self {
-        let mut cells = BTreeMap::new();
-        let mut headings: Vec<&str> = Vec::new();
-        for line in text.lines() {
-            let row: Vec<&str> = line.split('|').map(str::trim).collect();
-            let number = row.get(1).and_then(|first| first.parse().ok());
-            match number {
-                Some(number) => {
-                    // Behind the number, the title and the rule.
-                    let row = headings
-                        .iter()
-                        .zip(&row)
-                        .skip(4)
-                        .filter(|(_, cell)| !cell.is_empty());
-                    cells.extend(
-                        row.map(|(name, cell)| ((number, (*name).to_owned()), (*cell).to_owned())),
-                    );
-                }
-                None if line.starts_with("| | ") => headings = row,
-                None => {}
+        let cell = |line: &str| {
+            let (number, rest) = line.split_once('\t')?;
+            let (checker, cell) = rest.split_once('\t')?;
+            Some(((number.parse().ok()?, checker.to_owned()), cell.to_owned()))
+        };
+        Self(text.lines().filter_map(cell).collect())
+    }
+
+    /// The text that [`read`](Self::read) takes, for the mutants that still exist.
+    pub(super) fn write(&self, mutants: &[Mutant]) -> String {
+        let mut text = "mutant\tchecker\tresult\n".to_owned();
+        for ((number, checker), cell) in &self.0 {
+            if mutants.iter().any(|mutant| mutant.number == *number) {
+                let _ = writeln!(text, "{number}\t{checker}\t{cell}");
             }
         }
-        Page(cells)
+        text
     }
 
     /// What the page says of a checker that noticed a mutant.
@@ -62,11 +70,15 @@ impl Page {
         (!cell.starts_with('–') && !mutant.may_escape(checker)).then_some(cell)
     }
 
-    /// Whether the page says that some checker noticed a mutant.
+    /// Whether some checker has caught the mutant.
     pub(super) fn is_noticed(&self, mutant: &Mutant) -> bool {
-        let mut headings = self.0.keys().filter(|(number, _)| *number == mutant.number);
-        headings.any(|(_, name)| {
-            ![ABLATION, STORY].contains(&name.as_str()) && self.noticed(mutant, name).is_some()
+        self.catchers(mutant).next().is_some()
+    }
+
+    fn catchers(&self, mutant: &Mutant) -> impl Iterator<Item = &str> {
+        let keys = self.0.keys().filter(|(number, _)| *number == mutant.number);
+        keys.map(|(_, name)| name.as_str()).filter(|name| {
+            ![ABLATION, SHRUNK].contains(name) && self.noticed(mutant, name).is_some()
         })
     }
 
@@ -118,7 +130,7 @@ impl Page {
         for (checker, (all, late)) in slower {
             if all >= ENOUGH_MUTANTS && 2 * late > all {
                 losses.push(format!(
-                    "{checker} takes more than twice the seeds for {late} of {all} mutants; to accept that, empty its column"
+                    "{checker} takes more than twice the seeds for {late} of {all} mutants; to accept that, delete its results"
                 ));
             }
         }
@@ -142,95 +154,41 @@ impl Page {
         }
         let story = row.story.as_ref().filter(|story| story.by.is_some());
         if let Some(story) = story.filter(|story| story.unit == "decisions") {
-            put(STORY, story.tries.to_string());
+            put(SHRUNK, story.tries.to_string());
         }
     }
 
-    pub(super) fn print(&self, mutants: &[Mutant], checkers: &[String]) -> String {
-        let noticed_by = |mutant: &&Mutant| {
-            let noticed = checkers
-                .iter()
-                .filter(|checker| self.noticed(mutant, checker).is_some());
-            noticed.count()
-        };
-        let safety = mutants.iter().filter(|mutant| mutant.kind == Kind::Safety);
-        let mut page = format!(
-            "# Mutation testing with hand-written mutants\n\n\
-             Each mutant removes one rule of the protocol or of the test harness (`simulator/museum`, a file each). For each \
-             checker: what it looked at until it noticed, how long that took, and which oracle, invariant, counter or test \
-             noticed; medians of the trials. `–` means not within some seconds, an empty cell that it was not tried. The last \
-             column is the length of the shrunk counterexample from `worlds`, which is the simulation.\n\n\
-             `cargo xtask mutation --write` examines all mutants, or those that are chosen, and replaces their cells. It \
-             refuses when a checker misses what it noticed here; so does the plain step, for what is noticed quickly.\n\n\
-             {} of {} mutants are noticed; of {} against safety {} by two checkers or more.\n",
-            mutants
-                .iter()
-                .filter(|mutant| noticed_by(mutant) > 0)
-                .count(),
-            mutants.len(),
-            safety.clone().count(),
-            safety.filter(|mutant| noticed_by(mutant) > 1).count(),
-        );
-        let mut sections: BTreeMap<_, Vec<&Mutant>> = BTreeMap::new();
+    /// The manual's page.
+    pub(super) fn summary(&self, mutants: &[Mutant]) -> String {
+        let mut page = INTRODUCTION.to_owned();
+        let mut groups: BTreeMap<_, Vec<&Mutant>> = BTreeMap::new();
         for mutant in mutants {
-            let section = (
-                mutant.kind == Kind::Harness,
-                mutant.is_of_paxos(),
-                mutant.kind,
-            );
-            sections.entry(section).or_default().push(mutant);
+            let is_of_harness = mutant.kind == Kind::Harness;
+            let group = (is_of_harness, mutant.is_of_paxos(), mutant.kind);
+            groups.entry(group).or_default().push(mutant);
         }
-        for ((_, is_of_paxos, kind), mutants) in sections {
-            let _ = match (kind, is_of_paxos) {
-                (Kind::Harness, _) => writeln!(page, "\n## The test harness\n"),
-                (_, true) => writeln!(page, "\n## Paxos: {}\n", kind.name()),
-                (_, false) => writeln!(page, "\n## Raft: {}\n", kind.name()),
+        let groups = groups.into_iter().map(|(group, mutants)| match group {
+            (true, ..) => ("the test harness".to_owned(), mutants),
+            (_, true, kind) => (format!("Paxos: {}", kind.name()), mutants),
+            (_, false, kind) => (format!("Raft: {}", kind.name()), mutants),
+        });
+        for (name, mutants) in groups.chain([("all".to_owned(), mutants.iter().collect())]) {
+            let caught_by = |count: usize| {
+                let is_caught = |mutant: &&&Mutant| self.catchers(mutant).count() >= count;
+                mutants.iter().filter(is_caught).count()
             };
-            self.print_table(&mut page, &mutants, checkers);
+            let (all, once, twice) = (mutants.len(), caught_by(1), caught_by(2));
+            let _ = writeln!(page, "| {name} | {all} | {once} | {twice} |");
         }
-        let reasons = |reason: fn(&Mutant) -> Option<&String>| {
-            let given = mutants
-                .iter()
-                .filter_map(move |mutant| Some((mutant, reason(mutant)?)));
-            given.map(|(mutant, why)| format!("- {}, {}: {why}\n", mutant.number, mutant.title))
-        };
-        page.push_str("\n## What a checker misses, and why\n\n");
-        page.extend(reasons(|mutant| mutant.missed.as_ref()));
         page.push_str(
-            "\n## Survivors\n\nEquivalent mutants, which no checker can notice, and why.\n\n",
+            "\n## Survivors\n\nNo checker can catch these, as they change no behaviour.\n\n",
         );
-        page.extend(reasons(|mutant| mutant.equivalent.as_ref()));
-        page
-    }
-
-    /// One table, with the columns in which something stands.
-    fn print_table(&self, page: &mut String, mutants: &[&Mutant], checkers: &[String]) {
-        let cell =
-            |mutant: &Mutant, heading: &str| self.0.get(&(mutant.number, heading.to_owned()));
-        let mut headings: Vec<&str> = checkers.iter().map(String::as_str).collect();
-        headings.extend([ABLATION, STORY]);
-        headings.retain(|heading| mutants.iter().any(|mutant| cell(mutant, heading).is_some()));
-        let _ = writeln!(
-            page,
-            "| | mutant | rule that it breaks | {} |",
-            headings.join(" | ")
-        );
-        let _ = writeln!(page, "|---|---|---|{}", "---|".repeat(headings.len()));
         for mutant in mutants {
-            let _ = write!(
-                page,
-                "| {} | {} | {} |",
-                mutant.number, mutant.title, mutant.rule
-            );
-            for heading in &headings {
-                let _ = write!(
-                    page,
-                    " {} |",
-                    cell(mutant, heading).map_or("", String::as_str)
-                );
+            if let Some(why) = &mutant.equivalent {
+                let _ = writeln!(page, "- {}, {}: {why}", mutant.number, mutant.title);
             }
-            page.push('\n');
         }
+        page
     }
 }
 
@@ -283,12 +241,19 @@ mod tests {
     #[test]
     fn what_is_written_is_read() {
         let (page, mutants) = page(3, 20);
-        let text = page.print(&mutants, &["worlds".into(), "tests".into()]);
-        assert!(
-            text.contains("\n| 3 | T | r | 20 seeds, 210 ms: one-vote |\n"),
-            "{text}"
-        );
+        let text = page.write(&mutants);
+        assert!(text.ends_with("\n3\tworlds\t20 seeds, 210 ms: one-vote\n"));
         assert_eq!(Page::read(&text).0, page.0);
+        assert!(page.summary(&mutants).contains("| all | 3 | 3 | 0 |"));
+    }
+
+    #[test]
+    fn the_manual_summarises_the_recorded_results() {
+        let root = crate::tools::Context::from_environment(false).unwrap().root;
+        let read = |path| std::fs::read_to_string(root.join(path)).unwrap();
+        let mutants = super::super::mutant::read_all(&root, super::super::MUTANTS).unwrap();
+        let summary = Page::read(&read(super::super::RESULTS)).summary(&mutants);
+        assert_eq!(read(super::super::PAGE), summary);
     }
 
     #[test]
@@ -316,7 +281,7 @@ mod tests {
             page.losses(&rows)
         };
         let worse = [
-            "worlds takes more than twice the seeds for 7 of 12 mutants; to accept that, empty its column",
+            "worlds takes more than twice the seeds for 7 of 12 mutants; to accept that, delete its results",
         ];
         assert_eq!(slower(20, |number| if number <= 7 { 41 } else { 1 }), worse);
         assert_eq!(

@@ -37,8 +37,6 @@ pub(super) fn check(files: &[File]) -> Vec<String> {
     let mut findings = Vec::new();
     for File { path, text } in files {
         let prose = match path.rsplit_once('.') {
-            // Its cells are generated from the names of tests and invariants.
-            _ if path == "docs/museum.md" => continue,
             Some((_, "md")) => prose(text),
             Some((_, "rs")) => prose(&help(text)),
             _ => continue,
