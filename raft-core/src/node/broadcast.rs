@@ -100,7 +100,10 @@ impl Node {
             (is_caught_up && ready.has(slot.identity.node)).then_some(slot.progress.next)
         };
         // Witnesses get their own appends, without payloads.
-        let due = self.append_due.difference(self.membership.witnesses);
+        let due = self
+            .sending
+            .append_due
+            .difference(self.membership.witnesses);
         let next = due.iter().filter_map(progress).max()?;
         let caught_up = due.iter().filter(|member| progress(*member) == Some(next));
         Some((next, caught_up.collect()))
@@ -152,7 +155,7 @@ impl Node {
         }
         if end == self.window.last().index {
             // The whole log has been sent.
-            self.append_due = self.append_due.difference(members);
+            self.sending.append_due = self.sending.append_due.difference(members);
         }
         if let Role::Leader(leader) = &mut self.role {
             leader.round_sent_max = append.round;

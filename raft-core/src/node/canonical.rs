@@ -22,10 +22,10 @@ impl Node {
         self.canonical_log(memory, form);
         form.index(self.commit);
         form.index(self.delivered);
-        form.deadline(self.sticky_until, self.now);
+        form.deadline(self.election.sticky_until, self.now);
         form.flag(self.is_sticky_by_old_clock());
-        form.flag(self.dirty_since.is_some());
-        form.flag(self.is_stalled);
+        form.flag(self.write.dirty_since.is_some());
+        form.flag(self.write.is_stalled);
         form.flag(self.is_quiet());
         form.option(self.leader, Form::node);
         form.option(self.fault, |form, fault| form.put(fault as u64));
@@ -36,7 +36,8 @@ impl Node {
         form.time(self.membership.stickiness);
         let is_pre_candidate = matches!(self.role, Role::PreCandidate(_));
         form.put(u64::from(
-            form.names.own_attempt(self.attempt, is_pre_candidate),
+            form.names
+                .own_attempt(self.election.attempt, is_pre_candidate),
         ));
         form.option(self.incoming.as_ref(), |form, incoming| {
             incoming.canonical(form);
@@ -147,11 +148,11 @@ impl Node {
                     is_transfer,
                 } = *votes;
                 form.flag(is_transfer);
-                self.canonical_sets(&[granted, refused, self.vote_request_due], form);
+                self.canonical_sets(&[granted, refused, self.sending.vote_request_due], form);
             }
             Role::Leader(leader) => {
                 self.canonical_leader(leader, form);
-                self.canonical_sets(&[self.append_due], form);
+                self.canonical_sets(&[self.sending.append_due], form);
                 self.canonical_progress(form);
             }
         }
@@ -161,12 +162,12 @@ impl Node {
     fn canonical_wait(&self, form: &mut Form<'_>) {
         form.option(self.timers.deadline(Timer::Election), |form, deadline| {
             // The timer may fire early, so use the real end of the timeout.
-            let end = self.election_base.saturating_add(self.election_timeout);
+            let end = self.election.started.saturating_add(self.election.timeout);
             if form.names.is_timed() {
                 // Leave out the random part of the timeout.
                 let shortest = self.config.election_timeout_min;
                 let least = shortest.max(self.membership.stickiness);
-                form.deadline(self.election_base.saturating_add(least), self.now);
+                form.deadline(self.election.started.saturating_add(least), self.now);
             } else {
                 form.flag(self.now < deadline.max(end));
             }

@@ -19,7 +19,7 @@
 //! One limitation remains. If a voter lags by more than its small window holds, and the caught-up
 //! voters fail, the group waits for them. Give all voters equal windows where you can.
 //!
-//! Handshakes are sent only if the driver's API can carry them ([`Node::sends_handshakes`]).
+//! Handshakes are sent only if the driver's API can carry them ([`super::Sending::has_handshakes`]).
 //!
 //! The *window* is the fixed-size buffer that holds the uncompacted log. A *slot* is a member's row
 //! in the member table.
@@ -116,10 +116,10 @@ impl Node {
             }
             common = common.common(&reported);
         }
-        self.entry_bytes_max = common.entry_bytes_max;
-        self.uncommitted_bytes_max = self.config.uncommitted_bytes_max;
+        self.limits.entry_bytes_max = common.entry_bytes_max;
+        self.limits.uncommitted_bytes_max = self.config.uncommitted_bytes_max;
         if common.uncommitted_bytes_max < own.uncommitted_bytes_max {
-            let bound = &mut self.uncommitted_bytes_max;
+            let bound = &mut self.limits.uncommitted_bytes_max;
             *bound = common.uncommitted_bytes_max.min(*bound);
         }
     }
@@ -137,7 +137,7 @@ impl Node {
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn queue_handshakes(&mut self, is_turn: fn(&mut Slot) -> bool) {
-        if !self.sends_handshakes {
+        if !self.sending.has_handshakes {
             return;
         }
         for (position, slot) in self.slots.iter_mut().enumerate() {
@@ -146,7 +146,7 @@ impl Node {
                 && Some(member) != self.membership.me
             {
                 slot.replies.handshake = Some(WantsReply::Yes);
-                self.reply_due.insert(member);
+                self.sending.reply_due.insert(member);
             }
         }
     }
@@ -154,7 +154,7 @@ impl Node {
     /// The next pending handshake.
     #[inline(never)]
     pub(super) fn next_handshake(&mut self, ready: Ready<'_>) -> Option<(NodeId, Handshake)> {
-        for member in self.reply_due.iter() {
+        for member in self.sending.reply_due.iter() {
             let Some(slot) = self.slots.get_mut(member.index()) else {
                 continue;
             };
@@ -184,14 +184,14 @@ impl Node {
         };
         let (room, answers) = (
             self.frame_room(),
-            handshake.wants_reply && self.sends_handshakes,
+            handshake.wants_reply && self.sending.has_handshakes,
         );
         if let Some(slot) = self.slot_mut(member) {
             slot.capacity = handshake.capacity;
             slot.capacity.entry_bytes_max = handshake.capacity.entry_bytes_max.min(room);
             if answers {
                 slot.replies.handshake = Some(WantsReply::No);
-                self.reply_due.insert(member);
+                self.sending.reply_due.insert(member);
             }
         }
         self.update_entry_limits();

@@ -156,7 +156,7 @@ impl Node {
             // A group quiesces only after all members have sent their capabilities, except those on
             // protocol version 1, which never do.
             let is_known = slot.is_handshake_done()
-                || !self.sends_handshakes
+                || !self.sending.has_handshakes
                 || self.config.are_members_alike
                 || (has_answered && self.is_quiet());
             // A new voter cannot respond to any node until it has the configuration. It also needs

@@ -49,7 +49,8 @@ impl Node {
         if self.clock_check.observe(now) == Reading::Behind {
             return self.timers.set(Timer::Read, recheck);
         }
-        self.sticky_until_by_old_clock = self.now.saturating_add(self.membership.stickiness);
+        self.election.sticky_until_by_old_clock =
+            self.now.saturating_add(self.membership.stickiness);
         self.now = now;
         // Leases restart as well.
         self.on_time_running_back();
@@ -58,7 +59,7 @@ impl Node {
         self.clear_timers();
         self.become_follower();
         self.mark_heard();
-        if let Some(since) = &mut self.dirty_since {
+        if let Some(since) = &mut self.write.dirty_since {
             *since = now;
         }
         self.arm_disk();
@@ -67,7 +68,10 @@ impl Node {
     /// Whether the stickiness period from before the correction would still run by the old clock.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn is_sticky_by_old_clock(&self) -> bool {
-        let rest = self.sticky_until_by_old_clock.saturating_since(self.now);
+        let rest = self
+            .election
+            .sticky_until_by_old_clock
+            .saturating_since(self.now);
         Duration::ZERO < rest && rest <= self.membership.stickiness
     }
 }

@@ -33,18 +33,18 @@ impl Node {
         }
         let size = ENTRY_HEADER_BYTES.saturating_add(payload.len());
         // An entry that fits now also fits in an empty window, so that needs no separate check.
-        if size > self.entry_bytes_max as usize || !self.window.has_room_for_proposal(size) {
+        if size > self.limits.entry_bytes_max as usize || !self.window.has_room_for_proposal(size) {
             return Err(self.refusal(payload));
         }
-        if self.uncommitted_bytes_max < u32::MAX {
-            self.check_uncommitted(memory, size, self.uncommitted_bytes_max)?;
+        if self.limits.uncommitted_bytes_max < u32::MAX {
+            self.check_uncommitted(memory, size, self.limits.uncommitted_bytes_max)?;
         }
         let term = self.term();
         self.window
             .append(memory, term, EntryKind::Command, payload)
             .map_err(|_| ProposeError::Full)?;
         self.mark_dirty_untimed();
-        self.append_due = self.peers();
+        self.sending.append_due = self.peers();
         if self.is_quiet() {
             self.wake_up(WakeReason::Command);
         }
@@ -64,7 +64,7 @@ impl Node {
 
     /// The longest payload that fits the window and one frame of every member that may lead.
     pub(crate) fn payload_bytes_max(&self) -> usize {
-        let entry = self.entry_bytes_max as usize;
+        let entry = self.limits.entry_bytes_max as usize;
         entry.saturating_sub(ENTRY_HEADER_BYTES)
     }
 
@@ -83,7 +83,7 @@ impl Node {
         // A node that has just heard from a leader does not vote even for itself, because the
         // leader's lease relies on that.
         let may_campaign = self.is_electable() && !self.is_sticky();
-        if may_campaign && !self.is_stalled {
+        if may_campaign && !self.write.is_stalled {
             self.arm_election();
             self.become_pre_candidate();
             // If the log has no room for a leader's first entry, this node is still a follower, and

@@ -41,13 +41,13 @@ impl Node {
     /// Whether this node leads, or has heard from a leader within the stickiness period.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn is_sticky(&self) -> bool {
-        self.is_leader() || self.now < self.sticky_until || self.is_sticky_by_old_clock()
+        self.is_leader() || self.now < self.election.sticky_until || self.is_sticky_by_old_clock()
     }
 
     /// Records contact with the leader: restarts the stickiness period and the election timeout.
     pub(super) fn mark_heard(&mut self) {
-        self.sticky_until = self.now.saturating_add(self.membership.stickiness);
-        self.election_base = self.now;
+        self.election.sticky_until = self.now.saturating_add(self.membership.stickiness);
+        self.election.started = self.now;
         if !self.timers.is_set(Timer::Election) {
             self.mark_awake();
             self.arm_election();
@@ -69,9 +69,12 @@ impl Node {
             .config
             .election_timeout_max
             .saturating_sub(self.config.election_timeout_min);
-        self.election_base = self.now;
-        self.election_timeout = self.jitter.between(min, min.saturating_add(spread));
-        let deadline = self.now.saturating_add(self.election_timeout);
+        self.election.started = self.now;
+        self.election.timeout = self
+            .election
+            .jitter
+            .between(min, min.saturating_add(spread));
+        let deadline = self.now.saturating_add(self.election.timeout);
         self.timers.set(Timer::Election, deadline);
     }
 
@@ -88,7 +91,8 @@ impl Node {
         self.timers.clear(Timer::Heartbeat);
         self.timers.clear(Timer::Quorum);
         self.timers.clear(Timer::Transfer);
-        (self.append_due, self.vote_request_due) = (MemberSet::EMPTY, MemberSet::EMPTY);
+        (self.sending.append_due, self.sending.vote_request_due) =
+            (MemberSet::EMPTY, MemberSet::EMPTY);
         self.set_leader(None);
         if !self.timers.is_set(Timer::Election) {
             self.arm_election();
@@ -139,7 +143,7 @@ impl Node {
 
     /// Starts a pre-vote, unless the leader was heard from after the timer was armed.
     pub(super) fn on_election_timeout(&mut self) {
-        let deadline = self.election_base.saturating_add(self.election_timeout);
+        let deadline = self.election.started.saturating_add(self.election.timeout);
         if self.now < deadline {
             self.timers.set(Timer::Election, deadline);
             return;
@@ -149,7 +153,7 @@ impl Node {
         let is_waiting = self.is_role(RoleName::Candidate) && !self.may_request_votes();
         // The timer may have been armed before this node's removal was committed.
         let is_promised = self.is_sticky_by_old_clock();
-        if !self.is_stalled && !is_waiting && !is_promised && self.is_electable() {
+        if !self.write.is_stalled && !is_waiting && !is_promised && self.is_electable() {
             self.become_pre_candidate();
         }
     }
@@ -159,7 +163,7 @@ impl Node {
         if !self.may_become_leader() {
             return;
         }
-        self.attempt = self.attempt.wrapping_add(1);
+        self.election.attempt = self.election.attempt.wrapping_add(1);
         self.become_follower();
         let granted = self
             .membership
@@ -199,7 +203,7 @@ impl Node {
     }
 
     fn request_votes(&mut self) {
-        self.vote_request_due = self.membership.voters.members().intersection(self.peers());
+        self.sending.vote_request_due = self.membership.voters.members().intersection(self.peers());
         self.handshake_with_unknown();
         let interval = self.config.heartbeat_interval;
         self.timers
@@ -214,7 +218,7 @@ impl Node {
         let answered = votes.granted.union(votes.refused);
         if self.may_request_votes() {
             self.request_votes();
-            self.vote_request_due = self.vote_request_due.difference(answered);
+            self.sending.vote_request_due = self.sending.vote_request_due.difference(answered);
         }
     }
 
@@ -237,7 +241,7 @@ impl Node {
         self.storage.vote_for(me);
         self.mark_dirty();
         self.timers.clear(Timer::Heartbeat);
-        self.vote_request_due = MemberSet::EMPTY;
+        self.sending.vote_request_due = MemberSet::EMPTY;
         self.change_role(Role::Candidate(Votes::default()));
         self.arm_election();
     }
@@ -322,7 +326,7 @@ impl Node {
         let removed_at = removed_at.filter(|removal| !last.is_up_to_date_with(*removal));
         let is_following = self.is_following(sender);
         match &mut self.role {
-            Role::PreCandidate(votes) if reply.attempt == self.attempt => {
+            Role::PreCandidate(votes) if reply.attempt == self.election.attempt => {
                 if let Some(removal) = removed_at {
                     self.become_removed(removal);
                 } else {
@@ -443,7 +447,7 @@ impl Node {
     #[inline(never)]
     pub(super) fn replies_to(&mut self, to: Identity) -> Option<&mut Replies> {
         if let Some(member) = find_identity(&self.slots, to) {
-            self.reply_due.insert(member);
+            self.sending.reply_due.insert(member);
             return self.slot_mut(member).map(|slot| &mut slot.replies);
         }
         if !self

@@ -26,7 +26,7 @@ impl Node {
     /// Whether the fast path may run: the clock has not gone back, every pending write has its
     /// start time, and the node has not stopped.
     fn is_fast_path_allowed(&self, now: Instant) -> bool {
-        now >= self.now && !self.is_dirty_untimed && self.fault.is_none()
+        now >= self.now && !self.write.is_untimed && self.fault.is_none()
     }
 
     /// Handles a frame on the fast path. `None` leaves it to the general path.
@@ -91,12 +91,12 @@ impl Node {
             self.commit = self.commit.plus(newly_committed.cast_unsigned()).min(end);
         }
         self.now = now;
-        self.sticky_until = now.saturating_add(self.membership.stickiness);
-        self.election_base = now;
+        self.election.sticky_until = now.saturating_add(self.membership.stickiness);
+        self.election.started = now;
         if end > before.index {
             self.mark_dirty();
         }
-        self.nothing_to_send.0 &= !is_progress;
+        self.sending.is_idle.0 &= !is_progress;
         Some(())
     }
 
@@ -142,14 +142,14 @@ impl Node {
         let has_news =
             ack.verified < self.window.last().index || progress.commit_sent < self.commit;
         if has_news && let Some(member) = Member::new(position) {
-            self.append_due.insert(member);
+            self.sending.append_due.insert(member);
         }
         self.now = now;
-        self.nothing_to_send.0 &= !has_news;
+        self.sending.is_idle.0 &= !has_news;
         if ack.verified > progress.matched {
             progress.matched = ack.verified;
             if ack.verified > self.commit {
-                self.nothing_to_send = Hint(false);
+                self.sending.is_idle = Hint(false);
                 // On a fault the node stops. The general path then handles the frame, and returns
                 // the fault.
                 self.maybe_commit(memory)
@@ -183,7 +183,7 @@ impl Node {
         }?;
         self.now = now;
         // A follower has no appends pending, so it is done. A leader is done when all are sent.
-        self.nothing_to_send = Hint(self.append_due.is_empty());
+        self.sending.is_idle = Hint(self.sending.append_due.is_empty());
         Some(Written::whole(to, len))
     }
 
@@ -227,10 +227,13 @@ impl Node {
             return None;
         };
         // Round-robin: the first pending member at or after the cursor, wrapping around.
-        let before = (1_u64 << (self.cursor & 63)).wrapping_sub(1);
-        let later = self.append_due.difference(MemberSet::from_bits(before));
+        let before = (1_u64 << (self.sending.cursor & 63)).wrapping_sub(1);
+        let later = self
+            .sending
+            .append_due
+            .difference(MemberSet::from_bits(before));
         let turn = if later.is_empty() {
-            self.append_due
+            self.sending.append_due
         } else {
             later
         };
@@ -273,8 +276,8 @@ impl Node {
         progress.commit_sent = self.commit;
         progress.round_sent = leader.round;
         leader.round_sent_max = leader.round;
-        self.append_due.remove(member);
-        self.cursor = u8::try_from(member.index() + 1).unwrap_or(0);
+        self.sending.append_due.remove(member);
+        self.sending.cursor = u8::try_from(member.index() + 1).unwrap_or(0);
         Some((slot.identity.node, len))
     }
 }

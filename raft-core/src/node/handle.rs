@@ -234,9 +234,9 @@ impl Node {
             return Ok(());
         }
         self.observe_again(now);
-        self.is_stalled = false;
+        self.write.is_stalled = false;
         // Restart the write timeout for the changes that accumulated during this write.
-        self.dirty_since = None;
+        self.write.dirty_since = None;
         if self.storage.is_dirty(self.window.last().index) {
             self.mark_dirty();
         }

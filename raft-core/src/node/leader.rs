@@ -47,10 +47,10 @@ impl Node {
         for slot in self.slots.iter_mut() {
             slot.progress = Progress::unknown(first, now);
         }
-        self.vote_request_due = MemberSet::EMPTY;
+        self.sending.vote_request_due = MemberSet::EMPTY;
         self.incoming = None;
         self.mark_own_progress();
-        self.append_due = self.peers();
+        self.sending.append_due = self.peers();
         self.arm_heartbeat();
         self.timers
             .set(Timer::Quorum, now.saturating_add(self.quorum_timeout()));
@@ -113,7 +113,7 @@ impl Node {
                 for slot in self.slots.iter_mut() {
                     slot.progress.on_heartbeat(round, cutoff);
                 }
-                self.append_due = self.peers();
+                self.sending.append_due = self.peers();
                 self.handshake_when_due();
                 self.on_next_heartbeat();
             }
@@ -220,7 +220,7 @@ impl Node {
     fn notify_witnesses(&mut self) {
         if compiled::WITNESSES && !self.membership.witnesses.is_empty() && !self.is_quiet() {
             let witnesses = self.membership.witnesses.intersection(self.peers());
-            self.append_due = self.append_due.union(witnesses);
+            self.sending.append_due = self.sending.append_due.union(witnesses);
         }
     }
 
@@ -284,7 +284,7 @@ impl Node {
             self.on_reject(memory, member, reject)?;
         }
         if slot_needs_append(&self.slots, member, last, self.commit) {
-            self.append_due.insert(member);
+            self.sending.append_due.insert(member);
             self.wake_up(WakeReason::Activity);
         }
         if advanced {
@@ -359,7 +359,7 @@ impl Node {
             return Ok(());
         }
         self.commit = agreed;
-        self.append_due = self.append_due.union(self.peers());
+        self.sending.append_due = self.sending.append_due.union(self.peers());
         if self.reads.is_waiting() {
             // Reads wait for the leader's first commit, which this may be.
             self.advance_reads();
@@ -426,7 +426,7 @@ impl Node {
         {
             leader.open_round(now);
             leader.step_down_round = Some(leader.round);
-            self.append_due = self.peers();
+            self.sending.append_due = self.peers();
         }
     }
 }

@@ -193,7 +193,7 @@ impl Node {
                 sent: overdue.is_some(),
                 overdue,
             };
-            self.append_due.insert(member);
+            self.sending.append_due.insert(member);
         }
     }
 

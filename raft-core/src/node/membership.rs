@@ -180,9 +180,9 @@ impl Node {
             witnesses: standing_in(Standing::is_witness),
         };
         self.update_entry_limits();
-        self.vote_request_due = MemberSet::EMPTY;
-        self.reply_due = MemberSet::first(self.slots.len());
-        self.append_due = if self.is_leader() {
+        self.sending.vote_request_due = MemberSet::EMPTY;
+        self.sending.reply_due = MemberSet::first(self.slots.len());
+        self.sending.append_due = if self.is_leader() {
             self.peers()
         } else {
             MemberSet::EMPTY

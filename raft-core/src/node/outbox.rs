@@ -184,6 +184,7 @@ impl Node {
     fn buffer_bytes_min(&self, memory: &[u8], ready: Ready<'_>) -> usize {
         let mut needed = FRAME_BYTES_MIN;
         for slot in self
+            .sending
             .append_due
             .iter()
             .filter_map(|member| self.slot(member))
@@ -221,7 +222,7 @@ impl Node {
         let frame_bytes = self.config.frame_bytes_max.min(buffer.len());
         self.observe_again(now);
         // The first `poll_draft` enables handshakes. `poll_frame` disables them around this call.
-        let was_enabled = replace(&mut self.sends_handshakes, true);
+        let was_enabled = replace(&mut self.sending.has_handshakes, true);
         let mut out = self.blank();
         if self
             .poll_out(memory, ready, frame_bytes, &mut out)
@@ -240,19 +241,19 @@ impl Node {
                 _ => None,
             };
             // This only speeds up the next call, so builds without the fast path skip it.
-            self.nothing_to_send =
+            self.sending.is_idle =
                 Hint(compiled::FAST_PATH && was_enabled && !self.has_pending_message());
             return Ok(Some(Written { to, len, wanted }));
         }
         if was_enabled
-            && !self.reply_due.is_empty()
+            && !self.sending.reply_due.is_empty()
             && self.storage.is_term_durable()
             && let Some((to, handshake)) = self.next_handshake(ready)
         {
             let len = encode_handshake(self.sender(), &handshake, buffer)?.len();
             return Ok(Some(Written::whole(to, len)));
         }
-        self.nothing_to_send = Hint(was_enabled && matches!(ready, Ready::All));
+        self.sending.is_idle = Hint(was_enabled && matches!(ready, Ready::All));
         Ok(None)
     }
 }

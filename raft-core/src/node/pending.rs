@@ -7,13 +7,19 @@ use super::{Node, Role};
 impl Node {
     /// Whether a reply to any node, or a ReadIndex request to the leader, is pending.
     pub(super) fn has_pending_reply(&self) -> bool {
-        !self.reply_due.is_empty() || !self.non_members.is_empty() || self.reads.request_due()
+        !self.sending.reply_due.is_empty()
+            || !self.non_members.is_empty()
+            || self.reads.request_due()
     }
 
     /// Whether any message is pending.
     pub(super) fn has_pending_message(&self) -> bool {
         self.has_pending_reply()
-            || !self.append_due.union(self.vote_request_due).is_empty()
+            || !self
+                .sending
+                .append_due
+                .union(self.sending.vote_request_due)
+                .is_empty()
             || self.has_pending_ack()
     }
 

@@ -80,7 +80,7 @@ impl Node {
         ready: Ready<'_>,
         out: &mut Transmit<'_>,
     ) -> Option<()> {
-        for member in self.reply_due.iter() {
+        for member in self.sending.reply_due.iter() {
             let Some(slot) = self.slots.get_mut(member.index()) else {
                 continue;
             };
@@ -91,7 +91,7 @@ impl Node {
             out.to = to.node;
             let replied = self.storage.reply(&mut slot.replies, to, out);
             if !slot.replies.is_pending() && !self.has_other_pending(member) {
-                self.reply_due.remove(member);
+                self.sending.reply_due.remove(member);
             }
             if replied.is_some() {
                 return replied;
@@ -171,14 +171,14 @@ impl Node {
             let slot = self.slots.get(member.index());
             slot.is_some_and(|slot| ready.has(slot.identity.node))
         };
-        let member = self.vote_request_due.iter().find(is_ready)?;
-        self.vote_request_due.remove(member);
+        let member = self.sending.vote_request_due.iter().find(is_ready)?;
+        self.sending.vote_request_due.remove(member);
         out.to = self.slot(member)?.identity.node;
         let last = self.window.last();
         out.message.body = match self.role {
             Role::PreCandidate(_) => Body::PreVote(PreVote {
                 last,
-                attempt: self.attempt,
+                attempt: self.election.attempt,
             }),
             Role::Candidate(ref votes) => Body::Vote(Vote {
                 last,
@@ -197,10 +197,10 @@ impl Node {
         frame_bytes: usize,
         out: &mut Transmit<'m>,
     ) -> Option<()> {
-        if self.append_due.is_empty() {
+        if self.sending.append_due.is_empty() {
             return None;
         }
-        let mut position = usize::from(self.cursor);
+        let mut position = usize::from(self.sending.cursor);
         for _ in 0..self.slots.len() {
             let Some(slot) = self.slots.get(position).or_else(|| {
                 position = 0;
@@ -210,16 +210,16 @@ impl Node {
             };
             let (member, to) = (Member::new(position)?, slot.identity.node);
             position += 1;
-            if !self.append_due.contains(member) || !ready.has(to) {
+            if !self.sending.append_due.contains(member) || !ready.has(to) {
                 continue;
             }
             out.to = to;
             let sent = self.append_to(memory, member, frame_bytes, out);
             if sent.is_some() {
-                self.cursor = u8::try_from(position).unwrap_or(0);
+                self.sending.cursor = u8::try_from(position).unwrap_or(0);
                 return sent;
             }
-            self.append_due.remove(member);
+            self.sending.append_due.remove(member);
         }
         None
     }
@@ -280,7 +280,7 @@ impl Node {
         })?;
         if end == last.index {
             // The whole log has been sent.
-            self.append_due.remove(member);
+            self.sending.append_due.remove(member);
         }
         leader.round_sent_max = round;
         out.message.body = Body::Append(Append {
@@ -367,7 +367,7 @@ impl Node {
     #[inline]
     pub(crate) fn poll_persist<'m>(&'m mut self, memory: &'m [u8]) -> Option<Write<'m>> {
         // Most calls end here: every change that needs a write calls `mark_dirty`.
-        self.dirty_since?;
+        self.write.dirty_since?;
         let last = self.window.last().index;
         if self.storage.has_outstanding() || self.fault.is_some() || !self.storage.is_dirty(last) {
             return None;

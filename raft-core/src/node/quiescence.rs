@@ -98,7 +98,7 @@ impl Node {
             (_, WakeReason::Command) => {
                 self.mark_awake();
                 self.timers.set(Timer::Heartbeat, self.now);
-                self.is_dirty_untimed = true;
+                self.write.is_untimed = true;
             }
             (Role::Leader(_), WakeReason::Time) => {
                 if !is_quiet && self.fault.is_none() {
@@ -152,7 +152,7 @@ impl Node {
         }
         // A node that may quiesce has nothing to time out.
         self.clear_timers();
-        self.append_due = MemberSet::EMPTY;
+        self.sending.append_due = MemberSet::EMPTY;
     }
 
     fn queue_quiet_signal(&mut self, to: Identity, signal: QuietSignal) {
@@ -160,7 +160,7 @@ impl Node {
             && let Some(slot) = self.slot_mut(member)
         {
             slot.replies.quiet = Some(signal);
-            self.reply_due.insert(member);
+            self.sending.reply_due.insert(member);
         }
     }
 
@@ -240,14 +240,14 @@ impl Node {
         leader.open_untimed_round();
         leader.is_quiescing = true;
         // An append in this round would wake the followers that agree.
-        self.append_due = MemberSet::EMPTY;
+        self.sending.append_due = MemberSet::EMPTY;
         for slot in self.slots.iter_mut() {
             slot.replies.quiet = None;
         }
         for member in self.reachable().iter() {
             if let Some(slot) = self.slots.get_mut(member.index()) {
                 slot.replies.quiet = Some(QuietSignal::Ask);
-                self.reply_due.insert(member);
+                self.sending.reply_due.insert(member);
             }
         }
         self.arm_heartbeat();
@@ -299,7 +299,7 @@ impl Node {
     fn is_idle(&self, last: LogIndex) -> bool {
         self.commit == last
             && self.window.last().index == last
-            && self.dirty_since.is_none()
+            && self.write.dirty_since.is_none()
             && !self.membership.voters.is_joint()
             && self.reads.batches().is_empty()
     }
@@ -420,11 +420,14 @@ impl Node {
         self.on_disk_timeout();
         self.arm_election();
         let wait = if self.timers.is_set(Timer::Election) {
-            self.election_timeout
+            self.election.timeout
         } else {
             self.membership.stickiness
         };
-        self.sticky_until = self.sticky_until.max(self.now.saturating_add(wait));
+        self.election.sticky_until = self
+            .election
+            .sticky_until
+            .max(self.now.saturating_add(wait));
     }
 
     /// Notifies the leader that this node is awake. A node that knows no leader, or could not
@@ -434,7 +437,7 @@ impl Node {
             return;
         }
         let can_campaign =
-            self.is_electable() && !self.is_stalled && self.window.has_room_to_lead();
+            self.is_electable() && !self.write.is_stalled && self.window.has_room_to_lead();
         let leader = match &self.role {
             Role::Follower(Some(follower)) if can_campaign => Some(follower.leader),
             Role::Follower(_) | Role::PreCandidate(_) | Role::Candidate(_) | Role::Leader(_) => {
@@ -452,7 +455,7 @@ impl Node {
         for member in voters.iter() {
             if let Some(slot) = self.slots.get_mut(member.index()) {
                 slot.replies.quiet = Some(QuietSignal::Awake);
-                self.reply_due.insert(member);
+                self.sending.reply_due.insert(member);
             }
         }
     }
@@ -462,7 +465,7 @@ impl Node {
         let check =
             |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
         if !self.is_quiet() {
-            let is_timed = self.timers.is_set(Timer::Quorum) || self.is_dirty_untimed;
+            let is_timed = self.timers.is_set(Timer::Quorum) || self.write.is_untimed;
             return check(
                 !self.is_leader() || is_timed || self.fault.is_some(),
                 "a leader that is awake looks for its quorum",

@@ -170,7 +170,7 @@ impl Node {
                 && let Some(member) = Member::new(position)
             {
                 asked.stage = ForwardedStage::Confirmed;
-                self.reply_due.insert(member);
+                self.sending.reply_due.insert(member);
             }
         }
     }
@@ -216,7 +216,7 @@ impl Node {
                 asked.stage = ForwardedStage::Round(round);
             }
         }
-        self.append_due = self.peers();
+        self.sending.append_due = self.peers();
         true
     }
 

@@ -149,8 +149,8 @@ impl Node {
         if term.next().is_none_or(|next| next == Term::MAX) {
             return Err(RecoverError::TermsExhausted);
         }
-        let group = GroupId::new(self.jitter.next_u64());
-        let nonce = self.jitter.next_u64();
+        let group = GroupId::new(self.election.jitter.next_u64());
+        let nonce = self.election.jitter.next_u64();
         let stickiness = match self.membership.stickiness {
             clocks::Duration::ZERO => self.config.election_timeout_min,
             of_the_group => of_the_group,
@@ -174,8 +174,8 @@ impl Node {
             .map_err(|_| RestoreError::DamagedRecord)?;
         self.mark_dirty();
         // The only voter can campaign at once.
-        self.sticky_until = self.now;
-        self.election_timeout = clocks::Duration::ZERO;
+        self.election.sticky_until = self.now;
+        self.election.timeout = clocks::Duration::ZERO;
         self.timers.set(Timer::Election, self.now);
         self.events = Events::default();
         Ok(())

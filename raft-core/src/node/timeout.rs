@@ -25,7 +25,7 @@ impl Node {
             let Some(timer) = self.timers.pop_expired(self.now) else {
                 break;
             };
-            self.nothing_to_send = Hint(false);
+            self.sending.is_idle = Hint(false);
             match timer {
                 Timer::Election => self.on_election_timeout(),
                 Timer::Heartbeat => self.on_heartbeat_timeout(),
@@ -36,7 +36,7 @@ impl Node {
             }
         }
         if now < self.now {
-            self.nothing_to_send = Hint(false);
+            self.sending.is_idle = Hint(false);
             self.on_earlier_timeout(now);
         }
         Ok(())
@@ -45,13 +45,13 @@ impl Node {
     /// Handles a stalled disk. A leader steps down, because its heartbeats would otherwise keep the
     /// group from replacing it.
     pub(super) fn on_disk_timeout(&mut self) {
-        let Some(since) = self.dirty_since else {
+        let Some(since) = self.write.dirty_since else {
             return;
         };
         if self.now < since.saturating_add(self.config.persist_timeout) {
             return self.arm_disk();
         }
-        self.is_stalled = true;
+        self.write.is_stalled = true;
         self.events.push(Event::DiskStalled);
         if self.is_leader() {
             self.become_follower();

@@ -69,7 +69,7 @@ impl Node {
         let deadline = self.now.saturating_add(self.quorum_timeout());
         self.timers.set(Timer::Transfer, deadline);
         if let Some(member) = self.caught_up_transfer_target() {
-            self.reply_due.insert(member);
+            self.sending.reply_due.insert(member);
         } else {
             // The target's missing entries may have been lost, and no new entry will reveal that.
             self.on_heartbeat_timeout();
@@ -109,7 +109,7 @@ impl Node {
     pub(super) fn queue_timeout_now(&mut self) {
         if let Some(member) = self.caught_up_transfer_target() {
             // Not moved to a helper: the call would add an instruction to every acknowledgement.
-            self.reply_due.insert(member);
+            self.sending.reply_due.insert(member);
         }
     }
 
@@ -149,7 +149,7 @@ impl Node {
         if compiled::TRANSFER
             && is_leader
             && !is_late
-            && !self.is_stalled
+            && !self.write.is_stalled
             && self.is_electable()
             && self.may_become_leader()
         {

@@ -4,7 +4,7 @@ use clocks::{Duration, Instant, Jitter, Latest, TimerTable};
 use heapless::Vec;
 use quorum::{Joint, MemberSet, NodeId};
 
-use super::{Hint, Membership, Node, Role};
+use super::{Election, Limits, Membership, Node, PendingWrite, Role, Sending};
 use crate::config::Config;
 use crate::durable::StorageState;
 use crate::event::Events;
@@ -38,33 +38,20 @@ pub(crate) fn vacant<const N: usize>() -> Node<Vec<Slot, N>> {
         delivered: LogIndex::ZERO,
         now,
         timers: TimerTable::new(),
-        jitter: Jitter::new(0),
         role: Role::Follower(None),
         leader: None,
-        sticky_until: now,
         clock_check: Latest::default(),
-        sticky_until_by_old_clock: now,
-        election_base: now,
-        election_timeout: Duration::ZERO,
-        dirty_since: None,
-        is_dirty_untimed: false,
         is_quiet: false,
-        is_stalled: false,
         membership: NO_CONFIGURATION,
-        attempt: 0,
         incoming: None,
         non_members: Vec::new(),
-        append_due: MemberSet::EMPTY,
-        vote_request_due: MemberSet::EMPTY,
-        reply_due: MemberSet::EMPTY,
-        cursor: 0,
-        nothing_to_send: Hint(false),
         reads: Reads::new(),
         events: Events::default(),
         fault: None,
-        entry_bytes_max: 0,
-        uncommitted_bytes_max: 0,
-        sends_handshakes: false,
+        election: Election::new(Jitter::new(0), now),
+        sending: Sending::default(),
+        write: PendingWrite::default(),
+        limits: Limits::default(),
         slots: Vec::new(),
     }
 }

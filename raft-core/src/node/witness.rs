@@ -220,7 +220,7 @@ impl Node {
             bytes: (!is_trial).then_some(fit.kept),
         })?;
         if end >= last {
-            self.append_due.remove(member);
+            self.sending.append_due.remove(member);
         }
         leader.round_sent_max = round;
         out.message.body = Body::Hollow(Hollow {

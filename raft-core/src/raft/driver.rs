@@ -58,7 +58,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         buffer: &'f mut [u8],
     ) -> Result<Option<Draft<'f>>, EncodeError> {
         let node: &mut Node = &mut self.node;
-        if node.nothing_to_send.0 {
+        if node.sending.is_idle.0 {
             return Ok(None);
         }
         let memory = self.memory.as_mut();

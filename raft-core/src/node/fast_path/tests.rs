@@ -124,7 +124,7 @@ impl Group {
             _ => Ready::All,
         };
         let node = &mut self.nodes[at];
-        let (mut general, was_silent) = (node.clone(), node.node.nothing_to_send.0);
+        let (mut general, was_silent) = (node.clone(), node.node.sending.is_idle.0);
         let (mut buffer, mut other) = ([0; FRAME_BYTES], [0; FRAME_BYTES]);
         let mut probe = node.clone();
         let (twin, memory) = probe.parts();
