@@ -21,8 +21,15 @@
 //! A complete Raft node for your own state machine, with the write-ahead log, snapshots, transport
 //! and cluster membership included.
 //!
-//! It is part of Quorate and runs the consensus algorithm of [`raft_core`]. On a server, turn on the
-//! feature `std` and start with [`server`]. For firmware or your own event loop, take [`Node`].
+//! It is part of Quorate and runs the consensus algorithm of [`raft_core`].
+//!
+//! | You write | Feature | Implement | Start with |
+//! |---|---|---|---|
+//! | a server | `std` | [`server::InMemory`], or [`server::StateMachine`] for a database | [`server::Builder`] |
+//! | async firmware | `runner` | [`runner::StateMachine`] | [`runner::new`] |
+//! | your own event loop | none | [`State`] | [`Node::start`] |
+//!
+//! A server:
 //!
 //! ```no_run
 //! # #[cfg(feature = "std")]
@@ -56,16 +63,16 @@
 //!
 //! | To | Use |
 //! |---|---|
-//! | define a state in memory, or in a database | [`server::InMemory`], [`server::StateMachine`] |
 //! | bootstrap, join, restore or recover a node | [`server::Builder`], [`server::Settings`] |
 //! | write, read, change members, make a backup | [`server::Handle`] |
 //! | learn whether a failed command may have applied | [`server::Error`] |
 //! | monitor a node, and see why it waits | [`server::Status`], [`server::Event`] |
 //! | test your state without sockets | [`testing`] |
-//! | run a node in async firmware | [`runner`] |
-//! | run a node in your own event loop, or in firmware | [`Node`], with a [`State`], [`Origin`] and [`Output`] |
+//! | drive a [`Node`] | [`Origin`], [`Output`] |
 //! | choose the storage of a [`Node`] | [`Disk`]: [`Files`], [`Flash`], [`Threaded`], or your own |
-//! | run a [`State`] on threads, in the formats of commit a278bbd8 | [`tcp`], [`udp`], [`Member`] |
+//!
+//! [`tcp`], [`udp`], [`Member`] and [`Machine`] are the older API for servers. They keep working,
+//! and [`server`] supersedes them.
 //!
 //! # Features
 //!

@@ -1,5 +1,6 @@
-//! TCP transport: starts a node for commands of up to 64,000 bytes, with host names whose addresses
-//! may change.
+//! Superseded by [`server`](crate::server): starts a [`Member`] over TCP.
+//!
+//! Commands have up to 64,000 bytes, and the addresses of host names may change.
 //!
 //! The connections are those of [`node_io::peer`], whose handshake refuses a node of another
 //! cluster, a second process with a member's id, and an older copy of a directory. Names are

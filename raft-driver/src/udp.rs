@@ -1,4 +1,5 @@
-//! UDP transport: starts a node for commands of up to 1,300 bytes.
+//! Superseded by [`server`](crate::server): starts a [`Member`] over UDP, for commands of up to 1,300
+//! bytes.
 //!
 //! The connections are those of [`node_io::peer::udp`], with the same checks as over
 //! [TCP](crate::tcp). They neither authenticate nor encrypt, and log a warning outside loopback.

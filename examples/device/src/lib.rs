@@ -18,11 +18,10 @@
         clippy::unwrap_used
     )
 )]
-//! A hand-written Raft driver for a microcontroller: [`raft_core`], a journal on NOR flash
-//! ([`flashlog`]) and your state machine, without an allocator.
+//! Superseded by `raft_driver::runner`: a hand-written Raft driver for a microcontroller.
 //!
-//! For a new project, start with `raft-driver`. Use or copy this crate if you want a short loop
-//! with direct access to the `Raft` state machine.
+//! It joins [`raft_core`], a journal on NOR flash ([`flashlog`]) and your state machine, without an
+//! allocator. It keeps working, and gets only fixes.
 //!
 //! ```
 //! use device::member::{MEMORY_BYTES, Member};

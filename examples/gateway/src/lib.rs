@@ -1,7 +1,7 @@
-//! A server that is a member of a group of microcontrollers.
+//! Superseded by `raft_driver::runner` on a host: a server in a group of `device` boards.
 //!
-//! The devices have serial lines, which end here. The gateway carries their letters from one to the other, and is a member as they are: the
-//! same machine, the same journal, the same bytes. When it is away the devices cannot reach each other, and go on when it is back.
+//! The boards' serial lines end here. The gateway relays their messages, and is a member with the
+//! same code and journal format. While it is down, the boards cannot reach each other.
 
 mod lines;
 mod storage;

@@ -1,6 +1,6 @@
-//! What the programs on this board have in common: clocks, flash, chance, and who it is.
+//! Superseded by `examples/templates`: the clocks, flash, entropy and address of a `device` board.
 //!
-//! A template. It is compiled, and has not run on a board yet; `docs/hardware.md` says what to look after, in the order in which one does.
+//! CI compiles this template, and it has run on no board. `docs/superseded.md` has its manual.
 #![no_std]
 
 use core::cell::RefCell;

@@ -18,8 +18,10 @@
         clippy::unwrap_used
     )
 )]
-//! Serial and LoRa transports for [`raft_core`] on microcontrollers, over [`embedded_hal`] and
-//! [`embedded_io`], without an allocator.
+//! Superseded by the crate `links`: serial and LoRa transports for [`raft_core`].
+//!
+//! They run on microcontrollers, over [`embedded_hal`] and [`embedded_io`], without an allocator.
+//! This crate keeps working, and gets only fixes.
 //!
 //! ```
 //! use transports::serial::{Receiver, encode, line_bytes_max};
