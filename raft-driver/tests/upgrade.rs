@@ -9,15 +9,16 @@ mod node_io;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::Write as _;
 use std::marker::PhantomData;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::process::Command;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use std::{env, iter, thread};
 
+use loopback::Process;
 use tempfile::TempDir;
 
 use self::dialect::{Dialect, Untyped};
@@ -58,7 +59,7 @@ fn others(index: usize) -> [usize; 2] {
 
 /// A process that reads commands from standard input, one on each line.
 struct Node {
-    process: Child,
+    process: Process,
     output: Receiver<String>,
 }
 
@@ -66,15 +67,7 @@ impl Node {
     fn start(program: &str, root: &Path, index: usize) -> Self {
         let mut command = Command::new(program);
         command.arg((index + 1).to_string()).current_dir(root);
-        let process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut process = process.expect("the program starts");
-        let lines = BufReader::new(process.stdout.take().expect("piped")).lines();
-        let (sender, output) = channel();
-        thread::spawn(move || {
-            lines
-                .map_while(Result::ok)
-                .try_for_each(|it| sender.send(it))
-        });
+        let (process, output) = Process::spawn_piped(&mut command).expect("the program starts");
         Self { process, output }
     }
 
@@ -99,20 +92,8 @@ impl Node {
     /// Kills the process once it has printed another line. Returns all output not read before.
     fn kill_while_busy(&mut self) -> Vec<String> {
         let first = self.line();
-        self.kill();
+        self.process.crash();
         iter::once(first).chain(&self.output).collect()
-    }
-
-    fn kill(&mut self) {
-        self.process.kill().expect("the node runs");
-        self.process.wait().expect("the node exits");
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
@@ -261,7 +242,7 @@ fn upgrade<S: Service>(released: &str, today: &str, [first, second, last]: [usiz
     service.group().wipe(last);
     service.group().restart(last, released);
     service.check_left_out(last);
-    service.group().nodes[last].kill();
+    service.group().nodes[last].process.crash();
     service.restart(last, today);
 }
 

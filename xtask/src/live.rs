@@ -3,14 +3,15 @@
 //! Nothing here is the same twice, so nothing is compared: the group has to get to its goal, whatever the emulators do.
 
 use std::fs::File;
-use std::io::{self, BufRead as _, BufReader};
+use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::process::Command;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use loopback::Process;
 
 use crate::boards::FIRMWARE;
 use crate::boards::emulator::emulator;
@@ -32,17 +33,6 @@ const HANG: Duration = Duration::from_secs(120);
 const NETWORK: Ipv4Addr = Ipv4Addr::new(230, 0, 0, 1);
 /// Reads what boards log.
 const PRINT: &str = "defmt-print";
-
-/// A process that does not outlive the gate.
-pub(crate) struct Guarded(pub(crate) Child);
-
-impl Drop for Guarded {
-    fn drop(&mut self) {
-        // SIGKILL: for a board, that is power that fails.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 pub(crate) fn run(context: &Context, sysroot: &Sysroot) -> Result<()> {
     // In calls of their own: in one, all would log, and have nobody to tell.
@@ -82,9 +72,7 @@ fn through_a_loss_of_power(program: &Path) -> Result<()> {
     let mut sum = 0;
     for _ in 0..2 {
         let mut board = board(scratch.path(), program, 1, "")?;
-        let mut board = board.stdout(Stdio::piped()).spawn()?;
-        let lines = lines(&mut board)?;
-        let _board = Guarded(board);
+        let (_board, lines) = Process::spawn_piped(&mut board)?;
         let before = sum;
         while sum < before + 2 {
             let line = lines.recv_timeout(HANG).context("it counts no more")?;
@@ -107,12 +95,7 @@ fn with_server(server: &Path, firmware: &Path) -> Result<()> {
     server.args([
         "--flash", "server", "--line", "line-2", "--line", "line-3", "--until", GOAL,
     ]);
-    let mut server = server
-        .current_dir(scratch.path())
-        .stdout(Stdio::piped())
-        .spawn()?;
-    let lines = lines(&mut server)?;
-    let mut server = Guarded(server);
+    let (mut server, lines) = Process::spawn_piped(server.current_dir(scratch.path()))?;
     let group = group(&lines)?;
 
     let board = |name, address: u8| {
@@ -121,7 +104,7 @@ fn with_server(server: &Path, firmware: &Path) -> Result<()> {
         board
             .args(["-serial", "null", "-serial", "chardev:line", "-chardev"])
             .arg(format!("socket,id=line,path=line-{address},server=off"));
-        anyhow::Ok(Guarded(board.spawn()?))
+        anyhow::Ok(Process::spawn(&mut board)?)
     };
     let (mut first, second) = (Some(board("meter", 2)?), board("tasks", 3)?);
     let mut was_restarted = false;
@@ -137,7 +120,7 @@ fn with_server(server: &Path, firmware: &Path) -> Result<()> {
         }
         Ok(())
     })?;
-    let status = server.0.wait()?;
+    let status = server.wait()?;
     ensure!(status.success(), "the server did not end well: {status}");
     ensure!(was_restarted, "no board was restarted");
     drop((first, second));
@@ -177,17 +160,15 @@ fn over_udp(firmware: &Path) -> Result<()> {
         anyhow::Ok(board)
     };
     let mut founder = board(1, &format!("until={GOAL}"))?;
-    let mut founder = founder.stdout(Stdio::piped()).spawn()?;
-    let lines = lines(&mut founder)?;
-    let mut founder = Guarded(founder);
+    let (mut founder, lines) = Process::spawn_piped(&mut founder)?;
     let group = group(&lines)?;
     let words = format!("group={group}");
     let _others = [
-        Guarded(board(2, &words)?.spawn()?),
-        Guarded(board(3, &words)?.spawn()?),
+        Process::spawn(&mut board(2, &words)?)?,
+        Process::spawn(&mut board(3, &words)?)?,
     ];
     follow(&lines, |_| Ok(()))?;
-    let status = founder.0.wait()?;
+    let status = founder.wait()?;
     ensure!(status.success(), "the founder did not end well: {status}");
     Ok(())
 }
@@ -211,20 +192,6 @@ fn follow(lines: &Receiver<String>, mut each: impl FnMut(&str) -> Result<()>) ->
         }
     }
     bail!("the group makes no progress")
-}
-
-/// What a process says, line by line.
-fn lines(process: &mut Child) -> Result<Receiver<String>> {
-    let output = process.stdout.take().context("its output is ours")?;
-    let (sender, lines) = mpsc::channel();
-    std::thread::spawn(move || {
-        for line in BufReader::new(output).lines().map_while(Result::ok) {
-            if sender.send(line).is_err() {
-                break;
-            }
-        }
-    });
-    Ok(lines)
 }
 
 /// A board with this address, whose flash and log are files here. It still needs a way to the others.

@@ -2,28 +2,26 @@
 //! ends when its input does, so none outlives the benchmark.
 
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{self, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
+use loopback::Process;
 
 /// The first argument of a child.
 pub(crate) const FLAG: &str = "--child";
 
 /// It is killed when this is dropped.
 pub(crate) struct Child {
-    process: process::Child,
+    process: Process,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
 }
 
 impl Child {
     pub(crate) fn spawn(arguments: &[&str]) -> Result<Self> {
-        let mut process = Command::new(std::env::current_exe()?)
-            .arg(FLAG)
-            .args(arguments)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()?;
+        let mut command = Command::new(std::env::current_exe()?);
+        command.arg(FLAG).args(arguments);
+        let mut process = Process::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
         Ok(Child {
             input: process.stdin.take().context("no pipe")?,
             output: BufReader::new(process.stdout.take().context("no pipe")?),
@@ -66,13 +64,6 @@ impl Child {
         let text = std::fs::read_to_string(&path).with_context(|| path.clone())?;
         let bytes = text.lines().find_map(|it| it.strip_prefix("write_bytes: "));
         Ok(bytes.context(path)?.parse()?)
-    }
-}
-
-impl Drop for Child {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = (self.process.kill(), self.process.wait());
     }
 }
 

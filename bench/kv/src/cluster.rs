@@ -3,11 +3,12 @@
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use loopback::Process;
 use tempfile::TempDir;
 
 use crate::Options;
@@ -25,14 +26,14 @@ pub(crate) enum System {
 
 pub(crate) struct Node {
     command: Command,
-    process: Child,
+    process: Process,
     pub(crate) client: String,
     metrics: String,
 }
 
 impl Node {
     fn start(mut command: Command, client: &str, metrics: &str) -> Result<Self> {
-        let process = command.stdin(Stdio::piped()).spawn()?;
+        let process = Process::spawn(command.stdin(Stdio::piped()))?;
         Ok(Self {
             command,
             process,
@@ -43,9 +44,8 @@ impl Node {
 
     /// Kills it, and starts it again.
     pub(crate) fn restart(&mut self) -> Result<()> {
-        self.process.kill()?;
-        self.process.wait()?;
-        self.process = self.command.spawn()?;
+        self.process.crash();
+        self.process = Process::spawn(&mut self.command)?;
         self.wait_until(Node::is_ready)
     }
 
@@ -98,13 +98,6 @@ impl Node {
             &fs::read_to_string(format!("/proc/{}/{file}", self.process.id()))?,
             name,
         )
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = (self.process.kill(), self.process.wait());
     }
 }
 

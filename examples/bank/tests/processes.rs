@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, UdpSocket};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use bank::link::{Addresses, Frame, Link};
 use bank::packet::{Order, Packet, Way, write};
@@ -18,9 +18,8 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_bank");
 const CLUSTER: u64 = 7;
 const RETRY: Duration = Duration::from_millis(100);
 
-/// A process ends when this is dropped, because that closes its input.
 struct Process {
-    child: Child,
+    child: loopback::Process,
     address: Option<SocketAddr>,
 }
 
@@ -31,7 +30,7 @@ impl Process {
         command.args(["--cluster", &cluster.to_string()]);
         command.args(group.addresses().iter().map(|it| format!("--node={it}")));
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = loopback::Process::spawn(command.stderr(Stdio::piped())).unwrap();
         let line = BufReader::new(child.stdout.take().unwrap()).lines().next();
         let address = line.map(|line| line.unwrap().parse().unwrap());
         Self { child, address }
@@ -45,11 +44,6 @@ impl Process {
                 let _ = writeln!(input, "{member} {address}");
             }
         }
-    }
-
-    fn kill(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
     }
 
     /// Waits until the process logs a line with this text.
@@ -143,7 +137,7 @@ async fn a_lost_older_or_foreign_value_is_not_taken_for_a_fresh_start() {
     let older = call(&group, &[b"GET", b"bank:2"]).await;
     transfer(&mut link, 2000).await;
     // What the others have seen has to be in their stores.
-    processes.iter_mut().for_each(Process::kill);
+    processes.iter_mut().for_each(|it| it.child.crash());
     let latest = call(&group, &[b"GET", b"bank:2"]).await;
     restart(&group, &mut processes, 0);
     restart(&group, &mut processes, 1);

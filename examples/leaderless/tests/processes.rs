@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, channel};
+use std::process::Command;
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use tempfile::TempDir;
@@ -21,7 +21,7 @@ struct Cluster {
 
 impl Cluster {
     fn new() -> Self {
-        let addresses = [(); 3].map(|()| harness::ports::free_address().to_string());
+        let addresses = [(); 3].map(|()| loopback::free_address().unwrap().to_string());
         let (root, members) = (tempfile::tempdir().unwrap(), addresses.join(","));
         let cluster = Self { root, members };
         assert!(cluster.init());
@@ -40,17 +40,11 @@ impl Cluster {
 
     fn start(&self, index: usize) -> Process {
         let log = self.root.path().join(format!("{index}.log"));
-        let mut child = Command::new(PROGRAM)
-            .args(["run", "--members", &self.members])
-            .arg(self.directory(index))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(fs::File::create(&log).unwrap())
-            .spawn()
-            .unwrap();
-        let (sender, answers) = channel();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        std::thread::spawn(move || lines.try_for_each(|line| sender.send(line.ok()?).ok()));
+        let mut command = Command::new(PROGRAM);
+        command.args(["run", "--members", &self.members]);
+        command.arg(self.directory(index));
+        command.stderr(fs::File::create(&log).unwrap());
+        let (child, answers) = loopback::Process::spawn_piped(&mut command).unwrap();
         Process {
             child,
             answers,
@@ -60,7 +54,7 @@ impl Cluster {
 }
 
 struct Process {
-    child: Child,
+    child: loopback::Process,
     answers: Receiver<String>,
     log: PathBuf,
 }
@@ -90,13 +84,6 @@ impl Process {
         assert_eq!(ended, Err(std::sync::mpsc::RecvTimeoutError::Disconnected));
         assert_eq!(self.child.wait().unwrap().code(), Some(1));
         fs::read_to_string(&self.log).unwrap()
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -138,8 +125,7 @@ impl History {
     }
 
     fn kill(&mut self, index: usize, process: &mut Process) {
-        process.child.kill().unwrap();
-        process.child.wait().unwrap();
+        process.child.crash();
         for answer in &process.answers {
             self.note(index, &answer);
         }

@@ -1,11 +1,13 @@
 //! The two programs as people use them, and what the first release has stored.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::Write as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::process::Command;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
+
+use loopback::Process;
 
 const UDP: &str = env!("CARGO_BIN_EXE_udp");
 const TOKIO: &str = env!("CARGO_BIN_EXE_tokio-udp");
@@ -16,26 +18,15 @@ const JOURNAL: &[u8] = include_bytes!("specimens/node-1.journal");
 const PATIENCE: Duration = Duration::from_secs(15);
 
 struct Node {
-    process: Child,
+    process: Process,
     lines: Receiver<String>,
 }
 
 impl Node {
     fn start(program: &str, directory: &Path, words: &[&str]) -> Self {
-        let mut process = Command::new(program)
-            .args(words)
-            .current_dir(directory)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("it starts");
-        let (sender, lines) = channel();
-        let output = BufReader::new(process.stdout.take().expect("piped")).lines();
-        std::thread::spawn(move || {
-            output
-                .map_while(Result::ok)
-                .try_for_each(|line| sender.send(line))
-        });
+        let mut command = Command::new(program);
+        command.args(words).current_dir(directory);
+        let (process, lines) = Process::spawn_piped(&mut command).expect("it starts");
         Node { process, lines }
     }
 
@@ -65,13 +56,6 @@ fn agree(nodes: &mut [&mut Node], line: &str) {
     while !waiting.is_empty() {
         nodes[0].say(line);
         waiting.retain(|place| !nodes[*place].hears(line));
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

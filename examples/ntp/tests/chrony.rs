@@ -5,9 +5,9 @@
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
-use std::net::UdpSocket;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
+use loopback::Process;
 use tempfile::TempDir;
 
 /// Exact enough to be of use. Nothing is asked for in a given time: on a busy machine it takes more answers.
@@ -15,17 +15,6 @@ const ERROR_MICROS: f64 = 200.0;
 const DRIFT_ERROR_PPM: f64 = 10.0;
 /// Then something else is wrong.
 const LINES_MAX: usize = 4_000;
-
-/// Ends with the test, however the test ends.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 /// chronyd on a port of its own. It serves the clock of this machine and leaves it alone.
 struct Server {
@@ -37,9 +26,7 @@ struct Server {
 impl Server {
     fn start() -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let free = UdpSocket::bind("127.0.0.1:0").unwrap();
-        let address = free.local_addr().unwrap();
-        drop(free);
+        let address = loopback::free_address().unwrap();
         let config = directory.path().join("chrony.conf");
         let settings = format!(
             "local stratum 8\nbindaddress 127.0.0.1\nallow 127.0.0.1\nport {}\ncmdport 0\npidfile {}\n",
@@ -47,14 +34,11 @@ impl Server {
             directory.path().join("pid").display(),
         );
         fs::write(&config, settings).unwrap();
-        let process = Command::new("chronyd")
-            .args(["-x", "-d", "-U", "-f"])
-            .arg(config)
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("chronyd starts; its package is chrony");
+        let mut command = Command::new("chronyd");
+        command.args(["-x", "-d", "-U", "-f"]).arg(config);
+        let process = Process::spawn(command.stderr(Stdio::null()));
         Self {
-            _process: Process(process),
+            _process: process.expect("chronyd starts; its package is chrony"),
             address: address.to_string(),
             _directory: directory,
         }
@@ -75,8 +59,8 @@ fn finds(ahead: f64, drift_ppm: f64, servers: &[&Server]) {
     client.args(["--interval", "0.25"]);
     client.args(["--inject-offset", &ahead.to_string()]);
     client.args(["--inject-drift-ppm", &drift_ppm.to_string()]);
-    let mut client = Process(client.stdout(Stdio::piped()).spawn().unwrap());
-    let lines = BufReader::new(client.0.stdout.take().unwrap()).lines();
+    let mut client = Process::spawn(client.stdout(Stdio::piped())).unwrap();
+    let lines = BufReader::new(client.stdout.take().unwrap()).lines();
 
     let mut shown_before = String::new();
     let mut exact = None;

@@ -3,13 +3,13 @@
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use loopback::process::{Process, Signal, signal};
 use mishaps::free_address;
 use mishaps::http::{Client, Response};
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -42,7 +42,7 @@ pub(crate) struct Node {
     pub(crate) flags: Vec<String>,
     pub(crate) protocol: Protocol,
     program: &'static str,
-    process: Option<Child>,
+    process: Option<Process>,
 }
 
 pub(crate) fn nodes<const N: usize>(
@@ -108,7 +108,7 @@ impl Node {
         ]);
         command.arg("--backup-dir").arg(self.home.path());
         let log = File::create(self.home.path().join("log")).unwrap();
-        self.process = Some(command.stdin(Stdio::piped()).stderr(log).spawn().unwrap());
+        self.process = Some(Process::spawn(command.stdin(Stdio::piped()).stderr(log)).unwrap());
     }
 
     pub(crate) fn inspect(&self) -> String {
@@ -122,15 +122,11 @@ impl Node {
     }
 
     pub(crate) fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+        self.process = None;
     }
 
     pub(crate) fn terminate(&mut self) {
-        let pid = Pid::from_child(self.process.as_ref().unwrap());
-        kill_process(pid, Signal::TERM).unwrap();
+        signal(self.process.as_ref().unwrap().id(), Signal::TERM).unwrap();
         assert!(self.await_exit().success());
     }
 

@@ -1,13 +1,14 @@
 //! Starts the four members, orders payments as their clerk, kills an honest member half-way, and compares the ledgers.
 
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::Write as _;
 use std::net::UdpSocket;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{self, Receiver};
+use std::process::Command;
+use std::sync::mpsc::Receiver;
 use std::{env, thread, time};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use loopback::Process;
 use pbft_core::{Client, Duration, Outcome};
 
 use crate::Interruption;
@@ -32,7 +33,7 @@ pub(crate) struct Arguments {
 
 /// The process of a member. It is killed when this is dropped.
 struct Member {
-    child: Child,
+    child: Process,
     lines: Receiver<String>,
     report: Report,
 }
@@ -107,7 +108,7 @@ fn run(arguments: &Arguments, interruption: &Interruption) -> Result<()> {
         );
         if number == payments / 2 {
             let victim = usize::from((liar + 2) % MEMBERS);
-            members[victim].kill();
+            members[victim].child.crash();
             (members[victim], clerk.roster[victim]) = start(victim as u8)?;
             introduce(&mut members, &clerk.roster)?;
             say!("      member {victim} is killed, and comes back with what its disk holds");
@@ -212,19 +213,9 @@ impl Member {
         command
             .args(["member", &me.to_string()])
             .arg(directory.join(format!("member-{me}")));
-        command
-            .args(lie.map(Lie::name))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped());
-        let mut child = command.spawn().context("a member cannot be started")?;
-        let output = BufReader::new(child.stdout.take().context("a member has no output")?);
-        let (sender, lines) = mpsc::channel();
-        thread::spawn(move || {
-            output
-                .lines()
-                .map_while(Result::ok)
-                .try_for_each(|it| sender.send(it))
-        });
+        command.args(lie.map(Lie::name));
+        let (child, lines) =
+            Process::spawn_piped(&mut command).context("a member cannot be started")?;
         let member = Member {
             child,
             lines,
@@ -248,17 +239,5 @@ impl Member {
             Some(status) => bail!("a member has ended by itself: {status}"),
             None => Ok(()),
         }
-    }
-
-    fn kill(&mut self) {
-        // It may have ended already.
-        _ = self.child.kill();
-        _ = self.child.wait();
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        self.kill();
     }
 }

@@ -1,13 +1,14 @@
 //! Four real members, and the test as their clerk.
 
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::fs;
+use std::io::Write as _;
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, channel};
+use std::process::{Command, Stdio};
+use std::sync::mpsc::Receiver;
 use std::time::{self, Duration};
-use std::{fs, thread};
 
+use loopback::process::{Process, lines};
 use pbft_core::{Client, Instant, Outcome};
 use treasury::keys::{Keyring, place};
 use treasury::line::{Card, Roster};
@@ -28,15 +29,8 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     }
 }
 
-fn lines(pipe: impl std::io::Read + Send + 'static) -> Receiver<String> {
-    let (sender, lines) = channel();
-    let mut pipe = BufReader::new(pipe).lines().map_while(Result::ok);
-    thread::spawn(move || pipe.try_for_each(|line| sender.send(line)));
-    lines
-}
-
 pub(crate) struct Member {
-    process: Child,
+    process: Process,
     lines: Receiver<String>,
     pub(crate) log: Receiver<String>,
     /// `None` if it has ended before it printed one.
@@ -47,15 +41,13 @@ impl Member {
     pub(crate) fn start(me: u8, directory: &Path) -> Self {
         let mut command = Command::new(PROGRAM);
         command.args(["member", &me.to_string()]).arg(directory);
-        let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut process = command.stderr(Stdio::piped()).spawn().unwrap();
+        let (mut process, output) = Process::spawn_piped(command.stderr(Stdio::piped())).unwrap();
         let log = lines(process.stderr.take().unwrap());
-        let lines = lines(process.stdout.take().unwrap());
-        let card = lines.recv_timeout(TIMEOUT).ok();
+        let card = output.recv_timeout(TIMEOUT).ok();
         let card = card.map(|line| Card::read::<1>(&line).unwrap()[0]);
         Member {
             process,
-            lines,
+            lines: output,
             log,
             card,
         }
@@ -101,13 +93,6 @@ impl Member {
         line.split_whitespace()
             .map(|it| it.parse().unwrap())
             .collect()
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

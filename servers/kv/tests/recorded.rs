@@ -55,13 +55,8 @@ pub(crate) fn redis_server(root: &Path) -> Node {
     server.args([
         "--bind", &host, "--port", &port, "--hz", "500", "--save", "",
     ]);
-    node.process = Some(
-        server
-            .current_dir(root)
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap(),
-    );
+    server.current_dir(root).stdout(Stdio::null());
+    node.process = Some(loopback::Process::spawn(&mut server).unwrap());
     wait_for("redis-server", || Client::connect(node.client));
     node
 }

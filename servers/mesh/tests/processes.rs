@@ -11,8 +11,8 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use loopback::process::{Signal, signal};
 use mesh::demo::cluster::Cluster;
-use rustix::process::{Pid, Signal, kill_process};
 use server_kit::client::Connection;
 use server_kit::process::spawn_and_read_line;
 
@@ -77,8 +77,7 @@ impl Process {
     async fn terminate(mut self) {
         // Waiting would close its standard input, which ends it too.
         let _input = self.child.stdin.take();
-        let pid = Pid::from_raw(self.child.id().unwrap().try_into().unwrap()).unwrap();
-        kill_process(pid, Signal::TERM).unwrap();
+        signal(self.child.id().unwrap(), Signal::TERM).unwrap();
         assert!(self.child.wait().await.unwrap().success());
     }
 }

@@ -1,4 +1,4 @@
-//! Ports on loopback for the nodes of demos and tests.
+//! Ports on loopback, and [child processes](process), for the nodes of demos and tests.
 //!
 //! A node's port is unbound before the node starts and while it is down, so a probe does not show
 //! that it is taken. Each process therefore reserves whole blocks of ports, by keeping the first
@@ -6,10 +6,14 @@
 
 #![forbid(unsafe_code)]
 
+pub mod process;
+
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
+
+pub use process::Process;
 
 /// The blocks lie below the range that port 0 and outgoing connections draw from.
 const FIRST_PORT: u16 = 10_000;

@@ -5,14 +5,14 @@ use std::io::Write as _;
 use std::net::SocketAddr;
 use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
+use std::process::{ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use loopback::process::{self, Signal};
 use mishaps::free_address;
 use mishaps::tls::{Authority, Identity};
-use rustix::process::{Pid, Signal, kill_process};
 
 use crate::columns::Program;
 use crate::shim::Shim;
@@ -63,17 +63,9 @@ pub(crate) struct Node {
 }
 
 struct Process {
-    child: Child,
+    child: loopback::Process,
     /// The length of the log when the process started.
     log_start: usize,
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 impl Node {
@@ -126,7 +118,7 @@ impl Node {
         }
         command.env_remove("RUST_LOG").env_remove("RUST_BACKTRACE");
         command.stdout(File::create(self.home.with_extension("out"))?);
-        let child = command.stdin(Stdio::piped()).stderr(log).spawn();
+        let child = loopback::Process::spawn(command.stdin(Stdio::piped()).stderr(log));
         let child = child.with_context(|| format!("cannot start {command:?}"))?;
         *self.process() = Some(Process { child, log_start });
         Ok(())
@@ -148,7 +140,7 @@ impl Node {
         let mut process = self.process();
         let child = &mut process.as_mut().context("no process was started")?.child;
         if child.try_wait()?.is_none() {
-            kill_process(Pid::from_child(child), signal)?;
+            process::signal(child.id(), signal)?;
         }
         Ok(())
     }
@@ -156,12 +148,7 @@ impl Node {
     /// Whether SIGSTOP has reached every thread.
     pub(crate) fn is_suspended(&self) -> Result<bool> {
         let ended = || format!("{} has ended:\n{}", self.name(), self.log_tail());
-        let pid = self.pid().with_context(ended)?;
-        let mut threads = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
-        Ok(threads.all(|thread| {
-            let status = fs::read_to_string(thread.path().join("status"));
-            status.is_ok_and(|status| status.contains("State:\tT"))
-        }))
+        Ok(process::is_paused(self.pid().with_context(ended)?))
     }
 
     /// Sends SIGKILL, and waits until the process is gone.

@@ -1,50 +1,35 @@
 //! Three servers made of nothing but the lines in a driver's README, which are killed: one, then all at once.
 
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::Write as _;
 use std::path::Path;
-use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::mpsc::{self, Receiver};
+use std::process::Command;
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use loopback::Process;
 
 const SERVERS: usize = 3;
 /// A command is tried for ten seconds: this only guards against a hang.
 const HANG: Duration = Duration::from_secs(60);
 
 struct Server {
-    process: Child,
-    input: ChildStdin,
+    process: Process,
     answers: Receiver<String>,
 }
 
 impl Server {
     fn start(program: &Path, directory: &Path, id: usize) -> Result<Self> {
-        let mut process = Command::new(program)
-            .arg(id.to_string())
-            .current_dir(directory)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()?;
-        let input = process.stdin.take().context("its input is ours")?;
-        let output = process.stdout.take().context("its output is ours")?;
-        let (sender, answers) = mpsc::channel();
-        std::thread::spawn(move || {
-            let lines = BufReader::new(output).lines().map_while(Result::ok);
-            lines
-                .take_while(|line| sender.send(line.clone()).is_ok())
-                .count()
-        });
-        Ok(Server {
-            process,
-            input,
-            answers,
-        })
+        let mut command = Command::new(program);
+        command.arg(id.to_string()).current_dir(directory);
+        let (process, answers) = Process::spawn_piped(&mut command)?;
+        Ok(Server { process, answers })
     }
 
     /// Says a line to it, and returns what it answers.
     fn ask(&mut self, line: &str) -> Result<String> {
-        writeln!(self.input, "{line}")?;
+        let input = self.process.stdin.as_mut().context("it has no input")?;
+        writeln!(input, "{line}")?;
         let answer = self.answers.recv_timeout(HANG);
         answer.with_context(|| format!("no answer to {line}"))
     }
@@ -60,14 +45,6 @@ impl Server {
             let may_pass = answer == "Err(Unknown)" || answer.starts_with("Err(Unavailable(");
             ensure!(may_pass, "{line}: {answer}");
         }
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // SIGKILL, wherever it is.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

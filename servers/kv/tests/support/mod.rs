@@ -6,10 +6,11 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use loopback::process::{Process, is_paused};
 use resp::encode;
 use resp::reply;
 
@@ -85,7 +86,7 @@ pub struct Node {
     pub window: Option<&'static str>,
     /// More options of `kv serve`.
     pub options: Vec<String>,
-    pub process: Option<Child>,
+    pub process: Option<Process>,
 }
 
 impl Node {
@@ -195,15 +196,12 @@ impl Node {
             .args(more)
             .stdin(Stdio::piped())
             .stdout(Stdio::null());
-        self.process = Some(command.stderr(log).spawn().unwrap());
+        self.process = Some(Process::spawn(command.stderr(log)).unwrap());
     }
 
     /// Kills it without warning.
     pub fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            process.kill().unwrap();
-            process.wait().unwrap();
-        }
+        self.process = None;
     }
 
     /// Lets it end by itself, cleanly.
@@ -249,19 +247,17 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            if std::thread::panicking() {
-                let log = self.log();
-                let lines: Vec<&str> = log.lines().collect();
-                let tail = lines[lines.len().saturating_sub(15)..].join("\n");
-                eprintln!(
-                    "n{}, exit status {:?}:\n{tail}",
-                    self.id,
-                    process.try_wait()
-                );
-            }
-            let _ = process.kill();
-            let _ = process.wait();
+        if let Some(mut process) = self.process.take()
+            && std::thread::panicking()
+        {
+            let log = self.log();
+            let lines: Vec<&str> = log.lines().collect();
+            let tail = lines[lines.len().saturating_sub(15)..].join("\n");
+            eprintln!(
+                "n{}, exit status {:?}:\n{tail}",
+                self.id,
+                process.try_wait()
+            );
         }
     }
 }
@@ -280,22 +276,8 @@ pub fn signal(node: &Node, name: &str) {
     let sent = Command::new("sh").args(["-c", &command]).status();
     assert!(sent.unwrap().success());
     if name == "STOP" {
-        // Its other threads run on until the one that takes the signal is scheduled.
         wait_for("the pause", || is_paused(process).then_some(()));
     }
-}
-
-/// Whether no thread of a process runs, as far as the system tells.
-fn is_paused(process: u32) -> bool {
-    let threads = fs::read_dir(format!("/proc/{process}/task")).into_iter();
-    threads
-        .flatten()
-        .filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("stat")).ok())
-        .all(|stat| {
-            !["R", "S", "D"]
-                .iter()
-                .any(|it| stat.contains(&format!(") {it} ")))
-        })
 }
 
 /// Three nodes that agree.

@@ -8,8 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use loopback::process::{Signal, signal};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
-use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -315,8 +315,7 @@ async fn with_certificates_only_nodes_of_the_authority_join_and_clients_speak_tl
 
     // A new authority signs new certificates in the same files.
     certify(root, "ours");
-    let pid = Pid::from_raw(two.child.id().unwrap().try_into().unwrap()).unwrap();
-    kill_process(pid, Signal::HUP).unwrap();
+    signal(two.child.id().unwrap(), Signal::HUP).unwrap();
     let mut tries = 0..600;
     let info = loop {
         match info(two.clients, &root.join("ours.ca")).await {

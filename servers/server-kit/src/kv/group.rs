@@ -12,7 +12,7 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use anyhow::{Context, bail};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
@@ -210,13 +210,12 @@ impl Group {
     pub fn stop(&mut self, index: usize, is_stopped: bool) -> anyhow::Result<()> {
         let node = &mut self.nodes[index];
         let id = node.process.as_ref().and_then(Child::id);
-        let id = id.and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
         let signal = if is_stopped {
             Signal::STOP
         } else {
             Signal::CONT
         };
-        kill_process(id.context("there is no process")?, signal)?;
+        loopback::process::signal(id.context("there is no process")?, signal)?;
         node.is_stopped = is_stopped;
         Ok(())
     }

@@ -9,11 +9,12 @@ use std::time::{Duration, Instant};
 use std::{fmt, fs, thread};
 
 use anyhow::{Context as _, Result, ensure};
+use loopback::Process;
 
 use super::ALL;
 use super::checker::Checker;
 use super::hub::Hub;
-use crate::live::{self, Guarded};
+use crate::live;
 use crate::tools::Scratch;
 
 /// The number of console lines that explain a failure.
@@ -42,7 +43,7 @@ pub(super) struct Board {
     pub(super) firmware: Firmware,
     /// What it shows, once it has started.
     pub(super) lamp: Option<Lamp>,
-    emulator: Option<Guarded>,
+    emulator: Option<Process>,
     is_ready: bool,
     /// The end of its process is no failure.
     is_cut: bool,
@@ -114,11 +115,12 @@ impl Group {
         Ok(())
     }
 
-    fn spawn(&self, board: usize) -> Result<Guarded> {
+    fn spawn(&self, board: usize) -> Result<Process> {
         let (id, version) = (board as u8 + 1, self.boards[board].firmware as u8);
         let program = self.programs.join(format!("firmware-{version}"));
         let (reader, writer) = io::pipe()?;
-        let emulator = live::board(self.scratch.path(), &program, id, "")?
+        let mut command = live::board(self.scratch.path(), &program, id, "")?;
+        command
             .args(["-serial", "stdio", "-serial", "chardev:line", "-chardev"])
             // A multiplexer buffers input, which saves two context switches for most bytes. No byte
             // is its escape character.
@@ -126,8 +128,8 @@ impl Group {
             .args(["-echr", "256"])
             .stdin(Stdio::piped())
             .stdout(writer.try_clone()?)
-            .stderr(writer)
-            .spawn()?;
+            .stderr(writer);
+        let emulator = Process::spawn(&mut command)?;
         let sender = self.sender.clone();
         thread::spawn(move || {
             let (mut reader, mut line) = (BufReader::new(reader), String::new());
@@ -137,7 +139,7 @@ impl Group {
             }
             sender.send((board, None))
         });
-        Ok(Guarded(emulator))
+        Ok(emulator)
     }
 
     /// Kills the emulators together, and checks what they have printed until then.
@@ -145,7 +147,7 @@ impl Group {
         for &board in boards {
             let board = &mut self.boards[board];
             if let Some(emulator) = &mut board.emulator {
-                emulator.0.kill()?;
+                emulator.kill()?;
                 board.is_cut = true;
             }
         }
@@ -187,7 +189,7 @@ impl Group {
     /// Types one of the keys that `lamp-board` lists.
     pub(super) fn key(&mut self, board: usize, key: u8) -> Result<()> {
         let emulator = self.boards[board].emulator.as_mut();
-        let keys = emulator.and_then(|emulator| emulator.0.stdin.as_mut());
+        let keys = emulator.and_then(|emulator| emulator.stdin.as_mut());
         // If the process has just ended, its console will say why.
         let _ = keys.context("the board is off")?.write_all(&[key]);
         Ok(())

@@ -1,0 +1,96 @@
+//! Child processes that do not outlive their test or demo.
+
+use std::io::{self, BufRead as _, BufReader, Read};
+use std::ops::{Deref, DerefMut};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+use std::{fs, thread};
+
+#[cfg(unix)]
+pub use rustix::process::Signal;
+
+/// A child process that gets `SIGKILL` when it is dropped.
+#[derive(Debug)]
+pub struct Process(Child);
+
+impl Process {
+    /// Starts a program with the command's standard streams.
+    ///
+    /// # Errors
+    ///
+    /// The program cannot be run.
+    pub fn spawn(command: &mut Command) -> io::Result<Self> {
+        command.spawn().map(Self)
+    }
+
+    /// Starts a program with a pipe as its input, and returns the [`lines`] of its output.
+    ///
+    /// # Errors
+    ///
+    /// The program cannot be run.
+    pub fn spawn_piped(command: &mut Command) -> io::Result<(Self, Receiver<String>)> {
+        let mut process = Self::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
+        let output = process.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        Ok((process, lines(output)))
+    }
+
+    /// Kills the process unless it has ended, and waits for its end.
+    pub fn crash(&mut self) {
+        let _ = (self.0.kill(), self.0.wait());
+    }
+}
+
+impl Deref for Process {
+    type Target = Child;
+
+    fn deref(&self) -> &Child {
+        &self.0
+    }
+}
+
+impl DerefMut for Process {
+    fn deref_mut(&mut self) -> &mut Child {
+        &mut self.0
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.crash();
+    }
+}
+
+/// Reads a pipe on another thread, so that its writer never blocks and its reader can time out.
+pub fn lines(pipe: impl Read + Send + 'static) -> Receiver<String> {
+    let (sender, receiver) = channel();
+    let mut lines = BufReader::new(pipe).lines().map_while(Result::ok);
+    thread::spawn(move || lines.try_for_each(|line| sender.send(line)));
+    receiver
+}
+
+/// Sends a signal to the process with this id.
+///
+/// # Errors
+///
+/// There is no such process.
+#[cfg(unix)]
+pub fn signal(id: u32, signal: Signal) -> io::Result<()> {
+    let id = i32::try_from(id)
+        .ok()
+        .and_then(rustix::process::Pid::from_raw);
+    Ok(rustix::process::kill_process(
+        id.ok_or(io::ErrorKind::NotFound)?,
+        signal,
+    )?)
+}
+
+/// Whether `SIGSTOP` has reached every thread, which happens only when one of them is scheduled.
+/// Without Linux's `/proc` the answer is always yes.
+#[must_use]
+pub fn is_paused(id: u32) -> bool {
+    let threads = fs::read_dir(format!("/proc/{id}/task"))
+        .into_iter()
+        .flatten();
+    let mut states = threads.filter_map(|it| fs::read_to_string(it.ok()?.path().join("stat")).ok());
+    states.all(|state| ![") R ", ") S ", ") D "].iter().any(|it| state.contains(it)))
+}
