@@ -1,4 +1,4 @@
-//! Keeps private jargon out of Markdown prose and `--help`.
+//! Keeps private jargon out of Markdown prose, comments and file names.
 //!
 //! Only words without an everyday use in these texts are listed. Released commands and identifiers
 //! keep their names, so code spans, code blocks, link targets and HTML comments are exempt.
@@ -30,15 +30,32 @@ const ESTABLISHED: [&str; 4] = ["retry storm", "little's law", "power law", "mer
 /// The delimiters of what is not prose.
 const EXEMPT: [(&str, &str); 4] = [("```", "```"), ("`", "`"), ("](", ")"), ("<!--", "-->")];
 
-/// The derives with which clap turns doc comments into help.
-const CLAP_DERIVES: [&str; 4] = ["Parser", "Args", "Subcommand", "ValueEnum"];
+/// Words that are ordinary in a sentence, but were private terms in the names of files.
+const JARGON_IN_NAMES: [&str; 8] = [
+    "baton", "calm", "deed", "letter", "life", "medium", "story", "wish",
+];
+
+/// Released crates, modules and commands, and the fixtures, which never change.
+const RELEASED_PATHS: [&str; 10] = [
+    "examples/medium/",
+    "proof-kit/src/law.rs",
+    "proof-kit/src/storm",
+    "proof-kit/src/story.rs",
+    "proof-kit/src/draw/story.rs",
+    "simulator/museum/",
+    "simulator/src/museum",
+    "simulator/src/command/museum.rs",
+    "tests/specimens/",
+    "fuzz/corpus/",
+];
 
 pub(super) fn check(files: &[File]) -> Vec<String> {
     let mut findings = Vec::new();
     for File { path, text } in files {
+        findings.extend(jargon_in_name(path).map(|word| format!("{path}: rename \"{word}\"")));
         let prose = match path.rsplit_once('.') {
             Some((_, "md")) => prose(text),
-            Some((_, "rs")) => prose(&help(text)),
+            Some((_, "rs")) => prose(&comments(text)),
             _ => continue,
         };
         for (line, number) in prose.lines().zip(1..) {
@@ -48,6 +65,15 @@ pub(super) fn check(files: &[File]) -> Vec<String> {
         }
     }
     findings
+}
+
+fn jargon_in_name(path: &str) -> impl Iterator<Item = &str> {
+    let is_released = RELEASED_PATHS.iter().any(|it| path.contains(it));
+    let words = path.split(|c: char| !c.is_alphabetic());
+    words.filter(move |word| {
+        let singular = word.trim_end_matches('s');
+        !is_released && (JARGON_IN_NAMES.contains(&singular) || jargon(word).next().is_some())
+    })
 }
 
 fn jargon(line: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -83,22 +109,14 @@ fn prose(mut text: &str) -> String {
     prose
 }
 
-/// The doc comments on and inside top-level clap types. Line numbers stay the same.
-fn help(source: &str) -> String {
-    let lines: Vec<&str> = source.lines().collect();
-    let mut help = String::new();
-    let ends_item = |line: &&str| !line.starts_with([' ', '/']) && line.ends_with(['}', ';']);
-    for item in lines.split_inclusive(ends_item) {
-        let derives = item.iter().filter(|line| line.starts_with("#[derive("));
-        let mut names = derives.flat_map(|line| line.split(|c: char| !c.is_alphabetic()));
-        let is_clap = names.any(|name| CLAP_DERIVES.contains(&name));
-        for line in item {
-            let comment = line.trim_start().strip_prefix("///").filter(|_| is_clap);
-            help.push_str(comment.unwrap_or_default());
-            help.push('\n');
-        }
-    }
-    help
+/// The comments of Rust source. Line numbers stay the same.
+fn comments(source: &str) -> String {
+    let comment = |line| match str::split_once(line, "//") {
+        Some((code, text)) if code.matches('"').count() % 2 == 0 => text,
+        _ => "",
+    };
+    source.lines().map(comment).collect::<Vec<_>>().join("
+")
 }
 
 #[cfg(test)]
@@ -127,13 +145,24 @@ mod tests {
     }
 
     #[test]
-    fn only_comments_that_become_help_are_checked() {
-        let text = "/// A storm.\nstruct A;\n/// A law.\n#[derive(clap::Args)]\nstruct B {\n    \
-                    /// Patience.\n    office: u8,\n}\n/// A storm.\nfn c() {}\n";
+    fn comments_are_checked_but_not_code() {
+        let text = "/// A law.
+fn office() {}
+let a = \"// storm\";
+let b; // Patience.
+";
         let expected = [
-            "a.rs:3: for \"law\" write invariant",
-            "a.rs:6: for \"patience\" write timeout",
+            "a.rs:1: for \"law\" write invariant",
+            "a.rs:4: for \"patience\" write timeout",
         ];
         assert_eq!(findings("a.rs", text), expected);
+    }
+
+    #[test]
+    fn file_names_are_checked_unless_they_are_released() {
+        let expected = ["a/driver_letters.rs: rename \"letters\""];
+        assert_eq!(findings("a/driver_letters.rs", ""), expected);
+        assert_eq!(findings("a/laws/b.rs", "").len(), 1);
+        assert!(findings("proof-kit/src/law.rs", "").is_empty());
     }
 }
