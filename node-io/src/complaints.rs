@@ -1,24 +1,24 @@
-//! Warnings about strangers, limited so that they cannot flood the log.
+//! Rate-limited warnings, so that refused peers cannot flood the log.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// How long a line is not repeated.
+/// The minimum interval between two identical warnings.
 const QUIET_TIME: Duration = Duration::from_secs(60);
-/// The most lines about strangers in that time.
+/// The maximum number of warnings about remote addresses in that interval.
 const LINES_MAX: usize = 64;
 
-/// Logs each warning at most once a minute, and at most 64 about strangers in a minute.
+/// Logs each warning at most once a minute, and at most 64 a minute about remote addresses.
 ///
-/// A node that is refused tries again twice a second, and other programs as often as they like. A
-/// log full of that hides what matters, and fills a disk.
+/// A refused node retries twice a second, and other programs may retry faster. Logging every
+/// attempt would hide other messages and fill the disk.
 #[derive(Debug, Default)]
 pub struct Complaints(Mutex<BTreeMap<(Option<IpAddr>, String), Instant>>);
 
 impl Complaints {
-    /// Warns that a stranger was refused.
+    /// Warns that a connection from `address` was refused.
     pub fn warn(&self, now: Instant, address: IpAddr, text: &str) {
         match self.is_news(now, Some(address), text) {
             true => tracing::warn!("refused {address}: {text}"),
@@ -26,7 +26,7 @@ impl Complaints {
         }
     }
 
-    /// Warns of something that no stranger can multiply.
+    /// Warns of a local problem, whose text remote senders cannot vary.
     pub fn report(&self, now: Instant, text: &str) {
         match self.is_news(now, None, text) {
             true => tracing::warn!("{text}"),
@@ -38,7 +38,7 @@ impl Complaints {
         let mut said = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         said.retain(|_, at| now.saturating_duration_since(*at) < QUIET_TIME);
         let line = (address, text.to_owned());
-        // No stranger can hide what the system does.
+        // Local warnings are exempt from the cap, so remote senders cannot suppress them.
         let is_too_much = address.is_some() && said.len() >= LINES_MAX;
         if said.contains_key(&line) || is_too_much {
             return false;

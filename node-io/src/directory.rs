@@ -1,4 +1,5 @@
-//! The data directory: the few file operations that a node needs, and the real ones behind them.
+//! The data directory: a trait for the file operations of a node, and its file system
+//! implementation.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
@@ -6,10 +7,10 @@ use std::io::{Error, ErrorKind, Read as _, Result, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// One flat directory. Every method fails with what the operating system says.
+/// A flat directory. Every method returns the operating system's error on failure.
 ///
-/// A write is durable after [`sync`](Self::sync) of its file. A file that was created, renamed or
-/// removed is so after [`sync_names`](Self::sync_names).
+/// A write is durable after [`sync`](Self::sync) of its file. Creating, renaming or removing a file
+/// is durable after [`sync_names`](Self::sync_names).
 #[allow(clippy::missing_errors_doc, reason = "the trait states them once")]
 pub trait Directory {
     /// The names of all files.
@@ -67,7 +68,7 @@ impl Folder {
     ///
     /// # Errors
     ///
-    /// What the system says; [`ErrorKind::ResourceBusy`] if another process has it.
+    /// Any I/O error, or [`ErrorKind::ResourceBusy`] if another process holds the lock.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self> {
         let path = path.into();
         create(&path, sync_names)?;
@@ -107,8 +108,8 @@ impl Folder {
         }
     }
 
-    /// Lets only their owner use the files that this folder and its later clones write, for
-    /// secrets. On Unix their mode is 0600 from the first byte; elsewhere this changes nothing.
+    /// Restricts the files that this folder and its later clones write to their owner, for secrets.
+    /// On Unix their mode is 0600 from the first byte; elsewhere this changes nothing.
     #[must_use]
     pub fn private(mut self) -> Self {
         self.is_private = true;

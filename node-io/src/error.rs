@@ -1,8 +1,8 @@
-//! Why storage cannot be used.
+//! Storage errors.
 
 use std::{error, fmt, io};
 
-/// A storage error. Its text names the file, the cause and the cure, but not the directory.
+/// A storage error. Its message names the file, the cause and the remedy, but not the directory.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Error {
@@ -10,14 +10,14 @@ pub enum Error {
     Io {
         /// The file.
         file: String,
-        /// What the system says.
+        /// The operating system's error.
         source: io::Error,
     },
     /// The disk or the quota is full. Nothing changed, and the call can be repeated.
     Full {
         /// The file that could not be written.
         file: String,
-        /// What the system says.
+        /// The operating system's error.
         source: io::Error,
     },
     /// Stored data is missing or has changed. The directory was left as it is.
@@ -38,9 +38,9 @@ pub enum Error {
     },
     /// The directory belongs to another program, cluster or node.
     Foreign {
-        /// Its owner, in words.
+        /// A description of the directory's owner.
         found: String,
-        /// The caller, in words.
+        /// A description of the caller.
         wanted: String,
     },
     /// A write or a sync of the journal failed, so its contents are unknown. It takes no more
@@ -51,7 +51,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Names the file of an operation that changed nothing that counts.
+    /// Returns a function that attaches the file name to the error of an operation that had no
+    /// lasting effect.
     pub fn io(file: &str) -> impl FnOnce(io::Error) -> Self {
         use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
         move |source| {
@@ -117,7 +118,7 @@ impl fmt::Display for Error {
     }
 }
 
-// The text already has the system's words, and a report that walks the sources would repeat them.
+// No `source`: the message already includes the I/O error, which a report would print twice.
 impl error::Error for Error {}
 
 impl From<Error> for io::Error {

@@ -20,7 +20,7 @@ pub fn replace(directory: &mut dyn Directory, name: &str, bytes: &[u8]) -> Resul
     let written = written.map_err(Error::io(name));
     let published = written.and_then(|()| publish(directory, &temporary, name));
     if published.is_err() {
-        // It would only take space.
+        // Best effort: a leftover file only wastes space.
         let _ = directory.remove(&temporary);
     }
     published
@@ -132,7 +132,7 @@ pub(crate) fn head(directory: &mut dyn Directory, name: &str) -> Result<Vec<u8>,
     Ok(head)
 }
 
-/// Whether a file exists and says that it is of this kind, in any version.
+/// Whether a file exists and its header names this kind, in any version.
 pub(crate) fn is_kind(
     directory: &mut dyn Directory,
     name: &str,

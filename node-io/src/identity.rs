@@ -1,4 +1,4 @@
-//! The file `identity`, which says whose data a directory holds.
+//! The file `identity`, which records the program, cluster and node that own a directory.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use crate::{Directory, Error, file};
 
 const FILE: &str = "identity";
 
-/// Tells one cluster from all others. Draw it at [random](crate::random) when the cluster is created.
+/// A unique cluster id. Generate it with [`random`](crate::random) when the cluster is created.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ClusterId(u64);
 
@@ -30,16 +30,17 @@ impl fmt::Display for ClusterId {
     }
 }
 
-/// Who a node is, on its disk and in every handshake.
+/// A node's identity, which is stored on its disk and sent in every handshake.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Identity {
-    /// The kind of program, such as `kv`: 1 to 32 ASCII letters, digits and hyphens.
+    /// The kind of program, such as `kv`: 1 to 32 ASCII alphanumeric characters and hyphens.
     pub program: String,
     /// `None` until the node has created or joined a cluster.
     pub cluster: Option<ClusterId>,
     /// The node's id in its cluster.
     pub node: NodeId,
-    /// Drawn when the directory was created, so that it tells a wiped node from its predecessor.
+    /// Chosen at random when the directory is created. It distinguishes a wiped node from its
+    /// predecessor.
     pub incarnation: u64,
 }
 

@@ -45,12 +45,13 @@ use manifest::{DRAFT, FILE, Manifest};
 pub use options::Options;
 pub use recovery::Recovery;
 
-/// The unit in which disks are taken to write, tear and lose data.
+/// The assumed unit in which a disk writes, tears and loses data.
 pub const BLOCK_BYTES: u64 = 4096;
 /// Segments grow with the journal from this size, so that a small journal starts quickly.
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 
-/// Where a batch is. Later batches have greater positions. Take them anew after each start.
+/// The position of a batch. Later batches have greater positions. A position is not valid across a
+/// restart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Position {
     sequence: u64,
@@ -201,10 +202,11 @@ impl<D: Directory> Journal<D> {
         (self.segments, self.end) = (scan.segments, scan.end);
         self.name = segments::name(self.end.generation);
         if self.manifest.revision == 0 {
-            // Its creation was interrupted, perhaps by a failed sync that no later one makes up for.
+            // Its creation was interrupted, perhaps by a failed sync, which a later sync does not
+            // repair.
             self.manifest.publish(&mut self.directory)?;
         }
-        // The names that a killed process gave its other files may be in the system's cache only.
+        // File names that a killed process created may exist only in the page cache.
         self.directory.sync_names().map_err(Error::io(FILE))?;
         scan.torn.iter().try_for_each(|torn| self.erase(*torn))?;
         self.manifest.is_closed = false;
@@ -256,7 +258,7 @@ impl<D: Directory> Journal<D> {
         if position.sequence >= self.end.sequence {
             return Err(Error::Misuse("the position is not one of this journal"));
         }
-        // It is about to become the only evidence of all that precedes it.
+        // Verify the batch, which is about to become the only record of all that precedes it.
         self.read(position)?;
         self.begin_at(position)
     }
@@ -296,8 +298,8 @@ impl<D: Directory> Journal<D> {
         segments::release_reserve(&mut self.directory)
     }
 
-    /// Tells a clone what the writer's [`replace`](Self::replace) has returned, so that its
-    /// [`release_space`](Self::release_space) frees the segments before that.
+    /// Passes the position that the writer's [`replace`](Self::replace) returned to a clone, so
+    /// that its [`release_space`](Self::release_space) frees the earlier segments.
     pub fn note_first(&mut self, first: Position) {
         self.manifest.first = self.manifest.first.max(first);
     }
@@ -429,7 +431,7 @@ impl<D: Directory> Journal<D> {
             checksum: crc32fast::hash(&batch.bytes[HEADER_BYTES..]),
         };
         batch.bytes[..HEADER_BYTES].copy_from_slice(&header.encode(self.manifest.salt));
-        // Whole blocks, or the system would first read the rest of the last one.
+        // Pad to whole blocks, or the kernel would first read the rest of the last one.
         batch
             .bytes
             .resize(batch::stored_bytes(header.len) as usize, 0);

@@ -6,15 +6,15 @@
 //!
 //! | For | See |
 //! |---|---|
-//! | a locked directory that knows whose it is | [`Folder`], [`Identity`] |
+//! | a locked directory that records its owner | [`Folder`], [`Identity`] |
 //! | durable records, with one write and one sync for each batch | [`Journal`] |
 //! | large files with checksums, as streams | [`snapshot`] |
 //! | small files that are replaced atomically | [`file`](mod@file) |
-//! | connections that refuse strangers, duplicates and older copies | [`peer`] |
+//! | connections that refuse foreign, duplicate and rolled-back nodes | [`peer`] |
 //! | an operator's passwords and certificates, as editors save them | [`text`] |
 //!
 //! The features `tcp` and `tokio` add the TCP transports, `tls` adds mutual TLS, and `testing` a
-//! directory that loses power. Warnings are logged through `tracing`.
+//! directory that simulates power loss. Warnings are logged through `tracing`.
 //!
 //! Recovery cannot tell damage to the last batch before a crash from a torn write, and drops that
 //! batch. The [`journal`] and [`peer`] modules state their other limits.

@@ -36,7 +36,7 @@
 //! the hour before it stopped. Only the protocol above can notice these, by what the node had
 //! acknowledged.
 //!
-//! One peer's word is enough to stop a node, so this does not suit Byzantine protocols.
+//! A single peer's claim can stop a node, so this does not suit Byzantine protocols.
 
 mod closed;
 mod connection;

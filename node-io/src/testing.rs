@@ -1,4 +1,4 @@
-//! A directory in memory that loses power, fails, fills up and decays, for tests.
+//! An in-memory directory for tests, with power loss, I/O errors, a full disk and corruption.
 //!
 //! ```
 //! use node_io::file;
@@ -32,7 +32,8 @@ const BLOCK: usize = crate::journal::BLOCK_BYTES as usize;
 #[non_exhaustive]
 pub enum Fault {
     /// The operation and all later ones fail, until [`SimulatedDirectory::power_cycle`] or
-    /// [`SimulatedDirectory::restart`]. A write is under way, and a sync has done nothing.
+    /// [`SimulatedDirectory::restart`]. An interrupted write may still reach the disk, and an
+    /// interrupted sync has no effect.
     PowerCut,
     /// Only this operation fails. As on Linux, a failed sync leaves its data visible, and no later
     /// sync stores it.

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{Error, ErrorKind, Read as _, Result};
 use std::path::Path;
 
-/// A longer file is not what the operator meant to name.
+/// A longer file means that the operator has given the wrong path.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Reads a file without its byte order mark, without blanks at the ends of its lines, and with LF

@@ -106,7 +106,7 @@ impl Tls {
     /// Has the files read again now, for a program that handles SIGHUP. It does not block, and the
     /// outcome is logged.
     pub fn reload(&self) {
-        // If the channel is full, a reading is due anyway.
+        // If the channel is full, a reload is already pending.
         let _ = self.shared.wake.try_send(());
     }
 
@@ -132,7 +132,7 @@ impl Tls {
     }
 }
 
-/// Whose files they are, and where.
+/// The paths of the files, and the node that they belong to.
 #[derive(Debug)]
 struct Source {
     certificate: PathBuf,

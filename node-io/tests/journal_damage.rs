@@ -1,4 +1,4 @@
-//! The journal beside its model, with each block and each file damaged in turn.
+//! Checks the journal against its model, with each block and each file damaged in turn.
 
 use std::collections::BTreeSet;
 

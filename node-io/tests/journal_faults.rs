@@ -1,4 +1,4 @@
-//! The journal beside its model, under power cuts, kills, failed operations and a full disk.
+//! Checks the journal against its model under power cuts, kills, I/O errors and a full disk.
 
 use harness::journal_histories::{Counters, Step, World, small_options};
 use node_io::Journal;
@@ -58,7 +58,8 @@ fn interrupt_histories(
     counters
 }
 
-/// The journal starts, loses nothing of what it has shown in a power cut, and takes writes.
+/// Checks that the journal opens, keeps the recovered records through a power cut, and accepts
+/// writes.
 fn survives(mut world: World, stop: Step, seed: u64) {
     world.run(&[stop, Step::Start]);
     if seed.is_multiple_of(2) {

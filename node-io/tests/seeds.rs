@@ -15,7 +15,7 @@ pub(crate) fn noise(mut seed: u64, len: usize) -> Vec<u8> {
     (0..len).map(next).collect()
 }
 
-/// Runs `count` seeds. `SEED=N` runs only that one, and `SEEDS=N` runs so many.
+/// Runs `count` seeds. `SEED=N` runs only seed N, and `SEEDS=N` runs N seeds.
 pub(crate) fn each_seed(count: u64, mut test: impl FnMut(u64)) {
     struct Replay(u64);
     impl Drop for Replay {
@@ -34,7 +34,7 @@ pub(crate) fn each_seed(count: u64, mut test: impl FnMut(u64)) {
     }
 }
 
-/// A new world and its steps. Every other one begins with a migration.
+/// A new model and its steps. Every other history begins with a migration.
 pub(crate) fn history(
     seed: u64,
     steps: usize,

@@ -22,7 +22,7 @@ pub(crate) struct Configuration<const N: usize> {
 
 /// A configuration as bytes.
 pub(crate) struct Encoded<const N: usize> {
-    /// A seat takes less than its row, which leaves room for the epoch.
+    /// A member's encoding is shorter than its row, which leaves room for the epoch.
     bytes: [[u8; 16]; N],
     len: usize,
 }
@@ -91,7 +91,7 @@ impl<const N: usize> Configuration<N> {
         2 * members.intersection(voters).len() > voters.len()
     }
 
-    /// The next epoch, whose only member this is.
+    /// The configuration of the next epoch, with `identity` as its only member.
     pub(crate) fn alone(&self, identity: Identity) -> Result<Self, ReconfigureError> {
         let (epoch, seats) = (self.epoch, Vec::new());
         Configuration { epoch, seats }.after(&[Change::AddVoter(identity)])

@@ -37,7 +37,7 @@ pub(crate) fn value_bytes<V: Value>(decision: &Decision<V>) -> usize {
     }
 }
 
-/// The entry that a decision makes after `last`.
+/// The log entry for the decision that follows `last`.
 pub(crate) fn entry_of<V: Value>(last: EntryId, decision: &Decision<V>) -> Entry<'_> {
     let (term, kind, payload) = match decision {
         Decision::Noop => (last.term, EntryKind::NoOp, &[][..]),
@@ -59,7 +59,7 @@ pub(crate) fn entry_of<V: Value>(last: EntryId, decision: &Decision<V>) -> Entry
     Entry { id, kind, payload }
 }
 
-/// The place after an entry.
+/// The position after an entry.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Cursor {
     pub(crate) id: EntryId,
@@ -88,7 +88,7 @@ pub(crate) enum Refusal {
 #[derive(Clone, Debug)]
 pub(crate) struct Log<B, const N: usize> {
     pub(crate) memory: B,
-    /// The entries before it stay in memory until a full record has been made.
+    /// The start of the log. Earlier entries stay in memory until a full record has been built.
     pub(crate) base: Cursor,
     /// The end of what has been put into records.
     pub(crate) written: Cursor,
@@ -189,7 +189,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Log<B, N> {
         })
     }
 
-    /// The place after an entry, from the base to the end. Searches in ascending order are quick.
+    /// The cursor after the entry at `index`, which must be between the base and the end. Lookups
+    /// in ascending order are fast.
     pub(crate) fn seek(&self, index: LogIndex) -> Option<Cursor> {
         let known = [self.hint.get(), self.delivered, self.end].into_iter();
         let before = known.filter(|it| it.id.index <= index);
@@ -219,7 +220,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Log<B, N> {
         (self.bytes_after(start).get(..len.unwrap_or(first))).unwrap_or_default()
     }
 
-    /// Moves the base on to a snapshot.
+    /// Advances the base to a new snapshot.
     pub(crate) fn compact(&mut self, base: Cursor, size: u64, checksum: u32) {
         let dropped = self
             .after(self.base)

@@ -1,4 +1,4 @@
-//! Multi-Paxos with all that a driver needs around it.
+//! The Multi-Paxos node, with the log, membership and catch-up that the driver needs.
 
 mod catch_up;
 mod epochs;
@@ -27,7 +27,7 @@ use leading::Leading;
 use reads::Reads;
 use storage::Storage;
 
-/// What this node has of the epoch in which it is a member.
+/// This node's protocol state for the current epoch, if it is a member.
 #[derive(Clone, Debug)]
 struct Acceptor<V, const N: usize, const W: usize> {
     multi: Multi<V, Threshold, Threshold, N, W>,
@@ -37,21 +37,22 @@ struct Acceptor<V, const N: usize, const W: usize> {
 /// What this node knows of another member.
 #[derive(Clone, Copy, Debug, Default)]
 struct Peer {
-    /// Its latest status. No other frame of it counts before there is one.
+    /// Its latest status. Its other frames are ignored until the first one arrives.
     status: Option<Status>,
     commit: LogIndex,
-    /// The highest that it has reported.
+    /// The highest stored index that it has reported.
     stored: LogIndex,
-    /// When its last frame arrived, and the last one while it also heard this node.
+    /// When its last frame arrived. `contact` counts only frames sent while it could hear this
+    /// node.
     heard: Instant,
     contact: Instant,
     is_status_due: bool,
-    /// What it has asked for, and when.
+    /// Its latest catch-up request, and when that arrived.
     want: Option<(Want, Instant)>,
     is_answer_due: bool,
 }
 
-/// What events have said so far.
+/// The state that events have reported so far.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reported {
     role: Option<(Role, Term)>,
@@ -86,14 +87,15 @@ pub struct Paxos<B, V, const N: usize, const W: usize> {
     /// The configuration that `acceptor` and `peers` belong to. It follows that of the log at once.
     entered: Configuration<N>,
     acceptor: Option<Acceptor<V, N, W>>,
-    /// By the position of each member.
+    /// Indexed by the member's position in the configuration.
     peers: [Peer; N],
-    /// Non-members that are owed a status.
+    /// Non-members whose status has not been answered yet.
     guests: Vec<NodeId, N>,
     is_joint: bool,
     is_removed: bool,
     has_amnesia: bool,
-    /// The highest term of the log or of any status, and the node that says that it leads in it.
+    /// The highest term of the log or of any status. `leader` is the node that claims to lead in
+    /// it.
     term: Term,
     leader: Option<NodeId>,
     leader_heard: Instant,
@@ -101,13 +103,13 @@ pub struct Paxos<B, V, const N: usize, const W: usize> {
     storage: Storage,
     catch_up: CatchUp<N>,
     reads: Reads,
-    /// At least the bytes of the votes.
+    /// An upper bound on the total size of the votes.
     vote_bytes: usize,
     clock: Latest,
     next_heartbeat: Instant,
     jitter: Jitter,
     reported: Reported,
-    /// It has happened, and no question to this node shows it.
+    /// A pending event that cannot be derived from the node's state.
     event: Option<Event>,
 }
 
@@ -161,7 +163,7 @@ where
         self.peers.iter_mut().for_each(|it| it.is_status_due = true);
     }
 
-    /// Takes a reading of the clock. After a correction, no wait may count from the wrong future.
+    /// Reads the clock. After a backward correction, all timers restart from the corrected time.
     fn observe(&mut self, now: Instant) {
         if let Reading::Corrected { .. } = self.clock.observe(now) {
             for peer in &mut self.peers {
@@ -173,7 +175,7 @@ where
         }
     }
 
-    /// Does what follows from any input.
+    /// Runs the steps that follow every input.
     fn advance(&mut self) {
         self.learn();
         self.end_joint();
@@ -181,7 +183,7 @@ where
         self.advance_reads();
     }
 
-    /// Moves what is chosen from the votes to the committed log.
+    /// Moves chosen values from the votes to the committed log.
     fn learn(&mut self) {
         while let Some(Acceptor { multi, .. }) = &mut self.acceptor
             && let slot = slot_after(self.log.end.id.index)
@@ -198,7 +200,7 @@ where
             self.leading.note_chosen(len);
             self.note_committed();
             if self.leading.successor().is_some() {
-                // It is appointed once nothing is in flight.
+                // The successor is told to campaign once nothing is in flight.
                 self.tell_all();
             }
         }

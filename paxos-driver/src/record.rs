@@ -1,4 +1,4 @@
-//! The records of the journal, and what they come to. Numbers are little endian.
+//! The journal records, and recovery from them. Numbers are little endian.
 //!
 //! ```text
 //! f1 | after 8 | length 4 | committed entries | votes
@@ -27,12 +27,12 @@ const FULL: u8 = 0xf2;
 /// What precedes the configuration.
 pub(crate) const HEAD_BYTES_MAX: usize = 48;
 
-/// Whose journal it is.
+/// The owner of a journal.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Owner {
     pub(crate) group: GroupId,
     pub(crate) identity: Identity,
-    /// A committed configuration has had this incarnation.
+    /// A committed configuration has included this incarnation.
     pub(crate) was_member: bool,
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Record<'_>, Option<Owner>, &[u8])>
     Some((record, owner, from.0))
 }
 
-/// What the journal of a [`Paxos`](crate::Paxos) comes to.
+/// The state that is recovered from the journal of a [`Paxos`](crate::Paxos).
 #[derive(Clone, Debug)]
 pub struct Recovered<B, V, const N: usize, const W: usize> {
     pub(crate) owner: Option<Owner>,

@@ -3,7 +3,7 @@
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use paxos_core::Bytes;
 
-/// The most that a record of votes takes for one of them beside its bytes, its own header included.
+/// The maximum overhead of one vote in a record, including the record's own header.
 pub(crate) const VOTE_OVERHEAD_BYTES: usize = 48;
 
 /// Where [`Paxos`](crate::Paxos) keeps the commands that are in flight.

@@ -20,9 +20,9 @@ use raft_core::{EntryId, GroupId, Incarnation, LogIndex, Snapshot, Term};
 /// No log gets near it, and refusing higher indexes keeps all sums exact.
 pub(crate) const INDEX_MAX: LogIndex = LogIndex::new((1 << 62) - 1);
 pub(crate) const HEADER_BYTES: usize = 23;
-/// Without the configuration.
+/// The length of a chunk's header, without the configuration.
 pub(crate) const CHUNK_HEADER_BYTES: usize = HEADER_BYTES + 34;
-/// What the longest frame with one command has beside it: a promise, a vote, a length and a term.
+/// The most that a frame adds to one command: a promise, a vote, a length and a term.
 pub(crate) const COMMAND_OVERHEAD_BYTES: usize = HEADER_BYTES + 33 + 9 + 4 + 4;
 
 /// Whether a server lets this frame overtake those with values. A status stays in order, so that its
@@ -128,7 +128,7 @@ pub(crate) struct Header {
     pub(crate) commit: LogIndex,
 }
 
-/// What a member can read and hold.
+/// The version and the size limits that a member supports.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Capacity {
     pub(crate) version: u8,
@@ -137,7 +137,7 @@ pub(crate) struct Capacity {
     pub(crate) payload_bytes: u32,
 }
 
-/// What each member tells each other one in every heartbeat.
+/// The heartbeat that each member sends to every other member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Status {
     pub(crate) term: Term,
@@ -159,7 +159,7 @@ pub(crate) struct Status {
     pub(crate) stored_epoch: u16,
     /// The highest `stored` that the receiver has reported, or [`INDEX_MAX`] if it is to stop.
     pub(crate) your_stored: LogIndex,
-    /// Of a leader: the receiver has acknowledged the slots before this one.
+    /// Set by a leader: the receiver has acknowledged the slots before this one.
     pub(crate) held: Option<Slot>,
     pub(crate) capacity: Capacity,
     /// The term of the last entry in the sender's committed log.
@@ -176,7 +176,7 @@ pub(crate) struct Want {
 }
 
 impl Want {
-    /// How much of this snapshot its sender has.
+    /// The bytes of this snapshot that the requester has stored.
     pub(crate) fn stored_of(&self, name: &Snapshot) -> u64 {
         if self.snapshot == *name {
             self.stored

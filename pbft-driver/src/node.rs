@@ -1,6 +1,8 @@
-//! The loop around a replica: it stores records and snapshots on a [`Disk`], executes requests, and hands out frames.
+//! The driver of a replica: it stores records and snapshots on a [`Disk`], executes requests, and
+//! outputs frames.
 //!
-//! The disk is that of `raft-driver`, so its files and its flash serve here too. A node has no thread and reads no clock.
+//! It uses the storage trait of `raft-driver`, so that crate's file and flash backends work here
+//! too. A node starts no thread and reads no clock.
 
 use core::fmt;
 
@@ -13,19 +15,21 @@ use raft_driver::{Disk, Part, Snapshot, Stored};
 use crate::event::{Event, Reporter};
 use crate::snapshot::{Saved, load, name};
 
-/// A member with its service `S`, its disk `D`, and a buffer `M` of [`BUFFER_BYTES`](Node::BUFFER_BYTES) or more.
+/// A PBFT node with its service `S`, its disk `D`, and a buffer `M` of at least
+/// [`BUFFER_BYTES`](Node::BUFFER_BYTES).
 ///
-/// Give it frames with [`handle_frame`](Node::handle_frame). Call [`serve`](Node::serve) after the start, after frames, at
-/// [`poll_timeout`](Node::poll_timeout), and when the disk has finished something that it put off.
+/// Pass it frames with [`handle_frame`](Node::handle_frame). Call [`serve`](Node::serve) after the
+/// start, after frames, at [`poll_timeout`](Node::poll_timeout), and when the disk has completed a
+/// pending write.
 #[derive(Clone, Debug)]
 pub struct Node<S, D, K, M, const F: usize, const W: usize, const C: usize, const B: usize> {
     replica: Replica<K, F, W, C, B>,
     state: Saved<S, C, B>,
     disk: D,
     buffer: M,
-    /// The record that is on its way.
+    /// The journal write in flight.
     record: Option<Ticket>,
-    /// What is on its way to the snapshot.
+    /// The snapshot write in flight.
     job: Option<Job>,
     reporter: Reporter,
     has_stopped: bool,
@@ -38,15 +42,17 @@ enum Job {
     LastPart(Checkpoint),
 }
 
-/// What a node hands out.
+/// An output of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Output<'a> {
-    /// Send this frame. It may be lost, doubled or late. It has at most [`Replica::FRAME_BYTES`].
+    /// Send this frame. It may be lost, duplicated or delayed. It has at most
+    /// [`Replica::FRAME_BYTES`].
     Send(Party, &'a [u8]),
-    /// A slot was executed; `None` is the null request. This is for logs: slots come again after a restart, and a snapshot skips some.
-    /// It comes once for each request of a [batch](Batching).
+    /// A slot was executed; `None` is the null request. Use this only for logging: slots are
+    /// repeated after a restart, and a snapshot skips some. It is output once for each request of a
+    /// [batch](Batching).
     Executed(Sequence, Option<Request<'a>>),
     /// A frame was refused.
     Refused(Refusal),
@@ -61,7 +67,7 @@ pub enum Failure<E> {
     Config(ConfigError),
     /// The buffer is shorter than [`Node::BUFFER_BYTES`].
     Buffer,
-    /// What is stored cannot be used.
+    /// The stored state cannot be used.
     Restore(RestoreError),
     /// The disk has failed. Start the node again.
     Disk(E),
@@ -105,7 +111,8 @@ where
 
     const FRAME_BYTES: usize = Replica::<K, F, W, C, B>::FRAME_BYTES;
 
-    /// Goes on from what the disk holds; on a blank disk it begins. The seed must differ at each start.
+    /// Resumes from the disk, or starts a new node if it is empty. The seed must differ at each
+    /// start.
     ///
     /// If the journal is intact and the snapshot is missing or damaged, the node starts with the
     /// default state, reports [`Event::SnapshotDamaged`], and fetches the snapshot from the others.
@@ -151,7 +158,8 @@ where
         })
     }
 
-    /// A frame has arrived, from anybody. Several frames before one [`serve`](Node::serve) share one write.
+    /// Handles a frame from any sender. Several frames before one [`serve`](Node::serve) share one
+    /// write.
     ///
     /// # Errors
     ///
@@ -171,7 +179,7 @@ where
         })
     }
 
-    /// Does all that there is to do now.
+    /// Does all pending work: timers, writes, execution and sending.
     ///
     /// # Errors
     ///
@@ -182,7 +190,8 @@ where
         out: &mut impl FnMut(Output<'_>),
     ) -> Result<(), Failure<D::Error>> {
         self.guarded(|node| {
-            // First what has arrived is executed, so that a driver that comes late does not suspect the primary.
+            // Execute before checking timers, so that a late call does not make the node suspect
+            // the primary.
             node.work(now, out)?;
             let is_due = node.replica.poll_timeout().is_some_and(|at| at <= now);
             // An early call lets the replica notice that the clock was corrected.
@@ -198,7 +207,7 @@ where
     ///
     /// # Errors
     ///
-    /// The disk failed. What was promised is still there.
+    /// The disk failed. Acknowledged writes are still durable.
     pub fn close(mut self) -> Result<(), Failure<D::Error>> {
         self.disk.close().map_err(Failure::Disk)
     }
@@ -270,7 +279,7 @@ where
         }
     }
 
-    /// Begins or ends a write of a record, and says whether one has ended.
+    /// Starts or completes a journal write, and returns whether one has completed.
     fn persist(&mut self, now: Instant) -> Result<bool, Failure<D::Error>> {
         let (stored, ticket, is_anew) = if let Some(ticket) = self.record.take() {
             (self.disk.poll_append(), ticket, false)
@@ -290,13 +299,13 @@ where
             Stored::Done(()) => self.replica.handle_persisted(now, ticket),
             Stored::Later => self.record = Some(ticket),
             Stored::Full if is_anew => return Err(Failure::Full),
-            // A record that begins anew frees the journal.
+            // The next record is then a full one, which frees the journal.
             Stored::Full => self.replica.handle_persist_failed(ticket),
         }
         Ok(self.record.is_none())
     }
 
-    /// Does the next thing with the state, and says whether there was any.
+    /// Runs the next action on the service's state, and returns whether there was one.
     fn execute(
         &mut self,
         now: Instant,
@@ -382,7 +391,7 @@ where
         Ok(())
     }
 
-    /// Asks what has become of a write to the snapshot, and says whether one has ended.
+    /// Polls the snapshot write in flight, and returns whether it has completed.
     fn poll_job(&mut self, now: Instant) -> Result<bool, Failure<D::Error>> {
         let Some(job) = self.job.take() else {
             return Ok(false);

@@ -1,4 +1,4 @@
-//! Snapshots of `pbft-core` on a disk that was made for Raft: their names, and how they are written and read.
+//! Names, writes and reads `pbft-core` snapshots on a storage backend of `raft-driver`.
 
 use pbft_core::{Checkpoint, Replicated, RestoreError, Service};
 use raft_core::{LogIndex, Term};
@@ -6,7 +6,8 @@ use raft_driver::{Disk, Entry, EntryId, Sink, Snapshot, Source, State};
 
 use crate::Failure;
 
-/// The state of a node, as the disks of `raft-driver` want it. They only save it: requests are executed by the node.
+/// Adapts a node's state to the disks of `raft-driver`. They only save it; the node executes
+/// requests.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Saved<S, const C: usize, const B: usize>(pub Replicated<S, C, B>);
@@ -25,13 +26,14 @@ impl<S: Service, const C: usize, const B: usize> State for Saved<S, C, B> {
         Replicated::load(&mut |into| from.take(into)).map(Saved)
     }
 
-    /// A snapshot needs its name before its bytes have come. The digest of the checkpoint does the work of a checksum.
+    /// A snapshot is named before its bytes arrive, so the checkpoint's digest replaces the
+    /// checksum.
     fn checksum(_: Option<u64>, _: &[u8]) -> u64 {
         0
     }
 }
 
-/// What the disk calls the snapshot of a checkpoint.
+/// The name under which the disk stores the snapshot of a checkpoint.
 pub(crate) fn name(checkpoint: &Checkpoint) -> Snapshot {
     let last = EntryId::new(LogIndex::new(checkpoint.sequence), Term::ZERO);
     Snapshot {

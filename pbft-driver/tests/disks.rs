@@ -1,4 +1,4 @@
-//! The disks of `raft-driver` keep a member's journal and snapshots: those that it has saved, and those that it has fetched.
+//! A member's journal and its saved and fetched snapshots, on the disks of `raft-driver`.
 
 use std::cell::RefCell;
 use std::ops::RangeInclusive;
@@ -12,7 +12,7 @@ use raft_driver::{Disk, Files, Flash};
 
 mod stored;
 
-/// All commands, one behind the other. A snapshot of ten needs several frames.
+/// All commands, concatenated. A snapshot of ten needs several frames.
 #[derive(Default)]
 struct Tape(Vec<u8>);
 
@@ -36,7 +36,7 @@ impl Service for Tape {
 
 type Member<D> = Node<Tape, D, Toy, Vec<u8>, 1, 4, 1, 1>;
 
-/// Carries frames among these members until none is left.
+/// Delivers frames among these members until none is left.
 fn settle<D: Disk<Saved<Tape, 1, 1>>>(
     members: &mut [Member<D>],
     mut frames: Vec<(Party, Vec<u8>)>,

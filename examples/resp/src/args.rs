@@ -1,15 +1,15 @@
-//! The arguments of a request: byte strings that lie where they arrived.
+//! The arguments of a request, as byte strings borrowed from the input buffer.
 
 use core::fmt;
 
-/// Where an argument lies.
+/// The position of an argument in the buffer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
     pub(super) start: usize,
     pub(super) end: usize,
 }
 
-/// The arguments of a request, its name first: byte strings that lie in a buffer somebody else owns.
+/// The arguments of a request, starting with the command name. They borrow the caller's buffer.
 #[derive(Clone, Copy)]
 pub struct Args<'a> {
     bytes: &'a [u8],
@@ -17,7 +17,7 @@ pub struct Args<'a> {
 }
 
 impl<'a> Args<'a> {
-    /// Those that lie there.
+    /// The arguments at these spans of `bytes`.
     pub(super) fn new(bytes: &'a [u8], spans: &'a [Span]) -> Self {
         Self { bytes, spans }
     }
@@ -82,7 +82,7 @@ impl<'a> Args<'a> {
     }
 }
 
-/// The arguments of a request that has to wait.
+/// An owned copy of a request's arguments, for a request that is executed later.
 #[derive(Clone, Debug)]
 pub struct OwnedArgs {
     bytes: Box<[u8]>,
@@ -90,7 +90,7 @@ pub struct OwnedArgs {
 }
 
 impl OwnedArgs {
-    /// How many bytes they take.
+    /// Their size in bytes.
     pub fn size(&self) -> usize {
         self.bytes.len() + size_of_val(&*self.spans)
     }

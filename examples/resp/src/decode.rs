@@ -1,15 +1,15 @@
 //! An incremental, zero-copy parser of RESP requests.
 //!
-//! Bytes arrive in pieces that have nothing to do with requests: half of one, or thirty at once when a
-//! client pipelines. Parsing from the start after every piece is quadratic for a large request that
-//! trickles in; trusting a length to reserve memory lets a stranger ask for 512 MB with ten bytes.
+//! A read may return half a request, or thirty when a client pipelines. Parsing from the start
+//! after every read is quadratic for a large request that arrives slowly. Reserving memory for an
+//! announced length would let any client claim 512 MB with ten bytes.
 //!
-//! [`Decoder`] remembers where it stopped, so every byte is looked at once, and stores of an argument only
-//! where it lies in the caller's buffer. A length over the [`Limits`] is refused when it is *read*: the
-//! buffer never has to hold more than one request of [`Limits::request_len_max`] bytes plus what one
-//! read from the socket may add. Its own memory is 16 bytes per argument that has really arrived.
+//! [`Decoder`] resumes where it stopped, so it examines each byte once, and stores only each
+//! argument's position in the caller's buffer. A length over the [`Limits`] is refused as soon as
+//! it is read. So the buffer never has to hold more than one request of [`Limits::request_len_max`]
+//! bytes plus one read from the socket. The decoder itself uses 16 bytes per received argument.
 //!
-//! Inline requests (a line of words, quoted as `redis-cli` quotes) are the exception: unquoting needs a
+//! Inline requests (a line of words, quoted as in `redis-cli`) are the exception: unquoting needs a
 //! copy, which is bounded by [`INLINE_LEN_MAX`].
 
 use core::error::Error;
@@ -21,7 +21,7 @@ pub use super::args::{Args, OwnedArgs};
 /// The longest inline request, in bytes without its line end; the same as in Redis.
 pub const INLINE_LEN_MAX: usize = 64 * 1024;
 
-/// Digits and sign of an `i64`: no length line is longer.
+/// The maximum length of a length line: the digits and sign of an `i64`.
 const LENGTH_DIGITS_MAX: usize = 20;
 
 /// How many spans the decoder keeps room for between requests.
@@ -58,7 +58,8 @@ impl Limits {
 /// One whole request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// The name and what follows it. Empty for a blank line or an array of nothing, which Redis ignores.
+    /// The command name and its arguments. Empty for a blank line or an empty array, which Redis
+    /// ignores.
     pub args: Args<'a>,
     /// How many bytes at the front of the buffer the request took; the caller drops them.
     pub consumed: usize,
@@ -79,8 +80,8 @@ impl Request<'_> {
     }
 }
 
-/// What is wrong with the bytes a client sent. The client's fault; nothing after them can be understood,
-/// so the server answers with the text of the error and closes the connection.
+/// A client's violation of the protocol. The rest of the stream cannot be parsed, so the server
+/// replies with the error's text and closes the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProtocolError {
     /// The number of arguments is not a number or over [`Limits::args_max`].
@@ -124,9 +125,9 @@ impl Error for ProtocolError {}
 enum Phase {
     /// The first byte of a request, or the count in `*count\r\n`, or a line of words.
     Start,
-    /// The length in `$length\r\n` of the first of so many missing arguments.
+    /// The `$length\r\n` line of the next argument. `missing` arguments remain, including that one.
     Length { missing: usize },
-    /// The bytes of the first of so many missing arguments, and their line end.
+    /// The bytes and line end of the next argument. `missing` arguments remain, including that one.
     Body { missing: usize, len: usize },
 }
 
@@ -149,7 +150,7 @@ enum Phase {
 pub struct Decoder {
     limits: Limits,
     phase: Phase,
-    /// Everything before it has been looked at.
+    /// The offset up to which the buffer has been parsed.
     cursor: usize,
     spans: Vec<Span>,
     /// The words of an inline request without their quotes.
@@ -212,7 +213,7 @@ impl Decoder {
         }
     }
 
-    /// Makes ready for the request after the current one, whose spans stay; says where it ended.
+    /// Resets for the next request and returns the end of the current one, whose spans are kept.
     fn restart(&mut self) -> usize {
         self.phase = Phase::Start;
         core::mem::take(&mut self.cursor)
@@ -310,7 +311,8 @@ impl Decoder {
         Ok(Some(Request { args, consumed }))
     }
 
-    /// Cuts a line into words as Redis does: `"a\x00b"` with escapes, `'it\'s'` with one, else by blanks.
+    /// Splits a line at whitespace as Redis does. Double quotes allow escapes such as `"a\x00b"`,
+    /// and single quotes only `'it\'s'`.
     fn split_words(&mut self, line: &[u8]) -> Result<(), ProtocolError> {
         let mut rest = line;
         loop {
@@ -334,7 +336,7 @@ impl Decoder {
     }
 }
 
-/// The line is no number, or none that fits.
+/// The line is not a number, or is out of range.
 struct BadNumber;
 
 /// The number that starts at `start` and where its line ends; `None` while the line end is missing.
@@ -369,7 +371,7 @@ fn length_line(buffer: &[u8], start: usize) -> Result<Option<(i64, usize)>, BadN
     Ok(None)
 }
 
-/// What stands up to the next blank or quote.
+/// Copies the text up to the next whitespace or quote to `out`, and returns the rest.
 fn bare_text<'a>(rest: &'a [u8], out: &mut Vec<u8>) -> &'a [u8] {
     let is_end = |byte: &u8| byte.is_ascii_whitespace() || matches!(byte, b'"' | b'\'');
     let len = rest.iter().position(is_end);

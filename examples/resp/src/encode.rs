@@ -1,10 +1,10 @@
 //! An encoder of RESP2 and RESP3 replies, and of requests.
 //!
-//! What a command answers is the same in both versions; only the spelling differs: a missing value is
-//! `_` or `$-1`, a map of n pairs is `%n` or an array of 2n, `true` is `#t` or `:1`. [`Encoder`] knows the
-//! spelling so that no command has to.
+//! A command's reply is the same in both versions, and only its encoding differs: a missing value
+//! is `_` or `$-1`, a map of n pairs is `%n` or an array of 2n, `true` is `#t` or `:1`. [`Encoder`]
+//! hides these differences from the commands.
 //!
-//! Replies are appended to a buffer that the connection owns and keeps, so a reply allocates nothing once
+//! Replies are appended to a buffer that the connection reuses, so a reply allocates nothing once
 //! that buffer has grown.
 
 use super::Protocol;
@@ -103,22 +103,22 @@ impl<'a> Encoder<'a> {
         self.put(b"+OK\r\n");
     }
 
-    /// A short status. Line ends in it become blanks.
+    /// A simple string, for a short status. Line ends in it become spaces.
     pub fn simple(&mut self, text: &str) {
         self.line(b'+', text);
     }
 
-    /// An error: its code in capitals, a blank, and a sentence. Line ends in it become blanks.
+    /// An error: its code in capitals, a space, and a sentence. Line ends in it become spaces.
     pub fn error(&mut self, text: &str) {
         self.line(b'-', text);
     }
 
-    /// A whole number.
+    /// An integer.
     pub fn integer(&mut self, value: i64) {
         self.header(b':', value);
     }
 
-    /// A count of things held in memory.
+    /// An integer, from a length or count.
     pub fn count(&mut self, value: usize) {
         self.integer(i64::try_from(value).unwrap_or(i64::MAX));
     }
@@ -138,7 +138,7 @@ impl<'a> Encoder<'a> {
         }
     }
 
-    /// Text for people, which RESP3 marks as such.
+    /// Human-readable text: a verbatim string in RESP3.
     pub fn text(&mut self, text: &str) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text.as_bytes()),
@@ -159,7 +159,7 @@ impl<'a> Encoder<'a> {
         });
     }
 
-    /// No array: what a transaction answers that did not take place.
+    /// A null array, which is the reply of an aborted transaction.
     pub fn null_array(&mut self) {
         self.put(match self.protocol {
             Protocol::Resp2 => b"*-1\r\n",
@@ -193,7 +193,7 @@ impl<'a> Encoder<'a> {
         }
     }
 
-    /// Pays for `len` bytes, and says whether to write them.
+    /// Charges `len` bytes to the budget, and returns whether to write them.
     #[inline]
     fn admit(&mut self, len: usize) -> bool {
         self.spend(len) && !self.is_measuring

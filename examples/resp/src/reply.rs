@@ -1,7 +1,7 @@
 //! A parser of RESP replies, for clients.
 //!
-//! Unlike requests, replies nest, so the reader bounds the depth; and a client believes its server, so it
-//! parses a partial reply again from its start when more has arrived. Byte strings stay in the buffer.
+//! Unlike requests, replies nest, so the parser limits their depth. A client trusts its server, so
+//! a partial reply is simply parsed again when more has arrived. Byte strings borrow the buffer.
 
 use core::error::Error;
 use core::fmt;
@@ -9,14 +9,14 @@ use core::fmt;
 /// How deep arrays may nest: `COMMAND` needs 4.
 const DEPTH_MAX: usize = 8;
 
-/// What a server answered.
+/// A server's reply.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply<'a> {
     /// A status such as `OK`.
     Simple(&'a [u8]),
     /// An error; its first word is the code.
     Error(&'a [u8]),
-    /// A whole number; RESP3's booleans count as 0 and 1.
+    /// An integer. RESP3's booleans count as 0 and 1.
     Integer(i64),
     /// A byte string.
     Bulk(&'a [u8]),
@@ -26,11 +26,11 @@ pub enum Reply<'a> {
     Array(Vec<Reply<'a>>),
 }
 
-/// The server sent something that is no reply.
+/// The server sent a malformed reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplyError;
 
-/// In words, as logs and tests want it: a line for each item.
+/// Formats the reply for logs and tests, with one line per item.
 impl fmt::Display for Reply<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -74,7 +74,7 @@ fn parse_nested(buffer: &[u8], start: usize, depth: usize) -> Parsed<'_> {
         return Ok(None);
     };
     let line = rest.get(1..end).unwrap_or_default();
-    // The line feed after it may still be on its way.
+    // The line feed after it may not have arrived yet.
     let next = start + end + 2;
     if next > buffer.len() {
         return Ok(None);

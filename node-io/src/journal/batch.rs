@@ -100,7 +100,7 @@ pub(super) fn stored_bytes(len: usize) -> u64 {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Header {
-    /// The batch counts only once the manifest says that the journal begins with it.
+    /// The batch takes effect only once the manifest names it as the first of the journal.
     pub(super) replaces: bool,
     pub(super) position: Position,
     /// The number of the journal's first batch at the time. It exposes an outdated manifest.
@@ -127,7 +127,8 @@ impl Header {
         bytes
     }
 
-    /// The header at the front of `bytes`, if it was written at this place of this journal.
+    /// Decodes the header at the front of `bytes`, if it was written at this position of this
+    /// journal.
     pub(super) fn decode(bytes: &[u8], salt: u64, generation: u64, offset: u64) -> Option<Self> {
         let mut rest = bytes.strip_prefix(&MAGIC)?;
         let header = Self {

@@ -20,8 +20,8 @@ const WORDS: usize = 9;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Manifest {
-    /// Counts the writes of copies. The copy with the higher one holds. It is zero until the name
-    /// of the file is known to be durable.
+    /// Incremented with each write of a copy; the copy with the higher revision wins. It is zero
+    /// until the file's name is known to be durable.
     pub(super) revision: u64,
     pub(super) salt: u64,
     /// The oldest batch that was not dropped.

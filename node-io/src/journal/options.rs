@@ -8,7 +8,7 @@ use super::Journal;
 pub struct Options {
     /// Segments grow to this size, or to that of a larger batch. The default is 8 MiB.
     pub segment_bytes: u64,
-    /// Dropped segments of this size in all are kept for reuse. The default is 64 MiB.
+    /// The total size of the dropped segments that are kept for reuse. The default is 64 MiB.
     pub spare_bytes: u64,
     /// The size of the file that [`release_space`](super::Journal::release_space) removes. The
     /// default is 4 MiB.
@@ -33,8 +33,8 @@ impl Default for Options {
 }
 
 impl<D> Journal<D> {
-    /// Changes [`Options::spare_bytes`] from the next drop on. Where it covers all that is dropped
-    /// at once, no segment has to be zeroed again.
+    /// Changes [`Options::spare_bytes`] from the next drop on. If it is at least the size of one
+    /// drop, no segment has to be zeroed again.
     pub const fn set_spare_bytes(&mut self, bytes: u64) {
         self.options.spare_bytes = bytes;
     }

@@ -15,7 +15,7 @@ use crate::{Directory, Error};
 /// Small enough to stay in the processor's cache between the read and the checksum.
 const READ_BYTES: u64 = 256 << 10;
 
-/// How the journal was found.
+/// The state in which recovery found the journal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Recovery {
@@ -37,7 +37,8 @@ pub(super) struct Scan {
     /// Where the next batch belongs.
     pub(super) end: Position,
     pub(super) last: Option<Header>,
-    /// Incomplete batches after the last one. There are several if a start was copying one.
+    /// Incomplete batches after the last one. There are several if recovery was interrupted while
+    /// it copied one.
     pub(super) torn: Vec<Position>,
 }
 
@@ -211,7 +212,7 @@ impl Scan {
         damaged(self.torn.first().copied().unwrap_or(self.end), cause)
     }
 
-    /// Judges a batch whose header is sound, and says whether it belongs to the journal.
+    /// Checks a batch whose header is valid, and returns whether it belongs to the journal.
     fn take(
         &mut self,
         first: Position,
@@ -239,7 +240,7 @@ impl Scan {
             self.torn.clear();
             self.end.sequence += 1;
         } else {
-            // Only the copy that a start makes of the last batch repeats a number.
+            // A sequence number repeats only in the copy that recovery makes of the last batch.
             let key = |it: Header| (it.position.sequence, it.len, it.checksum);
             if self.last.map(key) != Some(key(header)) {
                 return Err(damaged(position, "two different batches have one number"));

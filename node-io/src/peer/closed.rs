@@ -69,7 +69,7 @@ pub enum Refusal {
     Slow,
     /// It speaks this newer version of the protocol.
     Version(u8),
-    /// It is a node of this other program. A program `cluster-NAME` stands for a cluster's name.
+    /// It is a node of this other program. A program name `cluster-NAME` denotes a named cluster.
     Program(String),
     /// It belongs to another cluster.
     Cluster {
@@ -91,7 +91,8 @@ pub enum Refusal {
     Busy,
     /// Another process with its id is connected, and answers.
     Duplicate,
-    /// The same, but this node has no cluster yet, so either may be a stranger. Neither stops.
+    /// As `Duplicate`, but this node has no cluster yet and cannot tell which process is the
+    /// member. Neither process stops.
     Contested,
     /// It speaks TLS, and this node does not.
     UnexpectedTls,
@@ -162,7 +163,7 @@ impl fmt::Display for Refusal {
 pub enum Closed {
     /// The other end closed it or could not be reached.
     Lost(io::ErrorKind),
-    /// The other end was silent, or took nothing, for too long.
+    /// The other end sent nothing, or read nothing, for too long.
     Silent,
     /// A newer connection takes its place.
     Replaced,

@@ -18,17 +18,17 @@ use super::{Closed, Greeting, Legacy, Peers, Refusal};
 use bulk::{Receiving, Sending};
 use channel::Channel;
 
-/// Time is counted in ticks that this node was awake for, so its own stall closes nothing.
+/// Timeouts count the ticks that this node has handled, so its own stall closes no connection.
 const HANDSHAKE_TICKS: u32 = 2 * TICKS_PER_TIMEOUT;
-/// A peer that takes nothing for this long is gone, whatever it says.
+/// A peer that reads nothing for this long counts as dead, even if it still sends.
 const STALL_TICKS: u32 = 4 * TICKS_PER_TIMEOUT;
-/// A legacy connection has no pings. That of a stranger ends after this long without a frame.
+/// A legacy connection has no pings. A non-member's is closed after this long without a frame.
 const LEGACY_TICKS: u32 = 16 * TICKS_PER_TIMEOUT;
 
-/// How far a connection is.
+/// The state of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Phase {
-    /// The other end has not said yet who it is.
+    /// The other end has not identified itself yet.
     Handshake,
     /// A dialer has passed all checks, and waits for [`Connection::accept`] or [`Connection::refuse`].
     Asked,
@@ -43,7 +43,7 @@ enum Role {
     Dialer {
         own: Box<Greeting>,
     },
-    /// The ticket says that the connection speaks for its peer.
+    /// The ticket identifies this as the peer's current connection.
     Acceptor {
         ticket: Option<u64>,
     },
@@ -135,7 +135,7 @@ impl Connection {
         }
     }
 
-    /// How far it is.
+    /// The connection's current phase.
     pub fn phase(&self) -> Phase {
         self.phase
     }
@@ -145,7 +145,7 @@ impl Connection {
         self.closed.as_ref()
     }
 
-    /// What the other end has said of itself. It is verified in the phases `Asked` and `Open`.
+    /// The other end's handshake message. It is verified in the phases `Asked` and `Open`.
     pub fn peer(&self) -> Option<&Greeting> {
         self.peer.as_ref()
     }
@@ -272,7 +272,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Checks that the connection may go on, and returns what a ping would say now.
+    /// Checks that the connection is still valid, and returns the contents of the next ping.
     fn check(&self) -> Result<Ping, Closed> {
         let mut state = self.peers.state();
         let mut ping = Ping {

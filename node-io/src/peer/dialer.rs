@@ -7,10 +7,10 @@ use quorum::NodeId;
 
 use super::{Closed, Connection, Peers};
 
-/// The first pause is this fraction of the longest.
+/// The first backoff is the longest one divided by this.
 const PAUSE_STEPS: u32 = 32;
 
-/// Makes one connection to a peer after the other.
+/// Creates successive connections to one peer, with backoff between attempts.
 #[derive(Debug)]
 pub struct Dialer {
     peers: Peers,
@@ -23,7 +23,7 @@ pub struct Dialer {
 enum Attempt {
     None,
     Current,
-    /// The peer hung up on today's handshake, so the next attempt uses the legacy one.
+    /// The peer hung up on the current handshake, so the next attempt uses the legacy one.
     FallingBack,
     Legacy,
 }
@@ -74,7 +74,7 @@ impl Dialer {
         self.failures = self.failures.saturating_add(1);
         let longest = self.peers.settings().redial_time_max();
         match closed {
-            // These will not change soon.
+            // A retry is unlikely to succeed soon.
             Closed::Refused(_) | Closed::RefusedByPeer(_) | Closed::Stop(_) => longest,
             // A legacy handshake without an answer succeeds even if the peer hangs up at once.
             Closed::Lost(_) if was_legacy => longest / 4,

@@ -1,10 +1,10 @@
-//! What each end of a connection says of itself.
+//! The handshake message, with which each end of a connection identifies itself.
 
 use quorum::NodeId;
 
 use crate::{ClusterId, Identity};
 
-/// What one end says in the handshake. A [legacy](super::Legacy) handshake leaves out what it lacks.
+/// The handshake message of one end. A [legacy](super::Legacy) handshake leaves some fields empty.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Greeting {
@@ -12,7 +12,7 @@ pub struct Greeting {
     pub identity: Identity,
     /// Its latest start number.
     pub start: Option<u64>,
-    /// Random for each run of the sender, so that it tells two processes with one directory apart.
+    /// Random for each run of the sender. It distinguishes two processes with the same directory.
     pub process: Option<u64>,
     /// Where the sender wants to be reached.
     pub address: String,
@@ -26,7 +26,7 @@ pub struct Greeting {
     pub(super) takes_pieces: bool,
 }
 
-/// The latest that one node has seen of another.
+/// What one node has most recently recorded about another.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Sighting {
@@ -80,7 +80,7 @@ impl Sighting {
     }
 }
 
-/// Whether an address can stand as one word in a file or a log.
+/// Whether an address can be written as a single token in a file or a log.
 pub(super) fn is_plain(address: &str) -> bool {
     address.len() <= 255 && !address.contains(|c: char| c.is_whitespace() || c.is_control())
 }

@@ -1,4 +1,4 @@
-//! What a transport asks of the program.
+//! The callbacks from a transport to the program.
 
 use std::net::SocketAddr;
 
@@ -8,7 +8,7 @@ use super::{Greeting, Stop};
 
 /// A node that is not a member is no longer dialled after this many timeouts without a frame for it.
 pub(super) const UNUSED_TIMEOUTS: u32 = 30;
-/// Connections that have not finished the handshake. One more closes the oldest.
+/// The limit on connections that are still in the handshake. One more closes the oldest.
 pub(super) const HANDSHAKES_MAX: usize = 64;
 
 /// A sign that a peer is alive while a long transfer holds up its messages.

@@ -24,13 +24,13 @@ const SIGHTINGS_MAX: usize = 1024;
 pub struct History {
     /// The start numbers of this node, the oldest first.
     pub(super) starts: Vec<u64>,
-    /// The start that each member has met last. It is kept however many starts follow.
+    /// The start number that each member saw last. It is kept however many starts follow.
     pub(super) told: BTreeMap<NodeId, u64>,
     /// One for each incarnation of a peer, the most recent last.
     sightings: Vec<(NodeId, Sighting)>,
     /// The address that this node announced when it last met a member of its cluster.
     pub(super) settled: Option<String>,
-    /// Every member has spoken today's protocol.
+    /// Every member has used the current protocol.
     pub(super) is_upgraded: bool,
     /// The peer that has shown this directory to be an older copy, and the node's cluster then, or
     /// zero. A new cluster that is recovered from the directory is not affected.
@@ -140,8 +140,8 @@ impl History {
         sightings.rfind(|it| incarnation.is_none_or(|wanted| it.incarnation == wanted))
     }
 
-    /// Notes a sighting, and says whether it is news. If there are too many, the oldest one that is
-    /// not a member's is forgotten.
+    /// Records a sighting, and returns whether it is new. If there are too many, the oldest one of
+    /// a non-member is dropped.
     pub(super) fn meet(
         &mut self,
         node: NodeId,

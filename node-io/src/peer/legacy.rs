@@ -15,12 +15,12 @@ pub enum Parsed<T> {
     Done(T, usize),
 }
 
-/// Translates greetings to and from an earlier handshake, after which frames follow as they do
-/// today: each behind its length of 4 bytes, little endian.
+/// Translates greetings to and from an earlier handshake. The frames that follow have the current
+/// format: a little-endian length of 4 bytes, then the contents.
 ///
-/// A node tries today's handshake first, and this one if the peer hangs up on it. Once every
-/// [member](super::Peers::set_members) of a cluster of two or more has spoken today's, the node stores
-/// that, and never speaks or accepts the earlier one again.
+/// A node tries the current handshake first, and this one if the peer hangs up. Once every
+/// [member](super::Peers::set_members) of a cluster of two or more has used the current one, the
+/// node stores that fact, and never sends or accepts the earlier one again.
 pub trait Legacy: Debug + Send + Sync {
     /// What a dialer sends first.
     fn hello(&self, own: &Greeting) -> Vec<u8>;

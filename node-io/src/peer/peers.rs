@@ -1,4 +1,4 @@
-//! What all connections of one node share, and the rules by which it judges a peer.
+//! The state that all connections of one node share, and the rules for admitting a peer.
 
 use std::collections::BTreeSet;
 use std::ops::DerefMut;
@@ -17,7 +17,7 @@ use crate::{ClusterId, Complaints, Directory, Error, Identity, random};
 
 /// A running node draws a new start number this often.
 const RENEWAL_TIME: Duration = Duration::from_secs(3600);
-/// After a history could not be stored.
+/// The delay before a failed write of the history is retried.
 const RETRY_TIME: Duration = Duration::from_secs(5);
 
 /// What a node knows of itself and its peers. Clones are the same node.
@@ -45,7 +45,7 @@ pub(super) struct State {
     pub(super) members: BTreeSet<NodeId>,
     /// Counts the changes of `members`.
     pub(super) members_version: u64,
-    /// The nodes whose latest handshake was today's.
+    /// The nodes whose latest handshake used the current protocol.
     pub(super) upgraded: BTreeSet<NodeId>,
     pub(super) speakers: Speakers,
     pub(super) refusals: u64,
@@ -118,12 +118,12 @@ impl Peers {
         &self.0.settings
     }
 
-    /// Who this node is.
+    /// This node's identity.
     pub fn identity(&self) -> Identity {
         self.state().identity.clone()
     }
 
-    /// What it remembers now.
+    /// A copy of its current history.
     pub fn history(&self) -> History {
         self.state().history.clone()
     }
@@ -135,8 +135,8 @@ impl Peers {
         self.state().identity.cluster = Some(cluster);
     }
 
-    /// Names all members, this node included if it is one. Their connections are never closed to
-    /// make room, and the legacy protocol ends when all of them have spoken today's.
+    /// Sets all members, including this node if it is one. Their connections are never closed to
+    /// make room, and the legacy protocol ends when all of them have used the current one.
     pub fn set_members(&self, members: impl IntoIterator<Item = NodeId>) {
         let mut state = self.state();
         state.members = members.into_iter().collect();
@@ -156,7 +156,7 @@ impl Peers {
         self.state().predecessor = Some(cluster);
     }
 
-    /// Whether every member has spoken today's protocol, now or before this start.
+    /// Whether every member has used the current protocol, in this run or an earlier one.
     pub fn is_upgraded(&self) -> bool {
         self.state().history.is_upgraded
     }
@@ -273,7 +273,7 @@ impl State {
         }
     }
 
-    /// What this node says to a peer, whose incarnation it knows if it answers a hello.
+    /// This node's greeting for a peer. The peer's incarnation is known when answering a hello.
     pub(super) fn greeting(
         &self,
         to: Option<NodeId>,
@@ -293,7 +293,7 @@ impl State {
         }
     }
 
-    /// Judges a hello or an answer.
+    /// Checks a hello or an answer.
     pub(super) fn judge(&mut self, peer: &Greeting) -> Result<(), Closed> {
         let own = &self.identity;
         if peer.identity.program != own.program {
@@ -312,7 +312,8 @@ impl State {
             && seen.incarnation == own.incarnation
             && !self.history.starts.contains(&seen.start)
         {
-            // The next start may reach only peers that do not know.
+            // Store the stop, because the next run may reach only peers that cannot detect the
+            // rollback.
             let cluster = own.cluster.map_or(0, ClusterId::value);
             self.history.rolled_back = Some((peer.node(), cluster));
             self.note_change();
@@ -333,7 +334,7 @@ impl State {
         let Some((theirs, ours)) = clusters.filter(|(theirs, ours)| theirs != ours) else {
             return Ok(());
         };
-        // A stranger that merely has a wrong address in its list has never met a node there.
+        // A foreign node that merely has a wrong address in its list has never met a node there.
         let remembered = peer.remembers.as_ref().map(|seen| &seen.address);
         if peer.to == Some(self.identity.node)
             && remembered.is_some_and(|address| !address.is_empty() && *address == self.announce)

@@ -1,4 +1,4 @@
-//! What an operator or a program chooses about its connections.
+//! Connection settings.
 
 use std::io;
 use std::net::SocketAddr;
@@ -7,17 +7,17 @@ use std::time::{Duration, SystemTime};
 
 use super::Legacy;
 
-/// A connection is looked after this many times per timeout.
+/// A connection's timer ticks this many times per timeout.
 pub(super) const TICKS_PER_TIMEOUT: u32 = 8;
 
-/// How peers prove who they are.
+/// How peers are authenticated.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub enum Security {
-    /// They do not, so the node may listen on a loopback address only.
+    /// No authentication, so the node may listen only on a loopback address.
     #[default]
     Loopback,
-    /// They do not, and the operator trusts the network. The node warns outside loopback.
+    /// No authentication: the operator trusts the network. The node warns outside loopback.
     Insecure,
     /// By mutual TLS. There is no fallback to plain connections.
     #[cfg(feature = "tls")]
@@ -49,7 +49,7 @@ impl Security {
 pub struct Settings {
     /// Where peers reach this node, as `host:port`. It may differ from where the node listens.
     pub announce: String,
-    /// How peers prove who they are.
+    /// How peers are authenticated.
     pub security: Security,
     /// A connection that is silent for this long is closed. All other timers derive from it: an end
     /// that sends no frames pings every eighth of it, a failed dial is repeated within a quarter, a

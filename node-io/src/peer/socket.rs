@@ -6,7 +6,7 @@ use super::{Connection, Greeting, Settings};
 /// not limit the bytes in flight.
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 pub(super) fn bound_unsent(socket: socket2::SockRef<'_>) {
-    // Without it urgent frames only wait longer.
+    // If this fails, urgent frames only wait longer.
     #[cfg(target_os = "linux")]
     let _ = socket.set_tcp_notsent_lowat(super::wire::PIECE_BYTES as u32);
 }
@@ -20,7 +20,7 @@ pub(super) fn bound_silence(
     settings: &Settings,
 ) {
     if connection.peer().is_some_and(Greeting::is_legacy) {
-        // Without it the connection still works.
+        // If this fails, the connection still works.
         #[cfg(target_os = "linux")]
         let _ = socket.set_tcp_user_timeout(Some(settings.dial_time_max()));
     }

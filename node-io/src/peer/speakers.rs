@@ -1,8 +1,8 @@
-//! Which process speaks for each id, so that a second one is refused while the first still answers.
+//! Tracks which process holds each node id, so that a second is refused while the first responds.
 //!
-//! A process that has crashed may leave a connection behind that nobody closes, or frames that still
-//! arrive. So only an answer to a challenge that was raised after the second process appeared proves
-//! that both run. Until the answer comes or the old connection times out, the second one is deferred.
+//! A crashed process may leave a half-open connection behind, or frames in flight. So only the
+//! answer to a challenge that was issued after the second process appeared proves that both are
+//! running. The second one is deferred until that answer arrives or the old connection times out.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +10,9 @@ use quorum::NodeId;
 
 use super::Refusal;
 
-/// Connections of nodes that are not members: those that wait to join, or were removed.
+/// The limit on connections of non-members: nodes that wait to join, or were removed.
 const STRANGERS_MAX: usize = 32;
-/// Processes that wait for one id.
+/// The limit on processes that wait for one id.
 const CONTENDERS_MAX: usize = 8;
 
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub(super) struct Speakers {
 }
 
 impl Speakers {
-    /// Lets a connection speak for a node, in place of any older one, and returns its ticket.
+    /// Makes a connection the node's current one, replacing any older one, and returns its ticket.
     pub(super) fn claim(
         &mut self,
         node: NodeId,
@@ -64,7 +64,7 @@ impl Speakers {
         Ok(self.tickets)
     }
 
-    /// Whether a connection of today's protocol speaks for the node.
+    /// Whether the node has a connection that uses the current protocol.
     pub(super) fn has_process(&self, node: NodeId) -> bool {
         let speaker = self.speakers.get(&node);
         speaker.is_some_and(|speaker| speaker.process.is_some())

@@ -27,7 +27,7 @@ pub use waker::Waker;
 const QUEUE_BYTES_MAX: usize = 4 << 20;
 /// A peer that has this much waiting is busy.
 const BUSY_BYTES: usize = QUEUE_BYTES_MAX / 2;
-/// Nodes other than members that frames can wait for.
+/// The limit on non-members for which frames are queued.
 const STRANGERS_MAX: usize = 64;
 
 /// A running transport. Dropping it closes all sockets and joins its thread.

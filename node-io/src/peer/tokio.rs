@@ -67,7 +67,7 @@ const HANDSHAKE_READ_BYTES: usize = 2 << 10;
 const READ_BYTES: usize = 256 << 10;
 
 /// Dials `address`, a `host:port` that is resolved now, and tries each of its addresses in turn.
-/// A peer that hangs up on today's handshake is dialled again with the legacy one.
+/// A peer that hangs up on the current handshake is dialled again with the legacy one.
 ///
 /// # Errors
 ///
@@ -188,7 +188,7 @@ impl Listener {
                 self.pause = Some(Box::pin(sleep(self.peers.settings().tick() / 4)));
             }
         }
-        // The handshakes get their turn before the next connection can push one out.
+        // Yield, so that pending handshakes run before the next connection can evict one.
         context.waker().wake_by_ref();
         Poll::Pending
     }
@@ -236,7 +236,7 @@ pub struct Link {
 
 impl Link {
     fn new(stream: TcpStream, connection: Connection) -> Self {
-        // Frames are gathered before they get here. If this fails, so does the next call.
+        // Frames are already batched. If this fails, so does the next call.
         let _ = stream.set_nodelay(true);
         Self {
             stream,
@@ -246,7 +246,7 @@ impl Link {
         }
     }
 
-    /// What the peer has said of itself.
+    /// The peer's handshake message.
     pub fn peer(&self) -> &Greeting {
         let peer = self.connection.peer();
         peer.expect("a link is handed out only after the peer's handshake")
@@ -313,7 +313,7 @@ impl Link {
         self.connection.poll_output().is_empty()
     }
 
-    /// The bytes that are still on their way; see [`Connection::backlog`].
+    /// The bytes that are still in flight; see [`Connection::backlog`].
     pub fn backlog(&self) -> usize {
         self.connection.backlog()
     }

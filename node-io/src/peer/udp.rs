@@ -133,7 +133,7 @@ fn run(
             handler.handle_stop(stop);
             return None;
         }
-        // An error is a timeout, or the echo of a datagram that could not be delivered.
+        // An error is a timeout, or the report of an earlier datagram that could not be delivered.
         let Ok((len, remote)) = socket.recv_from(&mut buffer) else {
             continue;
         };

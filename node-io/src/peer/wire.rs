@@ -30,7 +30,7 @@ use crate::identity::check_program;
 pub(super) const MAGIC: &[u8] = b"node-io\n";
 const VERSION: u8 = 1;
 const FILLER: [u8; 3] = [0xff; 3];
-/// The most that a connection buffers before it is known to be a peer's.
+/// The most that a connection buffers before the handshake has identified the peer.
 pub(super) const HANDSHAKE_BYTES_MAX: usize = 16 << 10;
 pub(super) const APPLICATION_BYTES_MAX: usize = 8 << 10;
 pub(super) const LENGTH_BYTES: usize = 4;
@@ -90,7 +90,7 @@ pub(super) enum Message {
     Busy,
     /// The dialer's id is in use at this node.
     Duplicate(NodeId),
-    /// Only read: the message has this other version.
+    /// Never sent: the received message has this unsupported version.
     Version(u8),
 }
 

@@ -1,4 +1,4 @@
-//! One reading of a node's files: the checks, and the configurations that come of it.
+//! Validates one version of a node's certificate files, and builds the TLS configurations from it.
 
 use std::io::{Error, Result};
 use std::sync::Arc;
@@ -121,7 +121,7 @@ impl Loaded {
     }
 }
 
-/// Why peers would refuse the node's certificate, in words that do not change with the time.
+/// Why peers would refuse the node's certificate. The message does not depend on the current time.
 fn unusable(source: &Source, node: NodeId, error: &rustls::Error) -> Error {
     use CertificateError as Cause;
     let (program, authority) = (&source.program, source.authority.display());

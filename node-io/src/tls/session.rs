@@ -40,7 +40,7 @@ impl Tls {
     }
 
     fn session(&self, mut connection: Connection) -> Session {
-        // The caller sends more only when all has left.
+        // The caller sends more only when its output is empty.
         connection.set_buffer_limit(None);
         let program = self.shared.source.program.clone();
         Session {
@@ -55,7 +55,7 @@ impl Session {
         self.connection.is_handshaking()
     }
 
-    /// Decrypts `bytes` into `input`. What TLS itself has to say, also after an error, goes to `output`.
+    /// Decrypts `bytes` into `input`. TLS's own messages, also after an error, go to `output`.
     pub(crate) fn receive(
         &mut self,
         mut bytes: &[u8],
@@ -103,7 +103,7 @@ impl Session {
     }
 }
 
-/// What an error of a TLS handshake means, in words that are the same each time it occurs.
+/// Describes a TLS handshake error. The same error always gives the same text.
 pub fn explain(error: &Error) -> String {
     use CertificateError::{Expired, ExpiredContext, NotValidYet, NotValidYetContext};
     let meaning = match error {
@@ -127,6 +127,6 @@ pub fn explain(error: &Error) -> String {
         Error::InvalidMessage(_) => "it does not speak TLS, and needs a certificate: ",
         _ => "",
     };
-    // The names in a certificate are a stranger's text.
+    // The names in a certificate are untrusted input.
     format!("{meaning}{error}").replace(char::is_control, " ")
 }

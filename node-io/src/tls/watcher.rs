@@ -1,7 +1,7 @@
-//! The thread that takes up renewed files, and warns before a certificate expires.
+//! The thread that reloads renewed files, and warns before a certificate expires.
 //!
-//! It compares contents and not times of modification, which copies and swapped symbolic links do not
-//! keep. Handshakes never wait for a disk, because only this thread reads.
+//! It compares contents, because copies and swapped symbolic links make modification times
+//! unreliable. Only this thread reads the files, so handshakes never wait for a disk.
 
 use std::io::Result;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -16,7 +16,7 @@ use super::loaded::{Contents, Loaded};
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_hours(1);
 const DAY: Duration = Duration::from_hours(24);
-/// Tools renew a certificate of 90 days when 30 are left, so they have long been failing by then.
+/// Tools renew a 90-day certificate when 30 days are left, so by now renewal has long been failing.
 const WARNING_TIME: Duration = Duration::from_hours(14 * 24);
 
 pub(super) fn start(shared: &Arc<Shared>, woken: Receiver<()>) -> Result<()> {

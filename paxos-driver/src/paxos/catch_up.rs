@@ -1,8 +1,9 @@
-//! How a member gets what was chosen without it, and how it serves others.
+//! Catch-up: fetching chosen entries that this member has missed, and serving them to others.
 //!
-//! The member asks one source for the log after its own, and gets one frame of entries or chunks of a
-//! snapshot. It asks again at once if that has helped, and otherwise after a pause. What it gets is
-//! chosen, so it does not matter which member sends it, or how late.
+//! The member asks one source for the entries after its own log, and receives one frame of entries
+//! or chunks of a snapshot. It asks again at once if that made progress, and otherwise after a
+//! pause. The entries are already chosen, so it does not matter which member sends them, or how
+//! late.
 
 use clocks::{Duration, Instant};
 use paxos_core::multi;
@@ -16,8 +17,8 @@ use crate::configuration::Configuration;
 use crate::log::slot_after;
 use crate::wire::{self, Body, CHUNK_HEADER_BYTES, Chunk, HEADER_BYTES, Header, Want};
 
-/// Arriving bytes put off a request for at most so many election timeouts without progress, because
-/// they may be of other frames than its answer.
+/// The number of election timeouts without progress for which arriving bytes may postpone a new
+/// request. It is bounded because the bytes may belong to frames other than the answer.
 const TRANSFER_TIMEOUTS_MAX: u64 = 16;
 
 /// A member whose log is longer than this node's.
@@ -40,7 +41,7 @@ pub(super) struct CatchUp<const N: usize> {
     source: Option<Source>,
     /// When the log has last grown, or the source was chosen.
     progressed: Instant,
-    /// When the request in flight has left.
+    /// When the request in flight was sent.
     asked: Option<Instant>,
     receiving: Option<Receiving<N>>,
 }
@@ -67,8 +68,8 @@ where
         self.catch_up.source.filter(is_useful)
     }
 
-    /// A node that has this one as a member has said how far it is. The leader is preferred, but a
-    /// snapshot comes from one node to its end.
+    /// Considers a node as the source, after it has reported its commit index and counts this node
+    /// as a member. The leader is preferred, but a snapshot is fetched from a single node.
     pub(super) fn note_source(&mut self, node: NodeId, header: Header) {
         let (current, heard) = (self.source(), self.clock.now());
         let is_deaf =
@@ -99,12 +100,13 @@ where
         }
     }
 
-    /// A member of an epoch that has ended waits for no leader, because the next one may need it.
+    /// Whether `other` is in a later epoch. This node then fetches without waiting for a leader,
+    /// because the next epoch may need this node to elect one.
     const fn is_behind_an_epoch(&self, other: Header) -> bool {
         self.acceptor.is_some() && other.epoch > self.entered.epoch
     }
 
-    /// How long an answer is waited for.
+    /// The timeout for a catch-up request.
     const fn pause(&self) -> Duration {
         self.settings.election_timeout_min.saturating_div(2)
     }
@@ -167,8 +169,9 @@ where
         Some((source.node, want))
     }
 
-    /// A leader must not learn a slot from others. It would call that slot chosen in its own ballot,
-    /// and a follower would take the value that this leader has proposed there.
+    /// Whether this node may learn slots from others. A leader must not: it would announce the slot
+    /// as chosen in its own ballot, and a follower would commit the value that this leader proposed
+    /// there.
     fn may_skip_slots(&self) -> bool {
         self.multi_role() != multi::Role::Leader
     }
@@ -253,14 +256,14 @@ where
         self.catch_up.receiving = None;
     }
 
-    /// What a member has asked for lately, and has not got yet.
+    /// A member's recent request, if it is still unsatisfied.
     pub(super) fn want_of(&self, peer: &Peer) -> Option<Want> {
         let is_open =
             |(want, at): &(Want, Instant)| peer.commit <= want.after && self.is_recent(*at);
         peer.want.filter(is_open).map(|(want, _)| want)
     }
 
-    /// Takes the first open request that is meant.
+    /// Takes the first pending request that matches `is_meant`.
     fn next_want(&mut self, is_meant: impl Fn(NodeId, &Want) -> bool) -> Option<(NodeId, Want)> {
         let mut due = self.others().filter(|(_, peer)| peer.is_answer_due);
         let open = |(node, peer)| Some((node, self.want_of(peer).filter(|it| is_meant(node, it))?));
@@ -272,7 +275,7 @@ where
         Some((node, want))
     }
 
-    /// The longest frame that both this node and that one take.
+    /// The longest frame that both this node and `node` accept.
     pub(super) fn frame_bytes_to(&self, node: NodeId) -> usize {
         let status = self.peer(node).and_then(|peer| peer.status);
         let theirs = status.map_or(usize::MAX, |it| it.capacity.frame_bytes as usize);

@@ -1,4 +1,4 @@
-//! Changes of members, and the hand-over from one epoch to the next.
+//! Membership changes, and the transition from one epoch to the next.
 
 use core::{array, mem};
 
@@ -12,8 +12,8 @@ use super::{Acceptor, Paxos, Peer};
 use crate::Value;
 use crate::log::slot_after;
 
-/// An election round is this part of the shortest election timeout. A member lets all but one of
-/// so many rounds without a leader pass, so one late answer causes no election.
+/// The number of election rounds in the shortest election timeout. A member waits for `ROUNDS - 1`
+/// rounds without a leader, so one late answer causes no election.
 const ROUNDS: u8 = 3;
 
 impl<B, V, const N: usize, const W: usize> Paxos<B, V, N, W>
@@ -86,8 +86,9 @@ where
         me.is_some_and(|me| self.entered.voters().contains(me))
     }
 
-    /// The members of the epoch before are needed until a majority of the new voters has stored its
-    /// end, because only they could decide that again.
+    /// Ends the joint phase once a majority of the new voters has stored the end of the previous
+    /// epoch. Until then the old members are needed, because only they could decide that slot
+    /// again.
     pub(super) fn end_joint(&mut self) {
         if !self.is_joint {
             return;
@@ -106,7 +107,7 @@ where
         }
     }
 
-    /// Proposes the end of the epoch, if the members of the next one can go on.
+    /// Proposes the end of the epoch, if the next epoch's members can make progress.
     pub(super) fn change_members(&mut self, changes: &[Change]) -> Result<EntryId, ChangeError> {
         if !self.is_established() {
             let leader = self.leader;

@@ -1,4 +1,4 @@
-//! What arrives, and what leaves.
+//! Handles incoming frames and builds outgoing ones.
 
 use clocks::Instant;
 use paxos_core::multi::{self, Multi, Slot};
@@ -11,7 +11,7 @@ use crate::Value;
 use crate::log::{slot_after, value_bytes};
 use crate::wire::{self, Body, COMMAND_OVERHEAD_BYTES, Capacity, HEADER_BYTES, Header, Status};
 
-/// No frame of Multi-Paxos without a value is longer.
+/// The maximum length of a Multi-Paxos frame without a value.
 const SHORT_FRAME_BYTES: usize = 33;
 
 fn vote_lengths<V: Value, const N: usize, const W: usize>(
@@ -49,7 +49,8 @@ where
         }
     }
 
-    /// What all members can read and hold. One that has said nothing has version zero, and no limits.
+    /// The limits that all members support. A member that has sent no status counts as version
+    /// zero, with no other limit.
     pub(super) fn common_capacity(&self) -> Capacity {
         self.others()
             .fold(self.capacity(), |all, (_, peer)| match peer.status {
@@ -84,11 +85,11 @@ where
                 (peer.want, peer.is_answer_due) = (Some((want, now)), true);
             }
         }
-        // A leader that has lost its disk comes back under the same id, and is no friend.
+        // A leader that has lost its disk returns under the same id, and must not reset the timer.
         if is_friend && self.leader == Some(from) {
             self.leader_heard = now;
         }
-        // The entries up to its commit index may still be on their way. Only servers reorder frames.
+        // The entries up to its commit index may still be in flight. Only servers reorder frames.
         let is_early = cfg!(feature = "std") && wire::may_overtake(frame);
         if !is_early && (is_friend || self.is_source(from)) {
             self.note_source(from, header);
@@ -109,7 +110,7 @@ where
         None
     }
 
-    /// A long transfer to or from a member has advanced, which counts like a frame that says nothing.
+    /// Treats progress of a long transfer to or from a member like an empty frame from it.
     pub(super) fn note_contact(&mut self, node: NodeId, at: Instant) -> Option<()> {
         let (position, me) = (
             self.entered.position(node)?,
@@ -127,7 +128,7 @@ where
         Some(())
     }
 
-    /// `None` if it shows that this node has lost what it had stored.
+    /// Handles a status. Returns `None` if it shows that this node has lost stored state.
     fn take_status(
         &mut self,
         (from, member): (NodeId, Option<Member>),
@@ -148,8 +149,9 @@ where
         let was_heard = self
             .peer(from)
             .is_some_and(|it| it.status.is_some() && self.is_recent(it.heard));
-        // After an older copy of a disk has voted, two logs can have different committed entries. The one
-        // with the earlier term is given up. A search takes time, so it is made only when contact begins.
+        // After a rolled-back disk has voted, two logs can have different committed entries. The
+        // node with the earlier term stops. The lookup is slow, so it runs only when contact
+        // begins.
         let is_new = member.is_some() && is_seated && !was_heard;
         let own = is_new.then(|| self.log.seek(header.commit)).flatten();
         let own_term = own.map_or(status.commit_term, |cursor| cursor.id.term);
@@ -166,7 +168,7 @@ where
                 peer.is_status_due |= !(status.is_answer || was_heard && status.hears_you);
             }
             None if status.is_answer || self.guests.contains(&from) => {}
-            // It asks again.
+            // If the list is full, the sender retries.
             None => drop(self.guests.push(from)),
         }
         if !is_seated {
@@ -181,7 +183,7 @@ where
         if status.term == self.term && status.leads {
             self.leader = Some(from);
         } else if status.term == self.term && self.leader == Some(from) {
-            // It may be the only one that knows how its epoch has ended.
+            // The former leader may be the only node that knows how its epoch ended.
             self.note_source(from, header);
             self.leader = None;
         }
@@ -197,21 +199,22 @@ where
         };
         if self.vote_bytes > self.log.size() {
             self.vote_bytes = vote_lengths(multi).fold(0, usize::saturating_add);
-            // Its votes would grow to `W` of the longest commands while the others go on without it.
+            // Drop values while this node lags, or its votes would grow to `W` of the longest
+            // commands.
             let is_behind = slot_after(commit) > multi.window().start;
             if self.vote_bytes > self.log.size() && is_behind && frame.len() > SHORT_FRAME_BYTES {
                 return;
             }
         }
         self.vote_bytes = self.vote_bytes.saturating_add(frame.len());
-        // A frame that it refuses is lost like any other.
+        // A refused frame counts as lost.
         let _ = multi.handle_frame(self.clock.now(), from, frame);
         survey.handle_frame(self.clock.now(), from, frame, multi);
     }
 
     fn status(&self, to: NodeId, position: Option<usize>) -> Status {
         let peer = position.and_then(|position| self.peers.get(position));
-        // A guest may have become a member since it has asked.
+        // A non-member may have become a member since it asked.
         let seat = (self.entered.seats.iter()).find(|it| it.identity.node == to);
         let member = position.and_then(Member::new);
         let is_drained = (self.multi())
@@ -237,7 +240,8 @@ where
         }
     }
 
-    /// Writes the next frame. Returns its receiver, its length and the part of the snapshot that it lacks.
+    /// Writes the next frame. Returns its receiver, its length, and the snapshot range that the
+    /// driver has to fill in.
     pub(super) fn send(
         &mut self,
         is_ready: impl Copy + Fn(NodeId) -> bool,
@@ -284,7 +288,7 @@ where
         let (header, mut frame_bytes) =
             (self.header(), self.common_capacity().frame_bytes as usize);
         if frame_bytes < buffer.len() {
-            // The member with the shortest frames may have said so after a longer value was proposed.
+            // A member may have announced a lower frame limit after a longer value was proposed.
             let longest = self.multi().and_then(|multi| vote_lengths(multi).max());
             frame_bytes =
                 frame_bytes.max(longest.map_or(0, |len| len + COMMAND_OVERHEAD_BYTES - 4));

@@ -1,4 +1,4 @@
-//! From a won election to a term, commands, and the transfer of leadership.
+//! Leadership: establishing a term after an election, proposing commands, and leadership transfer.
 
 use clocks::Instant;
 use paxos_core::Ballot;
@@ -23,9 +23,9 @@ enum Stage {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Leading {
     stage: Stage,
-    /// What the commands in flight will take in the committed log.
+    /// The bytes that the commands in flight will need in the committed log.
     pending_bytes: usize,
-    /// The member that is to lead next, and since when. It may be this node.
+    /// The target of a leadership transfer, and when that began. It may be this node.
     successor: Option<(NodeId, Instant)>,
     /// The last term whose leader has made this node its successor.
     appointed_in: Term,
@@ -65,7 +65,7 @@ where
         matches!(self.leading.stage, Stage::Established(_))
     }
 
-    /// Follows the role in Multi-Paxos.
+    /// Updates the leadership stage from the node's role in Multi-Paxos.
     pub(super) fn lead(&mut self) {
         self.succeed();
         let leading = self.multi().filter(|it| it.role() == multi::Role::Leader);
@@ -96,8 +96,8 @@ where
         }
     }
 
-    /// Proposes the marker once all that earlier leaders have left is committed. So the term is known,
-    /// and the driver sees the last of their commands before this node leads.
+    /// Proposes the marker once all slots that earlier leaders left open are committed. The term is
+    /// then known, and the driver sees the last of their commands before this node leads.
     fn mark(&mut self) -> Option<EntryId> {
         let (multi, last) = (&mut self.acceptor.as_mut()?.multi, self.log.end.id);
         if multi.window().end != slot_after(last.index) {
@@ -162,7 +162,8 @@ where
         Ok(())
     }
 
-    /// Who is to lead the log's epoch: this node, or else the voter that is furthest.
+    /// The next leader for the log's epoch: this node if it is a voter, or else the voter with the
+    /// highest commit index.
     pub(super) fn successor(&self) -> Option<NodeId> {
         let voters =
             (self.log.configuration.seats.iter()).filter(|it| it.standing == Standing::Voter);
@@ -186,7 +187,8 @@ where
         }
     }
 
-    /// Campaigns without waiting for the election, once the others can answer and nothing is missing.
+    /// Campaigns at once if this node is the transfer target, has caught up, and the joint phase is
+    /// over.
     fn succeed(&mut self) {
         let is_ahead = |(_, it): (_, &Peer)| it.commit > self.commit_index() && self.answers(it);
         let is_due = self.leading.successor() == Some(self.me()) && !self.is_joint;
@@ -202,11 +204,12 @@ where
         }
     }
 
-    /// Once in each heartbeat.
+    /// Expires a leadership transfer, and steps down if this node cannot lead. Runs once per
+    /// heartbeat.
     pub(super) fn review_leadership(&mut self) {
         if let Some((to, since)) = self.leading.successor
             && !self.is_recent(since)
-            // It cannot campaign before the hand-over has ended, however long the disks take.
+            // It cannot campaign before the joint phase ends, however long the disks take.
             && !(to == self.me() && self.is_joint)
         {
             self.leading.successor = None;

@@ -1,4 +1,4 @@
-//! The calls of the driver.
+//! The implementation of `Protocol`, through which the driver runs the node.
 
 use clocks::{Duration, Instant};
 use paxos_core::multi::{self, Multi};

@@ -1,4 +1,4 @@
-//! Linearizable reads. All that arrive during one survey share the next.
+//! Linearizable quorum reads. Reads that arrive during one round (a `Survey`) share the next.
 
 use paxos_core::multi::{ReadState, SurveyTicket};
 use raft_core::{LogIndex, ReadOutcome, ReadTicket, adapter};
@@ -6,11 +6,11 @@ use raft_core::{LogIndex, ReadOutcome, ReadTicket, adapter};
 use super::{Acceptor, Paxos};
 use crate::Value;
 
-/// Reads are numbered from one, and end in that order.
+/// Reads are numbered from one, and complete in that order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reads {
     begun: u64,
-    /// The last read that the survey in flight is for.
+    /// The last read that the survey in flight covers.
     asked: Option<(u64, SurveyTicket)>,
     /// The reads up to this one may see the state at this index.
     confirmed: (u64, LogIndex),
@@ -23,7 +23,8 @@ impl Reads {
         adapter::read_ticket(self.begun)
     }
 
-    /// The epoch has ended, and the members of the next one may have gone on.
+    /// Discards the survey in flight after an epoch ends, since the next one may have committed
+    /// more.
     pub(super) const fn ask_again(&mut self) {
         self.asked = None;
     }
@@ -54,7 +55,7 @@ where
         while reads.confirmed.0 < reads.begun {
             let ask = || (reads.begun, survey.read(self.clock.now(), multi));
             let (last, ticket) = reads.asked.get_or_insert_with(ask);
-            // Raising the index of reads that still wait could keep them waiting for ever.
+            // Raising the index of reads that still wait could starve them.
             if survey.read_state(ticket, multi) != ReadState::Ready
                 || reads.ended < reads.confirmed.0
             {

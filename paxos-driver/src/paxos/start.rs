@@ -1,4 +1,5 @@
-//! How a node begins: anew, from its journal, from a backup, or as the survivor of a lost group.
+//! Starting a node: with empty storage, from its journal or a backup, or after the loss of a
+//! quorum.
 
 use clocks::{Instant, Jitter, Latest};
 use paxos_core::multi;
@@ -66,7 +67,8 @@ where
         Ok(())
     }
 
-    /// A vacant node becomes a new incarnation, in this group or else as the only member of a new one.
+    /// Gives an uninitialised node a new incarnation, in this group or as the only member of a new
+    /// one.
     pub(super) fn begin(
         &mut self,
         config: &Config,
@@ -89,7 +91,8 @@ where
         Ok(())
     }
 
-    /// The log up to `applied` is delivered, as far as there is one.
+    /// Restores the node, and counts the log as delivered up to `applied`, or to its end if
+    /// shorter.
     fn reopen(
         config: &Config,
         recovered: Recovered<B, V, N, W>,

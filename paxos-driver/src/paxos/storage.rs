@@ -1,4 +1,4 @@
-//! What is to be stored, and what may be delivered because it is.
+//! Builds journal records, and delivers committed entries once they can survive a restart.
 
 use raft_core::{Committed, EntryKind, LogIndex, Ticket, adapter};
 use raft_driver::protocol::{CUT_SIZE, Record, Store};
@@ -26,8 +26,8 @@ pub(super) struct Storage {
     /// The end of the committed log on the disk, and the epoch there.
     pub(super) stored: LogIndex,
     pub(super) epoch: u16,
-    /// Entries of the first index and before can be found after a restart, if only as votes. Those
-    /// up to the second have come from another member, and wait for a record.
+    /// Entries up to the first index survive a restart, if only as votes. Later ones, up to the
+    /// second index, were fetched from another member and are not stored yet.
     fetched: (LogIndex, LogIndex),
     /// The snapshot before the log has come from another member, and was not delivered yet.
     pub(super) is_snapshot_due: bool,
@@ -35,13 +35,14 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    /// The votes in flight belong to an acceptor that is gone.
+    /// Forgets the ticket of the votes in flight, which belongs to the previous epoch's acceptor.
     pub(super) fn enter_epoch(&mut self) {
         self.writing.iter_mut().for_each(|it| it.votes = None);
     }
 
     pub(super) fn deliverable(&self, commit: LogIndex) -> LogIndex {
-        // Later entries may be in room that only this record frees, and a restart would lack it.
+        // Later entries may use space that only this record frees, and would not fit after a
+        // restart.
         let full = self.writing.as_ref().filter(|it| it.is_full);
         let commit = full.map_or(commit, |it| it.last.min(commit));
         match self.fetched {
@@ -92,7 +93,7 @@ where
         let mut head = [0; HEAD_BYTES_MAX];
         let head = record::head(self.owner, &record, &mut head)?;
         let len = u32::try_from(entries.len()).ok()?.to_le_bytes();
-        // A record has at most four parts. One row holds a seat, the epoch and the length.
+        // A record has at most four parts. A row has room for one member, the epoch and the length.
         let mut rows = [[0; 19]; N];
         let mut out = Writer::new(rows.as_flattened_mut());
         out.put(record.configuration).put(len);

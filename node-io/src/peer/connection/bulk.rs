@@ -1,10 +1,11 @@
-//! Frames that may be overtaken, and the receipts that say how much of them has arrived.
+//! Bulk frames, which urgent ones may overtake, and the receipts that acknowledge their bytes.
 //!
-//! The dialer keeps such frames out of its output until that is nearly empty, and cuts long ones
-//! into pieces. So a frame that is put into the output waits for little more than one piece.
+//! The dialer holds bulk frames back until its output is nearly empty, and splits long ones into
+//! pieces. So an urgent frame waits for little more than one piece.
 //!
-//! A peer of an earlier release takes no pieces and sends no receipts. It is overtaken between whole
-//! frames, and bytes count as arrived when the socket has taken them.
+//! A peer of an earlier release accepts no pieces and sends no receipts. Urgent frames then
+//! overtake only between whole frames, and bytes count as delivered once they are written to the
+//! socket.
 
 use std::collections::VecDeque;
 use std::mem::take;
@@ -31,7 +32,7 @@ pub(super) struct Sending {
     has_receipts: bool,
     /// The bytes of the connection that the socket has taken.
     written: u64,
-    /// For each batch on its way: where it ends in the connection, and its length.
+    /// For each batch in flight: its end offset in the stream, and its length.
     batches: VecDeque<(u64, usize)>,
     backlog: usize,
 }
@@ -121,7 +122,7 @@ impl Connection {
         self.refill();
     }
 
-    /// So many bytes of the connection have arrived.
+    /// Handles a receipt: the peer has received the first `arrived` bytes of the stream.
     pub(super) fn confirm(&mut self, arrived: u64) {
         let sending = &mut self.sending;
         self.has_advanced |= !sending.batches.is_empty();
@@ -135,7 +136,7 @@ impl Connection {
         self.send_receipt(RECEIPT_BYTES);
     }
 
-    /// Sends a receipt if any have.
+    /// Sends a receipt if any bytes have arrived since the last.
     pub(super) fn confirm_all(&mut self) {
         self.send_receipt(1);
     }

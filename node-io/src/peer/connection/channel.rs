@@ -104,7 +104,7 @@ impl Channel {
         self.session.is_some()
     }
 
-    /// Whether TLS has not yet shown who the other end is.
+    /// Whether the TLS handshake is still in progress.
     pub(super) fn is_securing(&self) -> bool {
         self.session.as_ref().is_some_and(|it| it.is_handshaking())
     }

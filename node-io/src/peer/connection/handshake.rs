@@ -104,7 +104,7 @@ impl Connection {
             .speakers
             .claim(hello.node(), hello.process, &state.members);
         let ticket = claimed.map_err(|refusal| match refusal {
-            // Without a cluster, this node cannot tell which of the two is a stranger.
+            // Without a cluster, this node cannot tell which of the two processes is the member.
             Refusal::Duplicate if state.identity.cluster.is_none() => Refusal::Contested,
             refusal => refusal,
         })?;
@@ -177,7 +177,8 @@ impl Connection {
     pub(super) fn answer_with(&mut self, closed: &Closed) {
         let own = self.peers.identity().node;
         let why = match closed {
-            // It would not understand, and may be an earlier release that logs what it gets.
+            // It could not parse an answer, and may be an earlier release that logs what it
+            // receives.
             Closed::Refused(Refusal::NotAPeer | Refusal::Slow) => return,
             Closed::Refused(refusal) => refusal.to_string(),
             Closed::Stop(_) => format!("node {own} has stopped; see its log"),

@@ -1,4 +1,4 @@
-//! The connection to one peer: resolve its name, try each address, send, and begin again.
+//! The outgoing connection to one peer: name resolution, dialling each address, sending and redial.
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -102,7 +102,7 @@ impl Outgoing {
         }
     }
 
-    /// Takes a queue of frames, if all earlier ones have left.
+    /// Takes a queue of frames, if all earlier ones have been sent.
     pub(super) fn fetch(&mut self, queued: &mut Vec<u8>) {
         self.unused_since = None;
         if self.frames.is_empty() {
@@ -288,7 +288,7 @@ impl Outgoing {
         if self.addresses.is_empty() {
             self.deadline += self.dialer.handle_closed(closed);
             context.has_news |= self.is_busy();
-            // They would only grow old.
+            // Drop the queued frames, which would be stale by the next connection.
             (self.frames, self.urgent) = (Vec::new(), Vec::new());
         }
     }

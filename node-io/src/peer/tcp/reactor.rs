@@ -36,7 +36,7 @@ pub struct Reactor {
     listener: mio::net::TcpListener,
     /// When to try `accept`; `None` until the listener is readable again.
     next_accept: Option<Instant>,
-    /// The oldest first.
+    /// Ordered by age, oldest first.
     incoming: Vec<(Socket, Connection)>,
     outgoing: BTreeMap<NodeId, Outgoing>,
     /// The version of the member set that `outgoing` follows.
@@ -165,7 +165,7 @@ impl Reactor {
         self.is_stopped
     }
 
-    /// Waits once and serves all sockets. Says whether there is news for the caller.
+    /// Waits once and serves all sockets. Returns whether `poll` has to return to its caller.
     pub(super) fn turn(
         &mut self,
         timeout: Duration,
@@ -325,8 +325,8 @@ impl Reactor {
     }
 }
 
-/// Answers a dialer that waits for it, and returns its id if it is accepted. A refused one is not
-/// returned, because two nodes that refuse each other must not hurry each other.
+/// Answers a waiting dialer, and returns its id if it is accepted. A refused one is not returned,
+/// because two nodes that refuse each other would then redial without backoff.
 fn answer_hello(
     now: Instant,
     connection: &mut Connection,

@@ -47,7 +47,7 @@ impl Socket {
             .poll
             .registry()
             .register(&mut stream, token, interest)?;
-        // Frames are gathered before they get here. If this fails, so does the next call.
+        // Frames are already batched. If this fails, so does the next call.
         let _ = stream.set_nodelay(true);
         Ok(Self {
             stream,

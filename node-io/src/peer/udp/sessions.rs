@@ -16,16 +16,16 @@ use crate::peer::{Closed, Connection, Dialer, Greeting, Peers, Phase, push_frame
 const MARKER: &[u8] = b"\xffnio";
 const WAITING_FRAMES_MAX: usize = 16;
 
-/// From a dialer: its hello, what follows that, and the end of its session.
+/// The kinds that a dialer sends: its hello, later data, and the end of its session.
 const HELLO: u8 = 0;
 const FRAMES: u8 = 1;
 const BYE: u8 = 2;
-/// From an acceptor: its answer, what follows that, and that it does not know the session.
+/// The kinds that an acceptor sends: its answer, later data, and "unknown session".
 const ANSWER: u8 = 3;
 const PINGS: u8 = 4;
 const UNKNOWN: u8 = 5;
 
-/// What a datagram has for the program.
+/// What a received datagram means for the program.
 pub(super) enum Arrived<'a> {
     Nothing,
     Hello(u64, Box<Greeting>),
@@ -43,7 +43,7 @@ struct Port {
 impl Port {
     fn post(&self, remote: SocketAddr, parts: &[&[u8]]) {
         let datagram = [&self.own.value().to_le_bytes()[..], &parts.concat()].concat();
-        // What does not leave is lost, as on the way.
+        // A failed send counts as packet loss.
         let _ = self.socket.send_to(&datagram, remote);
     }
 
@@ -122,7 +122,7 @@ impl Outgoing {
         }
     }
 
-    /// Acts on what has become of the session.
+    /// Reacts to the session's current phase.
     fn advance(&mut self, now: Instant, port: &Port) {
         if let Some(session) = &mut self.session {
             session.flush(port, FRAMES);
@@ -316,7 +316,7 @@ impl Sessions {
             return Arrived::Nothing;
         };
         let peer = Box::new(peer.clone());
-        // A node has one session, and strangers have few: the others were just replaced.
+        // Drop replaced sessions. This leaves one per node, and only a few for non-members.
         self.incoming
             .retain(|_, other| !other.connection.is_replaced());
         self.incoming.insert(number, session);
@@ -391,7 +391,8 @@ impl Sessions {
             return Arrived::Nothing;
         }
         state.note_protocol(&peer);
-        // It listens at only one address of its name, and no answer to a hello says which.
+        // A legacy peer listens at only one address of its name, and does not answer a hello to
+        // show which.
         if let Some(legacy) = self
             .outgoing
             .get_mut(&from)
