@@ -6,7 +6,7 @@
 //! | target | what the bytes are | what must hold |
 //! |---|---|---|
 //! | [`raft_messages`] | operations on a running group | per-node invariants; group invariants until a frame is forged |
-//! | [`driver_letters`] | driver messages, clients and time for nodes of `raft-driver` | no node stops, and each client has one outcome |
+//! | [`driver_messages`] | driver messages, clients and time for nodes of `raft-driver` | no node stops, and each client has one outcome |
 //! | [`server_frames`] | frames, forwarded commands and snapshot files for a cluster of `raft_driver::server` | no node panics, spins or floods its peers |
 //! | [`wire_decode`] | a frame | decoding is total, and accepts one encoding of each message |
 //! | [`raft_restore`] | a journal | it is refused or taken, and what is taken works |
@@ -102,7 +102,7 @@ pub use coordination_calls::coordination_calls;
 pub use egalitarian_calls::egalitarian_calls;
 pub use files_frames::files_frames;
 pub use harness::bytes::Bytes;
-pub use harness::driver_letters::driver_letters;
+pub use harness::driver_letters::driver_letters as driver_messages;
 pub use harness::flash_histories::flash_journal;
 pub use harness::link_histories::{link_fragments, link_sealed};
 pub use harness::peer_histories::peer_handshakes;

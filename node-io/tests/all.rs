@@ -8,4 +8,4 @@ mod journal_faults;
 mod peer;
 mod seeds;
 mod snapshot;
-mod specimens;
+mod stored;

@@ -1,24 +1,24 @@
 //! All tests of this crate, in one program.
 
 mod batches;
+mod disk;
 mod golden;
 mod hazards;
+mod invariants;
 mod judge;
-mod laws;
 mod liar;
 mod load;
-mod medium;
 mod member;
 mod net;
 mod overload;
 mod rules;
+mod scenarios;
 mod search;
 #[cfg(feature = "serde")]
 mod serde_checks;
+mod simulation;
 mod stage;
 mod stored;
-mod stories;
-mod storm;
 mod timers;
 mod transfer;
 mod traps;
@@ -31,7 +31,7 @@ pub(crate) const W: usize = 4;
 /// Room for a batch of two commands of 16 bytes.
 pub(crate) const B: usize = 184;
 pub(crate) type Replica = pbft_core::Replica<Toy, 4, W, 3, B>;
-pub(crate) type Node = pbft_driver::Node<Log, medium::Medium, Toy, Vec<u8>, 4, W, 3, B>;
+pub(crate) type Node = pbft_driver::Node<Log, disk::Medium, Toy, Vec<u8>, 4, W, 3, B>;
 pub(crate) type State = pbft_core::Replicated<Log, 3, B>;
 pub(crate) type Client = pbft_core::Client<Toy, 16>;
 

@@ -2,8 +2,8 @@
 
 use proof_kit::{Hazard, Seeds, determinism, hazard, restarts};
 
+use crate::disk::HAS_CHECKSUMS;
 use crate::judge::Laws;
-use crate::medium::HAS_CHECKSUMS;
 use crate::member::Member;
 use crate::overload::{Answers, Crowd};
 

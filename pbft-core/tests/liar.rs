@@ -9,7 +9,7 @@ use proof_kit::Random;
 use proof_kit::random::Stream;
 
 use crate::batches::{batch, pack};
-use crate::medium::Medium;
+use crate::disk::Medium;
 use crate::member::{Plan, start};
 use crate::{Node, W};
 

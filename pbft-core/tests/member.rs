@@ -9,8 +9,8 @@ use pbft_driver::{Failure, Output};
 use proof_kit::{Disk, Hazard, Input, Out, Print, Process, Random, Response, Seat};
 use serde::{Deserialize, Serialize};
 
+use crate::disk::{HAS_CHECKSUMS, JOURNAL, Journal, Medium};
 use crate::liar::Liar;
-use crate::medium::{HAS_CHECKSUMS, JOURNAL, Journal, Medium};
 use crate::search::Script;
 use crate::{Client, Log, Node, Replica, ms};
 

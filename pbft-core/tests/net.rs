@@ -7,7 +7,7 @@ use harness::pbft_keys::{Toy, hash};
 use pbft_core::*;
 use pbft_driver::{Event, Output};
 
-use crate::medium::Medium;
+use crate::disk::Medium;
 use crate::stage::group;
 use crate::{at, ms};
 

@@ -7,7 +7,7 @@ use proof_kit::{
     Court, Event, Hazard, Input, Judge, Law, Out, Print, Process, Random, Response, Seat,
 };
 
-use crate::medium::Medium;
+use crate::disk::Medium;
 use crate::net::{Node, start};
 use crate::stage::group;
 use crate::{Client, ms};

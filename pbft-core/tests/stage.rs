@@ -7,7 +7,7 @@ use harness::pbft_keys::{Toy, digest};
 use pbft_core::*;
 use pbft_driver::Output;
 
-use crate::medium::Medium;
+use crate::disk::Medium;
 use crate::member::start;
 use crate::{Node, Replica, at, ms};
 

@@ -27,8 +27,8 @@ mod histories_restart;
 mod histories_time;
 mod hold;
 mod hostile;
+mod invariants;
 mod late_transfers;
-mod laws;
 #[cfg(feature = "reads")]
 mod leases;
 mod left_out;

@@ -1,5 +1,5 @@
 //! Letters that are damaged, invented, late or doubled, between clients, crashes and time: a short form of the fuzz target
-//! `driver_letters`, with chance as its input.
+//! `driver_messages`, with chance as its input.
 
 use harness::driver_letters::driver_letters;
 

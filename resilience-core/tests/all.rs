@@ -9,15 +9,15 @@ mod deadline;
 mod example;
 mod golden;
 mod health;
-mod laws;
+mod invariants;
 mod load;
 mod parts;
 mod rate;
 mod retry;
 #[cfg(feature = "serde")]
 mod rules;
+mod simulation;
 mod steady;
-mod storm;
 
 use resilience_core::{Duration, Instant};
 

@@ -7,7 +7,7 @@ use resilience_core::{Breaker, Bucket, Bulkhead, Deadline, Rate, SteadyClock};
 use crate::client::RULES;
 use crate::health::Task;
 use crate::ms;
-use crate::storm::{Elapsed, check_hazards};
+use crate::simulation::{Elapsed, check_hazards};
 
 const INTERVAL: Duration = ms(20);
 const RATE: Rate = Rate::every(INTERVAL, 1);

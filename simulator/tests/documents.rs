@@ -93,13 +93,16 @@ fn each_invariant_has_a_test_of_that_name() {
     let laws = names(&read("ARCHITECTURE.md"), "no_change_on_error");
     assert!(laws.len() >= 10, "{laws:?}");
     for (paths, missing) in [
-        ("raft-core/tests/laws.rs", 0),
+        ("raft-core/tests/invariants.rs", 0),
         ("paxos-core/tests/properties/invariants.rs", 0),
-        ("pbft-core/tests/laws.rs pbft-core/tests/storm.rs", 0),
+        (
+            "pbft-core/tests/invariants.rs pbft-core/tests/simulation.rs",
+            0,
+        ),
         ("replication-core/tests/invariants.rs", 0),
         ("clocks/tests/properties/sync/synchroniser/invariants.rs", 2),
-        ("membership-core/tests/properties/swim/laws.rs", 2),
-        ("resilience-core/tests/laws.rs", 2),
+        ("membership-core/tests/properties/swim/invariants.rs", 2),
+        ("resilience-core/tests/invariants.rs", 2),
         ("coordination-core/tests/invariants.rs", 3),
     ] {
         let tests: String = paths.split(' ').map(read).collect();

@@ -11,7 +11,7 @@ mod document;
 mod group;
 mod replica;
 mod runs;
-mod story;
+mod walkthrough;
 
 use std::path::PathBuf;
 
@@ -65,7 +65,7 @@ const IGNORED: &str = "lost to a version that their author had read";
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    story::tell()?;
+    walkthrough::tell()?;
     let setting = Setting {
         seeds: arguments.seeds,
         seed: arguments.seed,

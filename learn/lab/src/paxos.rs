@@ -9,8 +9,8 @@ mod duel;
 mod failures;
 pub(crate) mod group;
 pub(crate) mod network;
-mod story;
 mod timeout;
+mod walkthrough;
 
 use std::path::PathBuf;
 
@@ -63,7 +63,7 @@ const LIMIT: u64 = 10_000_000;
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    story::tell();
+    walkthrough::tell();
     say(format_args!(
         "\nThe same with more of them, five acceptors, and times that differ by 5 %: {} duels for each line. A duel is stopped \
          after {} s\n",

@@ -6,7 +6,7 @@
 //! back what they read, `[Attiya95]`.
 
 mod runs;
-mod story;
+mod walkthrough;
 mod world;
 
 use std::path::PathBuf;
@@ -47,7 +47,7 @@ pub(crate) struct Arguments {
 
 /// Runs it.
 pub(crate) fn main(arguments: &Arguments) -> Result<()> {
-    story::tell()?;
+    walkthrough::tell()?;
     let nodes = arguments.nodes as usize;
     let whole = Setting {
         nodes,

@@ -6,7 +6,7 @@ use clocks::lamport;
 use clocks::vector::Dense;
 
 use crate::Play;
-use crate::deed::NODES_MAX;
+use crate::action::NODES_MAX;
 use crate::group::{Flight, Role};
 
 /// No message moves a clock by more.

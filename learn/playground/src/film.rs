@@ -6,7 +6,7 @@
 mod read;
 
 use crate::group::{Answer, Broken, Cell, Flight, Group, Look, Place, Role, View};
-use crate::story::Kind;
+use crate::scenario::Kind;
 use crate::{Play, Story};
 
 /// What changes at some moment of a film.

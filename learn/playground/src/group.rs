@@ -145,7 +145,7 @@ pub(crate) trait Group {
     fn change(&mut self, _node: usize, _is_member: bool) -> Result<bool, Broken> {
         Ok(false)
     }
-    /// Breaks a promise, by its number in [`BROKEN`](crate::deed::BROKEN).
+    /// Breaks a promise, by its number in [`BROKEN`](crate::action::BROKEN).
     fn sabotage(&mut self, _number: usize) {}
     /// How often rules were checked.
     fn judged(&self) -> u64;

@@ -3,8 +3,8 @@
 use crate::Play;
 use crate::group::Flight;
 use crate::play::Fate;
+use crate::scenario::Kind;
 use crate::situations::SITUATIONS;
-use crate::story::Kind;
 use crate::version;
 
 /// The maximum numbers of log entries, client requests and sentences shown.

@@ -5,8 +5,8 @@
 //! Rewinding replays it from the start, and a link encodes all of it. The page itself decides
 //! nothing.
 
+mod action;
 mod causes;
-mod deed;
 mod door;
 mod film;
 mod group;
@@ -17,10 +17,10 @@ mod perform;
 mod play;
 mod raft;
 mod rings;
+mod scenario;
 mod situations;
-mod story;
 mod version;
 
-pub use deed::Deed;
+pub use action::Deed;
 pub use play::Play;
-pub use story::{Kind, Story};
+pub use scenario::{Kind, Story};

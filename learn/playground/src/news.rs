@@ -3,7 +3,7 @@
 use crate::Play;
 use crate::group::{Answer, Broken, Place, Role};
 use crate::play::Fate;
-use crate::story::Kind;
+use crate::scenario::Kind;
 
 impl Play {
     /// Something happened, well or not.

@@ -11,7 +11,7 @@ use quorum::systems::ReadWrite;
 use quorum::{Majority, Member, MemberSet};
 use simulator::world::random::{Random, Stream};
 
-use crate::deed::NODES_MAX;
+use crate::action::NODES_MAX;
 use crate::group::{Broken, Cell, Flight, Group};
 
 const WINDOW: usize = 64;

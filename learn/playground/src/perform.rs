@@ -1,7 +1,7 @@
 //! Executes a visitor's actions and describes them.
 
 use crate::Play;
-use crate::deed::{BROKEN, Deed};
+use crate::action::{BROKEN, Deed};
 use crate::group::Role;
 use crate::play::{Fate, Wish};
 

@@ -1,14 +1,14 @@
 //! A running scenario: its script, and the resulting state of the simulated cluster.
 
-use crate::deed::Deed;
+use crate::action::Deed;
 use crate::film::Film;
 use crate::group::{Broken, Flight, Group, Look, Place};
 use crate::json;
 use crate::paxos::PaxosGroup;
 use crate::raft::RaftGroup;
 use crate::rings;
+use crate::scenario::{Kind, Link, Story};
 use crate::situations::SITUATIONS;
-use crate::story::{Kind, Link, Story};
 use crate::version;
 
 /// A play ends after ten minutes, because a world of the simulator ends after a million steps.

@@ -9,9 +9,9 @@ use simulator::world::clock::Moment;
 use simulator::world::decision::FrameKind;
 use simulator::world::swarm::FRAME_BYTES_MAX;
 
-use crate::deed::BROKEN;
+use crate::action::BROKEN;
 use crate::group::{Answer, Broken, Cell, Flight, Group, Look, Place, Role, View};
-use crate::story::{Kind, Story};
+use crate::scenario::{Kind, Story};
 
 const TICK: u64 = 100;
 /// Frames and commands of narrow links: a frame has room for one command, and for nothing else beside it.

@@ -6,7 +6,7 @@
 
 mod eight;
 
-use crate::deed::Deed;
+use crate::action::Deed;
 use crate::group::{Place, Role};
 use crate::play::Fate;
 use crate::{Play, Story};

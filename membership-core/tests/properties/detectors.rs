@@ -212,7 +212,7 @@ impl Judge<Node> for Quality {
 
 #[test]
 fn detectors_respond_to_hazards_as_declared() {
-    crate::storm::check_hazards::<Node, Quality>("`heartbeat` and `phi` with `Awake`", 300);
+    crate::simulation::check_hazards::<Node, Quality>("`heartbeat` and `phi` with `Awake`", 300);
 }
 
 #[test]

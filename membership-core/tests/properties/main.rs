@@ -5,5 +5,5 @@ mod awake;
 mod detectors;
 mod heartbeat;
 mod phi;
-mod storm;
+mod simulation;
 mod swim;

@@ -1,7 +1,7 @@
 //! The harness for tests of SWIM groups.
 
 mod groups;
-mod laws;
+mod invariants;
 mod model;
 mod traps;
 mod wire;

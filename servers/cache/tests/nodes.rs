@@ -1,6 +1,6 @@
 //! End-to-end tests with real processes. They make no assertions on timing.
 
-mod strangers;
+mod unwanted_traffic;
 
 use core::net::SocketAddr;
 use core::time::Duration;

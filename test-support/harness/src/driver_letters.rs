@@ -1,6 +1,6 @@
 //! Nodes of `raft-driver` under letters of all kinds, clients, slow disks, crashes and time.
 //!
-//! The fuzz target `driver_letters` runs this, and so does a test of `raft-driver`, with seeded
+//! The fuzz target `driver_messages` runs this, and so does a test of `raft-driver`, with seeded
 //! random input.
 
 use std::collections::{BTreeMap, VecDeque};

@@ -4,10 +4,10 @@ mod damage;
 mod directories;
 mod machine;
 mod noise;
+mod non_members;
 mod operation;
 mod relay;
 mod signals;
-mod strangers;
 
 use anyhow::Result;
 
@@ -54,12 +54,12 @@ pub(crate) const ROWS: &[Row] = &[
     row("no-inodes", "the disk has no free inodes", machine::no_inodes),
     row("disk-hangs", "the first node's disk hangs, and recovers", machine::disk_hangs),
     row("clock-jumps", "the wall clock of each node jumps a day ahead and back", machine::clock_jumps),
-    row("same-id", "a second process has a member's id and an empty directory", strangers::same_id),
+    row("same-id", "a second process has a member's id and an empty directory", non_members::same_id),
     row("same-id-copy", "a second process runs on a copy of a member's directory",
-        strangers::same_id_copy),
-    row("same-directory", "a second process uses a member's directory", strangers::same_directory),
+        non_members::same_id_copy),
+    row("same-directory", "a second process uses a member's directory", non_members::same_directory),
     row("foreign-peer", "nodes of another cluster have our address in their list",
-        strangers::foreign_peer),
+        non_members::foreign_peer),
     row("http", "HTTP requests arrive at each port", noise::http),
     row("noise", "random bytes arrive at each port", noise::random_bytes),
     row("idle", "a thousand idle connections arrive at each port", noise::idle),

@@ -5,7 +5,7 @@
 //! sent together with the first entry of the new term, and both would commit.
 
 use crate::Play;
-use crate::deed::Deed;
+use crate::action::Deed;
 use crate::group::{Flight, Role};
 use crate::play::Fate;
 

@@ -9,7 +9,7 @@ use core::fmt;
 
 use simulator::scenario::Scenario;
 
-use crate::deed::{Deed, NODES_MAX};
+use crate::action::{Deed, NODES_MAX};
 
 /// What the nodes of a group run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -4,7 +4,7 @@ use harness::pbft_keys::{CHECKED, Toy, digest};
 use pbft_core::*;
 use pbft_driver::Failure;
 
-use crate::medium::Medium;
+use crate::disk::Medium;
 use crate::stage::*;
 use crate::{Client, Node, Replica, State, at, ms};
 
