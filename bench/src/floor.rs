@@ -6,8 +6,8 @@
 //! check. Per message, a header is written and read, and the term, the previous entry and the free
 //! space are checked. Each response triggers a majority count.
 //!
-//! Safe Rust over memory that is allocated once. A header is 48 bytes, an entry 12 bytes and its payload; all go
-//! through byte queues, as they would through a socket.
+//! It is safe Rust over memory that is allocated once. A header is 48 bytes, and an entry 12 bytes
+//! plus its payload. All go through byte queues, as they would through a socket.
 
 use crate::contender::{
     Applied, CommitStyle, Contender, Load, Registered, Side, Source, assert_applied,

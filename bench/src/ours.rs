@@ -1,10 +1,10 @@
 //! `raft-core` of this workspace, driven as its README shows.
 //!
-//! Every message is a frame: [`Raft::poll_draft`] writes it into a buffer and [`Raft::handle_frame`] of its receiver reads
-//! it there. The record of each write is built and copied into a buffer, as for one `write` to a
-//! journal, and is then acknowledged at once. *explicit commit*
-//! asks the leader for messages after every acknowledgement; *piggy-backed commit* does so only while somebody lacks
-//! entries, and what is committed leaves with the next append.
+//! Every message is a frame: [`Raft::poll_draft`] encodes it into a buffer, and the receiver's
+//! [`Raft::handle_frame`] decodes it from there. The record of each write is built and copied into
+//! a buffer, as for one `write` to a journal, and is acknowledged at once. *explicit commit* polls
+//! the leader for messages after every acknowledgement. *piggy-backed commit* polls it only while a
+//! follower lacks entries, so the commit index travels with the next append.
 
 use core::hint::black_box;
 

@@ -1,4 +1,4 @@
-//! Tells the linker how the memory lies.
+//! Passes the memory layout to the linker.
 
 fn main() {
     println!("cargo::rustc-link-search={}", env!("CARGO_MANIFEST_DIR"));

@@ -1,4 +1,4 @@
-//! Blocks, votes and links for the nodes of `chains`, in trees so small that they fill.
+//! Blocks, votes and links for the nodes of `chains`, in trees small enough to fill up.
 
 use std::fmt::Debug;
 

@@ -11,11 +11,11 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::Bytes;
 
-/// Reads `data` as stamps of one kind, and works with what can be read.
+/// Parses `data` as timestamps of one kind, and runs operations on the valid ones.
 ///
 /// # Panics
 ///
-/// When a value has two forms, or a clock does not go on as it should.
+/// If a value has two encodings, or a clock advances incorrectly.
 pub fn clock_stamps(data: &[u8]) {
     let Some((kind, data)) = data.split_first() else {
         return;
@@ -144,7 +144,7 @@ fn siblings(data: &[u8]) {
         let before = set.clone();
         let mut checked = set.clone();
         let is_accepted = checked.sync_checked(7, &other).is_ok();
-        // A stranger may have written another value under the same dot, so the order can matter here.
+        // Untrusted input may have another value under the same dot, so the order can matter here.
         match set.sync(&other) {
             Ok(()) => {
                 let context = set.context();

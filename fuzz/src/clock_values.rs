@@ -24,7 +24,7 @@ impl TimerKey for Key {
     }
 }
 
-/// Does what `data` says with clocks, and with their naive twins.
+/// Runs the operations in `data` on clocks and on their reference models.
 ///
 /// # Panics
 ///

@@ -23,11 +23,12 @@ const MESSAGES_MAX: usize = 300;
 /// Later than this, waiting times end with time itself.
 const LATE: u64 = 1 << 50;
 
-/// Reads `data` as a kind of machine, then as what happens to it.
+/// Reads `data` as a kind of state machine, then as its inputs.
 ///
 /// # Panics
 ///
-/// When what is refused changes something, a token or a decision is not the last word, a timer never ends, or a machine talks without end.
+/// If a refused input changes state, a token or a decision is revoked, a timer never ends, or a
+/// machine never stops sending.
 pub fn coordination_calls(data: &[u8]) {
     let mut bytes = Bytes::new(data);
     let kind = bytes.u8();

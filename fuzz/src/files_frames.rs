@@ -13,7 +13,7 @@ use raft_driver::server::{Context, InMemory as _};
 ///
 /// # Panics
 ///
-/// When the server would, or a rule is broken: that is the finding.
+/// If the server's code panics, or an invariant is violated.
 pub fn files_frames(mut data: &[u8]) {
     let mut names = Names::default();
     while let Some(len) = data.split_off_first()

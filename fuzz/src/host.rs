@@ -14,7 +14,7 @@ use raft_core::{
     ReadTicket, Receipt, Recovered, Term, Ticket, Transmit,
 };
 
-/// The most members of a configuration: more than there are nodes, fewer than can be named.
+/// The maximum size of a configuration: more than there are nodes, and fewer than there are ids.
 pub const MEMBERS: usize = 5;
 /// The longest frame.
 pub const FRAME: usize = 512;
@@ -48,7 +48,7 @@ pub enum Torn {
     Everything,
 }
 
-/// What the driver does with a piece of a snapshot.
+/// What the driver does with a snapshot chunk.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Storing {
     /// Stores it at once.
@@ -68,24 +68,24 @@ struct Seen {
 /// A read that has begun.
 #[derive(Clone, Copy)]
 pub struct Reading {
-    /// What its node calls it.
+    /// The read's ticket.
     pub ticket: ReadTicket,
-    /// What was applied somewhere before it began.
+    /// The highest index that any node had applied before the read began.
     pub floor: LogIndex,
 }
 
 /// One machine and its driver.
 #[derive(Clone)]
 pub struct Host {
-    /// Its name.
+    /// The node's id.
     pub id: u64,
     /// The node's identity, including its incarnation. It survives a crash, as the storage does.
     pub identity: Identity,
     /// The machine, while it is up.
     pub raft: Machine,
-    /// What to do with pieces of a snapshot.
+    /// What to do with snapshot chunks.
     pub storing: Storing,
-    /// Receipts of pieces that are to be stored later.
+    /// The receipts of chunks that are to be stored later.
     pub receipts: Vec<Receipt>,
     /// Reads that have not ended.
     pub reading: Vec<Reading>,
@@ -322,7 +322,8 @@ impl Host {
         (!self.journal.is_empty()).then_some(recovered)
     }
 
-    /// The rules for what this node may say now, apart from the machine, which is lent to the message.
+    /// The rules for this node's outgoing messages. They are a copy, because a message borrows the
+    /// node.
     pub fn rules(&self) -> Rules {
         let vote = self.votes.get(&self.promised.term).copied();
         Rules {
@@ -332,7 +333,7 @@ impl Host {
         }
     }
 
-    /// The rules for what a node is, after every step.
+    /// Checks the node's invariants. It runs after every step.
     pub fn check(&mut self) {
         let (raft, id) = (&self.raft, self.id);
         if let Err(law) = raft.check_invariants() {
@@ -371,7 +372,7 @@ pub struct Rules {
 }
 
 impl Rules {
-    /// Whether `transmit` promises nothing that could be forgotten; the log is written up to `durable`.
+    /// Checks that `transmit` promises only what is persisted. The log is durable up to `durable`.
     pub fn check(&self, transmit: &Transmit<'_>, durable: LogIndex) {
         let Message { term, body, .. } = &transmit.message;
         let id = self.identity.node;

@@ -21,11 +21,12 @@ struct Said {
     error: Option<ProtocolError>,
 }
 
-/// Reads `data` as a client's bytes: the first bytes say how they arrive.
+/// Reads `data` as a client's input. The first bytes say how it is split.
 ///
 /// # Panics
 ///
-/// When the pieces mean something else than the whole, or need more memory than the limits allow.
+/// If the split input parses differently from the whole, or needs more memory than the limits
+/// allow.
 pub fn kv_resp(data: &[u8]) {
     let mut bytes = Bytes::new(data);
     let sizes = [bytes.u8(), bytes.u8(), bytes.u8()];

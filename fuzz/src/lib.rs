@@ -133,7 +133,7 @@ pub use world::World;
 ///
 /// # Panics
 ///
-/// When a file cannot be read, or what it holds is a finding.
+/// If a file cannot be read, or its input fails the target.
 pub fn replay(name: &str, target: fn(&[u8])) {
     let mut replayed = 0;
     for path in std::env::args().skip(1) {
@@ -152,7 +152,7 @@ const OPERATIONS_MAX: usize = 400;
 ///
 /// # Panics
 ///
-/// When a node panics, stops or breaks a rule: that is the finding.
+/// If a node panics, stops or violates an invariant.
 pub fn raft_messages(data: &[u8]) {
     play(data);
 }

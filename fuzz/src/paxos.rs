@@ -218,7 +218,7 @@ impl Group {
 ///
 /// # Panics
 ///
-/// When a member panics or talks without end, or two of an honest group decide differently.
+/// If a member panics or never stops sending, or two members of an honest group decide differently.
 pub fn paxos_frames(data: &[u8]) {
     let (mut bytes, mut group) = (Bytes::new(data), Group::new());
     for _ in 0..OPERATIONS_MAX {
@@ -237,11 +237,11 @@ fn check<T: Canonical>(bytes: &[u8]) -> Option<T> {
     Some(value)
 }
 
-/// Messages to a process that agrees on a value, and to one that shares a register.
+/// Messages to a single-decree Paxos process and to a member of a register.
 ///
 /// # Panics
 ///
-/// When one of them panics, or a message has two forms.
+/// If one of them panics, or a message has two encodings.
 pub fn paxos_messages(data: &[u8]) {
     let (mut bytes, mut now) = (Bytes::new(data), Instant::ZERO);
     let mut synod = Synod::<u16, _, _>::restore(config(0), Memory::BLANK, 1, now);
@@ -307,11 +307,11 @@ pub fn paxos_messages(data: &[u8]) {
     }
 }
 
-/// Reads `data` as records of a log, and runs what comes of it.
+/// Reads `data` as the records of a log, and runs the restored member.
 ///
 /// # Panics
 ///
-/// When replaying or running panics, or the records of a member that was taken are refused.
+/// If replaying or running panics, or the records of a restored member are refused.
 pub fn paxos_journal(data: &[u8]) {
     let (mut bytes, mut recovered) = (Bytes::new(data), Journal::blank());
     let mut journal = Vec::new();

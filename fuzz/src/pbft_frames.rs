@@ -65,7 +65,7 @@ struct World {
 ///
 /// # Panics
 ///
-/// When a member panics, spins, talks without end, or disagrees with another honest one: that is the finding.
+/// If a member panics, spins, never stops sending, or disagrees with another honest one.
 pub fn pbft_frames(data: &[u8]) {
     play(data);
 }

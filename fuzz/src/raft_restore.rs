@@ -15,7 +15,7 @@ const RECORDS_MAX: usize = 8;
 const WINDOW: usize = 1600;
 const STEPS_MAX: usize = 40;
 
-/// Reads `data` as a journal, and runs what comes of it.
+/// Reads `data` as a journal, and runs the restored node.
 ///
 /// # Panics
 ///

@@ -16,7 +16,7 @@ use crate::Bytes;
 ///
 /// # Panics
 ///
-/// When a value does not come back, or a number is not what it should be.
+/// If a value does not survive a round trip, or a computed number is wrong.
 pub fn raft_values(data: &[u8]) {
     let mut bytes = Bytes::new(data);
     let kind = bytes.u8();

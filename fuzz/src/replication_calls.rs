@@ -16,7 +16,8 @@ const LATE: u64 = 1 << 62;
 ///
 /// # Panics
 ///
-/// When what is refused changes something, a timer never ends, or a machine says more than its documentation allows.
+/// If a refused input changes state, a timer never ends, or a machine sends more than its
+/// documented bound.
 pub fn replication_calls(data: &[u8]) {
     let mut bytes = Bytes::new(data);
     match bytes.u8() % 6 {

@@ -14,12 +14,12 @@ const SECOND: Duration = Duration::from_secs(1);
 
 type Member = Swim<u8, 3, u8>;
 
-/// Does what `data` says with a group of three.
+/// Runs the operations in `data` on a group of three.
 ///
 /// # Panics
 ///
-/// When a member changes by what it refuses, wants to be woken at once for ever, or talks without end; and if nobody lied, when
-/// the group does not find itself again.
+/// If a refused frame changes a member, a timer spins, or a member never stops sending. Without
+/// forged frames, also if the group does not converge.
 pub fn swim_frames(data: &[u8]) {
     play(data);
 }

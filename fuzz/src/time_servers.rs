@@ -12,11 +12,12 @@ const STEPS_MAX: usize = 300;
 /// 14 November 2027, when the local clock showed zero.
 const START: WallTime = WallTime::from_micros(1_826_150_400_000_000);
 
-/// Does what `data` says with a client that asks three servers.
+/// Runs the operations in `data` on a client of three servers.
 ///
 /// # Panics
 ///
-/// When the client changes by what it refuses, wants to be woken at once for ever, or believes more than it may.
+/// If a refused response changes the client, its timer spins, or it trusts a response further than
+/// it may.
 pub fn time_servers(data: &[u8]) {
     play(data);
 }

@@ -7,7 +7,7 @@ use raft_core::{Body, Broadcast, Chunk, ChunkData, Entries, LogIndex};
 ///
 /// # Panics
 ///
-/// When what was accepted does not come back.
+/// If an accepted frame does not survive the round trip.
 pub fn wire_decode(data: &[u8]) {
     if let Ok(Frame::Many(broadcast)) = wire::decode_frame(data) {
         self::broadcast(&broadcast, data);

@@ -119,7 +119,7 @@ impl World {
         }
     }
 
-    /// A frame arrives and stays on its way, to arrive again.
+    /// Delivers a frame, and keeps it in flight to be delivered again.
     pub fn deliver_twice(&mut self, bytes: &mut Bytes<'_>) {
         if let Some(frame) = self.take_frame(bytes) {
             self.arrive(frame.from, frame.to, &frame.bytes);
@@ -132,7 +132,7 @@ impl World {
         self.take_frame(bytes);
     }
 
-    /// A frame arrives with other bytes than it left with, or at somebody else, or as if from somebody else.
+    /// Delivers a frame with changed bytes, to the wrong receiver, or from the wrong sender.
     pub fn deliver_damaged(&mut self, bytes: &mut Bytes<'_>) {
         let Some(mut frame) = self.take_frame(bytes) else {
             return;
@@ -220,7 +220,7 @@ impl World {
         host.check();
     }
 
-    /// Stores pieces that were put off, or says how pieces are to be treated from now on.
+    /// Stores deferred snapshot chunks, or sets how later chunks are handled.
     pub fn store_pieces(&mut self, bytes: &mut Bytes<'_>) {
         let (now, place) = (self.now, self.pick(bytes));
         let host = &mut self.hosts[place];
@@ -270,7 +270,7 @@ impl World {
         }
     }
 
-    /// Time passes step by step, and everyone does what is due.
+    /// Advances time step by step, and runs all due work on every node.
     pub fn run(&mut self, bytes: &mut Bytes<'_>) {
         for _ in 0..bytes.u8() % 64 {
             self.now = self.now.saturating_add(Duration::from_millis(5));
@@ -279,8 +279,8 @@ impl World {
         }
     }
 
-    /// Everyone writes, sends and applies, and frames arrive in order, until nothing moves: however the nodes were
-    /// deceived, they do not answer each other for ever.
+    /// Runs all nodes and delivers frames in order until the group is idle. It must become idle
+    /// even after forged frames.
     pub fn settle(&mut self) {
         (0..HOSTS).for_each(|place| self.drain(place));
         for _ in 0..DELIVERIES_MAX {
@@ -324,7 +324,7 @@ impl World {
         self.hosts[place].check();
     }
 
-    /// A write ends well.
+    /// A write succeeds.
     pub fn persist_end(&mut self, bytes: &mut Bytes<'_>) {
         let (now, place) = (self.now, self.pick(bytes));
         self.hosts[place].persist_end(now);

@@ -77,7 +77,7 @@ fn accept(listener: &TcpListener) -> Result<TcpStream> {
     Ok(stream)
 }
 
-/// Says its port, at which two followers and then the clients connect.
+/// Runs the leader. It prints its port, at which two followers and then the clients connect.
 ///
 /// # Errors
 /// The disk allows no direct writes, or a connection fails.

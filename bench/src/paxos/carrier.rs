@@ -1,4 +1,4 @@
-//! Nodes in one thread, and the frames between them.
+//! Delivers frames between nodes in one thread.
 
 use quorum::Member;
 

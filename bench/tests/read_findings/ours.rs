@@ -1,4 +1,4 @@
-//! This workspace's machine, driven as its README shows.
+//! `raft-core`, driven as its README shows.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;

@@ -8,7 +8,7 @@ use coordination_core::Instant;
 use crate::book::{ACCOUNTS, Book, OPENING, Stage, is_saga};
 use crate::packet::{Way, Work};
 
-/// What all accounts hold together, at the beginning and at the end.
+/// The sum of all accounts, at the start and at the end.
 pub const TOTAL: i64 = 2 * ACCOUNTS as i64 * OPENING;
 
 /// What both banks have in their accounts.
@@ -17,14 +17,15 @@ pub fn total(books: &[Book; 2]) -> i64 {
     books.iter().flat_map(|book| book.accounts).sum()
 }
 
-/// Whether a bank has money set aside, or is promised some.
+/// Whether a bank has a reserved debit or credit.
 #[must_use]
 pub fn is_reserved(book: &Book) -> bool {
     let mut entries = book.entries.values();
     entries.any(|entry| entry.stage == Stage::Reserved)
 }
 
-/// Every broken promise, in a sentence each. The clients were told of these orders whether they are done.
+/// Describes each violated guarantee in a sentence. `told` has the outcomes that the clients were
+/// given.
 #[must_use]
 pub fn faults(books: &[Book; 2], told: &BTreeMap<u32, bool>) -> Vec<String> {
     let mut faults = Vec::new();
@@ -79,14 +80,14 @@ pub fn faults(books: &[Book; 2], told: &BTreeMap<u32, bool>) -> Vec<String> {
     faults
 }
 
-/// Money that was neither the payer's nor the payee's.
+/// Money in transit, which belonged to neither the payer nor the payee.
 #[derive(Clone, Copy, Debug)]
 pub struct Journey {
-    /// How much.
+    /// The amount.
     pub amount: i64,
     /// When it left the payer's account.
     pub from: Instant,
-    /// When it was with the payee, or back; not yet, if it is still on its way.
+    /// When it reached the payee or returned to the payer, unless it is still in transit.
     pub to: Option<Instant>,
 }
 

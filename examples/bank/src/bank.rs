@@ -28,10 +28,11 @@ pub struct Bank {
 }
 
 impl Bank {
-    /// A bank with the books that it has stored, or with new ones. In doubt it asks again after `patience`.
+    /// Restores a bank from its stored books, or creates a new one. `patience` is the timeout after
+    /// which it asks again about an in-doubt transaction.
     ///
     /// # Errors
-    /// These are no books, or they hold more promises than a bank can have given.
+    /// The books are malformed, or hold more prepared transactions than a bank can have.
     pub fn restore(
         now: Instant,
         other: Member,

@@ -9,16 +9,17 @@ use crate::packet::Work;
 
 /// How many accounts a bank has.
 pub const ACCOUNTS: usize = 8;
-/// What is in each at the beginning.
+/// The opening balance of each account.
 pub const OPENING: i64 = 1_000;
 
-/// Whether an entry of this number belongs to a saga, which has that of its order. Transactions have greater ones.
+/// Whether an entry number belongs to a saga. A saga has its order's number, and transactions have
+/// greater ones.
 #[must_use]
 pub const fn is_saga(number: u64) -> bool {
     number <= u32::MAX as u64
 }
 
-/// How far a bank's part in a transfer is.
+/// The status of a bank's part in a transfer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Stage {
     /// Promised: money that goes out is set aside, money that comes in is not there yet.
@@ -32,9 +33,9 @@ pub enum Stage {
 /// A bank's part in a transfer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Entry {
-    /// What it is about.
+    /// The account and the amount.
     pub work: Work,
-    /// How far it is.
+    /// Its status.
     pub stage: Stage,
     /// When it was reserved or done, in microseconds of the clock that all processes share.
     pub begun: u64,
@@ -42,12 +43,13 @@ pub struct Entry {
     pub changed: u64,
 }
 
-/// All that a bank must not forget.
+/// The persistent state of a bank.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Book {
     /// What each account can spend.
     pub accounts: [i64; ACCOUNTS],
-    /// By the number of the transaction, or of the saga. An entry stays for ever: by it a repeated request is known.
+    /// Keyed by transaction or saga number. Entries are never removed, so repeated requests are
+    /// detected.
     pub entries: BTreeMap<u64, Entry>,
 }
 
@@ -61,14 +63,14 @@ impl Default for Book {
 }
 
 impl Book {
-    /// Whether the account is there and has enough.
+    /// Whether the account exists and has sufficient funds.
     #[must_use]
     pub fn can(&self, work: &Work) -> bool {
         let account = self.accounts.get(work.account);
         account.is_some_and(|money| work.change >= 0 || *money + work.change >= 0)
     }
 
-    /// Notes a new part. What goes out is taken at once, what comes in is there when it is done.
+    /// Records a new part. A debit takes effect at once, and a credit when it is done.
     pub fn enter(&mut self, now: Instant, number: u64, work: Work, stage: Stage) {
         let now = now.as_micros();
         self.entries.entry(number).or_insert(Entry {
@@ -82,7 +84,8 @@ impl Book {
         }
     }
 
-    /// What was reserved counts, or is undone. What was done can still be undone, even if the account is overdrawn then.
+    /// Commits or undoes a reservation. A completed part can still be compensated, even if that
+    /// overdraws the account.
     pub fn settle(&mut self, now: Instant, number: u64, stage: Stage) {
         let Some(entry) = self.entries.get_mut(&number) else {
             return;

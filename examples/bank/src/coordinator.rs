@@ -66,10 +66,11 @@ fn banks() -> MemberSet {
 }
 
 impl Coordinator {
-    /// A coordinator that goes on with what it has stored, or begins. A bank that does not answer is asked again after `patience`.
+    /// Restores a coordinator from its journal, or creates a new one. `patience` is the timeout
+    /// after which it repeats a request to a bank.
     ///
     /// # Errors
-    /// This is no journal, or it holds more than there can have been.
+    /// The journal is malformed, or exceeds the coordinator's capacity.
     pub fn restore(now: Instant, stored: &[u8], patience: Duration) -> anyhow::Result<Self> {
         let mut journal: Journal = match stored {
             [] => Journal::default(),

@@ -49,10 +49,10 @@ struct Act {
     absence: [Instant; 2],
 }
 
-/// Runs the demonstration. Says whether all promises were kept. `calm` is the time between two kills.
+/// Runs the demo, and returns whether all guarantees held. `calm` is the time between two kills.
 ///
 /// # Errors
-/// The processes could not be run, it was interrupted, or nobody reads what it prints.
+/// The processes could not be run, the demo was interrupted, or its output was closed.
 pub async fn run(program: PathBuf, calm: Duration) -> anyhow::Result<bool> {
     unless_interrupted(tell(program, calm)).await
 }

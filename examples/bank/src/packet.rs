@@ -17,18 +17,18 @@ pub enum Way {
     Saga,
 }
 
-/// A client wants money to go from an account of one bank to one of the other.
+/// A client's request to transfer money from an account of one bank to an account of the other.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Order {
-    /// Names the order, for ever.
+    /// The order's id, which is never reused.
     pub id: u32,
     /// How it is to be carried out.
     pub way: Way,
-    /// The place of the paying bank: 0 or 1. The other one is paid.
+    /// The index of the paying bank: 0 or 1. The other one is paid.
     pub payer: usize,
     /// The accounts, in the order of the banks.
     pub accounts: [usize; 2],
-    /// How much.
+    /// The amount.
     pub amount: i64,
 }
 
@@ -55,7 +55,7 @@ pub struct Work {
     pub order: u32,
     /// The account.
     pub account: usize,
-    /// What comes in; below zero, what goes out.
+    /// The change of the balance: positive for a credit, negative for a debit.
     pub change: i64,
 }
 
@@ -88,10 +88,10 @@ pub enum Peer {
     Client(u64),
 }
 
-/// What a process does, apart from waiting, sending and storing.
+/// The sans-IO logic of a process.
 ///
-/// After each call with `handle` in its name, store [`state`](Self::state), and only then send what [`poll_send`](Self::poll_send) gives. So
-/// whatever others hear is still known after a crash.
+/// After each `handle` call, store [`state`](Self::state), and only then send the output of
+/// [`poll_send`](Self::poll_send). So every message is backed by state that survives a crash.
 pub trait Role {
     /// A packet has arrived. A late or repeated one does no harm.
     fn handle_packet(&mut self, now: Instant, from: Peer, packet: Packet);
@@ -109,11 +109,11 @@ pub trait Role {
     fn poll_send(&mut self) -> Option<(Peer, Packet)>;
 }
 
-/// Bytes to be stored or sent.
+/// Serializes a value for storage or the network.
 ///
 /// # Panics
 ///
-/// Never: nothing here has a shape that cannot be written.
+/// Never: all types of this crate can be serialized.
 pub fn write(value: &impl Serialize) -> Vec<u8> {
     postcard::to_stdvec(value).expect("it can be written")
 }

@@ -17,16 +17,16 @@ use crate::store::Store;
 /// How many processes there are: the coordinator and two banks.
 pub const MEMBERS: usize = 3;
 
-/// The keys of what they store.
+/// The key under which each process stores its state.
 pub const KEYS: [&str; MEMBERS] = ["coordinator", "bank:1", "bank:2"];
 
-/// After so long without an answer a message is repeated: a few round trips with a write each, on a busy machine.
+/// The retransmission timeout: a few round trips with a write each, on a busy machine.
 pub const PATIENCE: Duration = Duration::from_millis(300);
 
 /// How often a process that starts asks the others.
 const ASK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The time, on a clock that all processes of a machine share and nobody sets.
+/// The time on a monotonic clock that all processes of a machine share.
 #[must_use]
 pub fn now() -> Instant {
     let time = clock_gettime(ClockId::Monotonic);
@@ -35,10 +35,10 @@ pub fn now() -> Instant {
     Instant::from_micros(seconds * 1_000_000 + nanos / 1_000)
 }
 
-/// What a process begins with, after it has stored this.
+/// Restores the logic of a process from its stored state.
 ///
 /// # Errors
-/// It has not stored this.
+/// The stored state is invalid.
 pub fn restore(now: Instant, me: Member, stored: &[u8]) -> anyhow::Result<Box<dyn Role>> {
     if me == COORDINATOR {
         return Ok(Box::new(Coordinator::restore(now, stored, PATIENCE)?));

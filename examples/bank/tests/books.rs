@@ -1,4 +1,5 @@
-//! The coordinator and both banks in one thread, with messages that are lost, come twice or late, and crashes at any moment.
+//! Simulates the coordinator and both banks in one thread, with crashes and with lost, duplicated
+//! and delayed messages.
 
 use std::collections::BTreeMap;
 

@@ -35,7 +35,7 @@ pub const AIR_BYTES: usize = line_bytes_max(FRAME_BYTES);
 /// The longest order or report on the line to the program.
 pub const LINE_BYTES: usize = line_bytes_max(AIR_BYTES + 24);
 
-/// What happens to a device.
+/// An input from the test program to a device.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Order<'a> {
@@ -70,7 +70,7 @@ pub enum Order<'a> {
     FailPower(u32),
 }
 
-/// What a device does.
+/// An output of a device to the test program.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Report<'a> {
@@ -121,7 +121,7 @@ pub enum Report<'a> {
     Done(Option<u64>),
 }
 
-/// What carries out orders. `B` is lent memory.
+/// Executes orders on a device. `B` is memory that the caller provides.
 #[derive(Debug)]
 pub struct Agent<B, F> {
     state: State<B, F>,
@@ -143,7 +143,8 @@ enum State<B, F> {
 }
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, F: NorFlash> Agent<B, F> {
-    /// A device that has just got power. The memory is [`WINDOW_BYTES`] and [`RECORD_BYTES`].
+    /// A device that has just been powered on. The buffers have [`WINDOW_BYTES`] and
+    /// [`RECORD_BYTES`].
     pub fn new(memory: [B; 2], flash: F) -> Self {
         Agent {
             state: State::Up(memory, flash),

@@ -17,14 +17,14 @@ use raft_core::{Change, Config, Event, GroupId, Identity, Incarnation, Raft};
 use crate::{Failure, Node, Origin, Output};
 pub use readings::Readings;
 
-/// Members of a group; their addresses count from one.
+/// The maximum number of members. Their addresses start at one.
 pub const MEMBERS_MAX: usize = 5;
 /// Bytes of the log window, and for the longest record.
 pub const MEMORY_BYTES: [usize; 2] = [1024, 1536];
 /// The length of the longest message, in bytes.
 #[doc(alias = "MESSAGE_BYTES_MAX")]
 pub const LETTER_BYTES_MAX: usize = FRAME_BYTES + 1;
-/// The address of everybody.
+/// The broadcast address.
 pub const ALL: u8 = 0;
 
 /// As long as a frame of a small radio.
@@ -45,8 +45,9 @@ pub struct Member<B, F> {
 }
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, F: NorFlash> Member<B, F> {
-    /// Goes on as its flash says, or begins: by founding a group, or by waiting to be let into one. `memory` is two pieces of
-    /// [`MEMORY_BYTES`]; `seed` differs at every start.
+    /// Resumes from flash. With empty flash, bootstraps a group or waits to be added to one.
+    /// `memory` is two buffers with the sizes of [`MEMORY_BYTES`], and `seed` must differ at every
+    /// start.
     ///
     /// # Errors
     ///
@@ -68,17 +69,17 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, F: NorFlash> Member<B, F> {
         })
     }
 
-    /// Its group, which the others need to know when they begin.
+    /// Its group id, which other devices need in order to join.
     pub fn group(&mut self) -> GroupId {
         self.node.raft().group()
     }
 
-    /// The machine, for questions.
+    /// The Raft state machine, for queries.
     pub fn raft(&mut self) -> &mut Raft<B, MEMBERS_MAX> {
         self.node.raft()
     }
 
-    /// What all have read, as far as this member knows.
+    /// The readings of all meters, as far as this member has applied them.
     pub fn readings(&self) -> &Readings {
         self.node.state()
     }
@@ -135,7 +136,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, F: NorFlash> Member<B, F> {
         let _ = raft.force_change(&[change]);
     }
 
-    /// The meter has counted. This may be lost on its way to the leader, so say it again until [`readings`](Member::readings) has it.
+    /// Submits a meter reading. It may be lost on the way to the leader, so repeat the call until
+    /// [`readings`](Member::readings) shows it.
     pub fn measure(&mut self, value: u32, send: &mut dyn FnMut(u8, [&[u8]; 2])) {
         let command = Readings::command(self.address, value);
         if let Err(ProposeError::NotLeader {

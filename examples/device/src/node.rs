@@ -42,7 +42,7 @@ pub enum Origin {
     Before,
 }
 
-/// What a node gives out.
+/// An output of a node.
 #[derive(Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -109,8 +109,9 @@ impl<E> From<HandleError> for Failure<E> {
 
 /// A Raft node with its driver, for a cluster of up to `N` members and snapshots of up to `BYTES`.
 ///
-/// Give it what happens ([`handle_frame`](Node::handle_frame), [`handle_timeout`](Node::handle_timeout), and what you want of the
-/// [machine](Node::raft)), then let it [serve](Node::serve), then sleep until [`poll_timeout`](Node::poll_timeout) or the next frame.
+/// Pass it inputs ([`handle_frame`](Node::handle_frame), [`handle_timeout`](Node::handle_timeout),
+/// and calls of the [Raft state machine](Node::raft)). Then call [`serve`](Node::serve), and sleep
+/// until [`poll_timeout`](Node::poll_timeout) or the next frame.
 #[doc(alias("RaftNode", "Driver"))]
 #[derive(Debug)]
 pub struct Node<B, F, S, const N: usize, const BYTES: usize> {
@@ -131,12 +132,13 @@ where
     F: NorFlash,
     S: State,
 {
-    /// Starts with what the flash holds; as `origin` says if that is nothing. `window` is for the log, `record` for the longest record: the
-    /// window, a configuration and 200 bytes more. `seed` differs at every start.
+    /// Resumes from flash, or starts as `origin` says if that is empty. `window` holds the log.
+    /// `record` holds the longest record: the window, a configuration and 200 bytes more. `seed`
+    /// must differ at every start.
     ///
     /// # Errors
     ///
-    /// [`Failure`]; what was promised is still there.
+    /// [`Failure`]. Acknowledged writes are still on the flash.
     pub fn start(
         settings: ConfigBuilder,
         origin: Origin,
@@ -187,7 +189,8 @@ where
         })
     }
 
-    /// The machine, for proposals, reads, membership and questions. [Serve](Node::serve) afterwards.
+    /// The Raft state machine, for proposals, reads, membership changes and queries. Call
+    /// [`serve`](Node::serve) afterwards.
     pub fn raft(&mut self) -> &mut Raft<B, N> {
         &mut self.raft
     }
@@ -197,17 +200,17 @@ where
         &self.state
     }
 
-    /// The flash, for whatever else is done with it.
+    /// The flash, for other uses.
     pub fn flash(&mut self) -> &mut F {
         self.journal.flash()
     }
 
-    /// When it wants to be woken.
+    /// The next deadline.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.raft.poll_timeout()
     }
 
-    /// Time has passed.
+    /// Advances the node's timers.
     ///
     /// # Errors
     ///
@@ -216,7 +219,7 @@ where
         Ok(self.raft.handle_timeout(now)?)
     }
 
-    /// A frame arrived, undamaged and from this sender. What is no message is dropped.
+    /// Handles an undamaged frame from this sender. A malformed message is dropped.
     ///
     /// # Errors
     ///
@@ -234,11 +237,11 @@ where
         }
     }
 
-    /// Does what the machine wants: stores, sends, applies, compacts.
+    /// Does all pending work: persists, sends, applies and compacts.
     ///
     /// # Errors
     ///
-    /// [`Failure`]: nobody knows what the flash holds of the last write, so start again.
+    /// [`Failure`]. The outcome of the last write is unknown, so start the node again.
     pub fn serve(
         &mut self,
         now: Instant,

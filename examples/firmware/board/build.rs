@@ -1,4 +1,4 @@
-//! Gives the linker the memory of the board that belongs to the target.
+//! Passes the memory layout of the target's board to the linker.
 
 use std::path::PathBuf;
 use std::{env, fs};

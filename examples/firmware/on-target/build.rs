@@ -1,4 +1,4 @@
-//! Keeps the list of tests in the program's file, where the runner reads it, and says which boards have a timer that wakes.
+//! Keeps the list of tests in the binary for the runner, and marks the boards with a wake-up timer.
 
 use std::env;
 

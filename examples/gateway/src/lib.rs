@@ -20,7 +20,7 @@ use tokio::time;
 /// The gateway's own address in the group.
 pub const ADDRESS: u8 = 1;
 
-/// A member behind lines.
+/// A member that is connected to the boards' serial lines.
 #[derive(Debug)]
 pub struct Gateway {
     member: Member<Vec<u8>, FlashFile>,
@@ -30,11 +30,11 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Founds a group, or goes on with the one that the file knows.
+    /// Bootstraps a group, or resumes the one that is stored in the file.
     ///
     /// # Errors
     ///
-    /// What the file holds is damaged, or cannot be read or written.
+    /// The file is damaged, or cannot be read or written.
     pub fn new(file: FlashFile, lines: Lines, seed: u64) -> Result<Self> {
         let memory = MEMORY_BYTES.map(|len| vec![0; len]);
         let member = Member::start(ADDRESS, Origin::Found, file, memory, seed, Instant::ZERO)?;
@@ -51,11 +51,11 @@ impl Gateway {
         self.member.group().value()
     }
 
-    /// Serves until somebody has a new reading; says whose, and which.
+    /// Runs until a meter has a new reading, and returns its address and the reading.
     ///
     /// # Errors
     ///
-    /// The machine has stopped, or its file cannot be written.
+    /// The Raft node has stopped, or its file cannot be written.
     pub async fn next_reading(&mut self) -> Result<(u8, u32)> {
         loop {
             if let Some(news) = self.news() {

@@ -1,4 +1,4 @@
-//! Serial lines: each leads to one device, whose address is learnt from what it says.
+//! The serial lines. Each leads to one device, whose address is learned from its messages.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio_serial::{SerialPortBuilderExt as _, SerialStream};
 use transports::serial::{Receiver, encode, line_bytes_max};
 
-/// To whom, from whom, and the letter.
+/// The longest encoded frame: receiver, sender and message.
 const LINE_BYTES: usize = line_bytes_max(2 + LETTER_BYTES_MAX);
 const BAUDS: u32 = 115_200;
 /// Frames that wait for a line; a line that is slower loses some.
@@ -33,7 +33,7 @@ struct Line {
 }
 
 impl Lines {
-    /// Opens them: a path is a serial port, or where a socket is made for an emulator to connect to.
+    /// Opens the lines. A path is a serial port, or else a socket to create for an emulator.
     ///
     /// # Errors
     ///
@@ -57,7 +57,7 @@ impl Lines {
         Ok(Lines { received, lines })
     }
 
-    /// The next letter: from whom, to whom, and what.
+    /// Waits for the next message, and returns its sender, receiver and contents.
     ///
     /// # Errors
     ///
@@ -68,7 +68,8 @@ impl Lines {
         Ok(letter)
     }
 
-    /// Sends a letter to a device, or to all but its sender. One that a line has no room for is lost, as on the air.
+    /// Sends a message to a device, or to all but its sender. It is dropped if a line's queue is
+    /// full.
     pub fn send(&self, from: u8, to: u8, [kind, rest]: [&[u8]; 2]) {
         let Some(bytes) = encode::<LINE_BYTES>(&[&[to, from], kind, rest]) else {
             return;

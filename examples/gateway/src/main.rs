@@ -1,4 +1,5 @@
-//! Joins the serial lines of devices, is a member of their group, and prints what their meters read.
+//! Connects the serial lines of devices, takes part in their group, and prints their meter
+//! readings.
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;

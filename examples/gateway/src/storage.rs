@@ -1,4 +1,4 @@
-//! A file with the manners of a NOR flash, so that the server keeps the same journal as the devices.
+//! A file that emulates NOR flash, so that the server keeps the same journal as the devices.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -13,11 +13,11 @@ use embedded_storage::nor_flash::{
 const PAGE: usize = 4096;
 const PAGES: usize = 3;
 
-/// Each write is on the disk when it returns.
+/// NOR flash in a file. Each write is durable when it returns.
 #[derive(Debug)]
 pub struct FlashFile(File);
 
-/// What the file system said.
+/// An I/O error of the file.
 #[derive(Debug)]
 #[expect(dead_code, reason = "people read it, as Debug")]
 pub struct Error(io::Error);
@@ -35,11 +35,11 @@ impl From<NorFlashErrorKind> for Error {
 }
 
 impl FlashFile {
-    /// Opens the file, or makes a blank one.
+    /// Opens the file, or creates an erased one.
     ///
     /// # Errors
     ///
-    /// What the file system says.
+    /// Any I/O error.
     pub fn open(path: &Path) -> io::Result<Self> {
         let mut options = OpenOptions::new();
         let file = options

@@ -1,4 +1,4 @@
-//! Two devices behind sockets, which are lost and come back, and the gateway as the third.
+//! A group of the gateway and two devices, whose sockets disconnect and reconnect.
 
 use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;

@@ -1,4 +1,4 @@
-//! What must hold whatever befalls the devices.
+//! Checks the invariants that must hold under any fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +41,7 @@ impl Judge {
         Ok(())
     }
 
-    /// Whoever waits at a device without power gets no answer.
+    /// Forgets the pending commands of a device that has lost power, since they get no answer.
     pub(crate) fn power_failed(&mut self, who: usize) {
         self.taken.retain(|(taker, ..)| *taker != who);
     }

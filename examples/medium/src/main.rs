@@ -1,4 +1,4 @@
-//! Runs a group of devices through bad weather, and says what came of it.
+//! Simulates a group of devices with fault injection, and prints the result.
 
 use std::path::PathBuf;
 

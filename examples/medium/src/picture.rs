@@ -1,4 +1,4 @@
-//! A run as one sees it from afar: a lane for each device, time to the right.
+//! Draws a run as a timeline, with one row for each device.
 
 /// Something that changes how a device looks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

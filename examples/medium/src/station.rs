@@ -1,4 +1,4 @@
-//! A device at its place: it gets orders and power, wherever it runs.
+//! The interface to one device, emulated or native: orders and power control.
 
 mod emulated;
 mod native;

@@ -1,4 +1,4 @@
-//! Time, air and power of a group of devices, made from a seed.
+//! Simulates the time, network and power of a group of devices from a seed.
 
 mod agenda;
 mod air;
@@ -23,29 +23,29 @@ const CALM: u64 = 10 * SECOND;
 /// What the flash of a device may do between the order that its power shall fail and the failure.
 const OPERATIONS_MAX: u64 = 60;
 
-/// What is run.
+/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The devices, of which the first founds the group.
+    /// The devices, of which the first bootstraps the group.
     pub stations: Vec<Kind>,
-    /// Makes everything that is left to chance.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// For how long, in seconds of the devices.
+    /// The duration, in simulated seconds.
     pub seconds: u64,
 }
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Summary {
-    /// Commands that users were told to be done.
+    /// The number of acknowledged commands.
     pub acknowledged: usize,
     /// How often a device lost power, mostly in the middle of an operation of its flash, or was reset.
     pub power_cuts: u32,
     /// Frames that were sent.
     pub frames: u64,
-    /// Of them, how many did not arrive as they were.
+    /// How many of them did not arrive intact.
     pub spoilt: u64,
-    /// Of every report of every device, in order and with its time. Equal for equal histories.
+    /// A hash of all reports of all devices, with their order and times. Equal for equal histories.
     pub hash: u64,
 }
 
@@ -54,7 +54,7 @@ struct Place {
     is_up: bool,
     /// What it was told last.
     time: u64,
-    /// Only its latest wish to be woken counts.
+    /// Its latest deadline, which replaces earlier ones.
     wake: Option<u64>,
     life: Option<u32>,
     last: Option<(u64, (u32, u64))>,
@@ -77,11 +77,11 @@ struct World {
     commands: u64,
 }
 
-/// Runs devices until their time is over, and judges them.
+/// Simulates the devices for the given time, and checks the invariants.
 ///
 /// # Errors
 ///
-/// A device did what it must not, or an emulator failed.
+/// A device violated an invariant, or an emulator failed.
 pub fn run(options: &Options) -> Result<(Summary, Picture)> {
     let names = options.stations.iter().map(Kind::name);
     let mut world = World {
@@ -239,7 +239,7 @@ impl World {
         self.tell(who, Some(start))
     }
 
-    /// Whoever said last that it leads, if it answers.
+    /// The device that last claimed to be leader, if it responds.
     fn leader(&self) -> Option<usize> {
         let (leader, _) = self.leader?;
         self.frozen
@@ -247,7 +247,8 @@ impl World {
             .then_some(leader)
     }
 
-    /// Lets a device in, again and again until it has applied something: nobody may lead now, or another change be under way.
+    /// Adds a device to the group, and retries until it has applied an entry: there may be no
+    /// leader, or another membership change may be pending.
     fn admit(&mut self, who: usize) -> Result<()> {
         if self.places[who].last.is_some() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! One seed is one history.
+//! Checks that a seed determines the whole history.
 
 use medium::{Kind, Options, Summary, run};
 

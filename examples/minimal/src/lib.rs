@@ -1,4 +1,4 @@
-//! What the two minimal nodes share: a state, the command line, and where nodes live.
+//! What the two minimal nodes share: the state machine, the command line, and the nodes' addresses.
 
 use std::collections::VecDeque;
 use std::error::Error;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use raft_driver::{Entry, Sink, Source, State};
 
-/// So many lines a newcomer gets to see.
+/// The number of lines that the state keeps, and so that a new member sees.
 const LINES_MAX: usize = 100;
 
 /// The latest lines. Each node prints every line that was agreed on.
@@ -34,20 +34,20 @@ impl State for Lines {
     }
 }
 
-/// What the command line says.
+/// The parsed command line.
 #[derive(Debug)]
 pub struct Arguments {
-    /// The node.
+    /// The node's id.
     pub id: u64,
-    /// The first members, or those that a later one knows.
+    /// The initial members, or those that a joining node knows.
     pub members: Vec<u64>,
-    /// Where the node remembers.
+    /// Where the node stores its state.
     pub path: PathBuf,
 }
 
 impl Arguments {
-    /// `ID` alone founds a group with the nodes 1, 2 and 3. Otherwise `ID found` founds one, the others `join` it, and `run` brings a node
-    /// back.
+    /// Parses the arguments. `ID` alone bootstraps a group of the nodes 1, 2 and 3. Otherwise
+    /// `ID found` bootstraps a group, `ID join` joins it, and `ID run` restarts a node.
     ///
     /// # Errors
     ///

@@ -20,10 +20,11 @@ use static_cell::StaticCell;
 const JOURNAL_BYTES: usize = 6 * PAGE_SIZE;
 
 type Chip = Mutex<NoopRawMutex, RefCell<Nvmc<'static>>>;
-/// The part of the flash that is the journal's.
+/// The flash partition of the journal.
 pub type Flash = BlockingPartition<'static, NoopRawMutex, Nvmc<'static>>;
 
-/// Starts the chip, with the two crystals of the board: its own oscillators are too inexact for a serial line and for timeouts.
+/// Starts the chip with the board's two crystals. Its internal oscillators are too inexact for a
+/// serial line and for timeouts.
 pub fn start() -> Peripherals {
     let mut config = Config::default();
     config.hfclk_source = HfclkSource::ExternalXtal;
@@ -51,7 +52,7 @@ pub fn identity() -> Option<(u8, u64)> {
     Some((address, group))
 }
 
-/// Time since the start, as the machines count it.
+/// The time since boot, as an instant for the state machines.
 pub fn now() -> clocks::Instant {
     clocks::Instant::from_micros(embassy_time::Instant::now().as_micros())
 }

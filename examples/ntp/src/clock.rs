@@ -1,4 +1,4 @@
-//! A local clock that is wrong in a known way.
+//! A local clock with a known, injected error.
 
 use std::time::{self, SystemTime};
 

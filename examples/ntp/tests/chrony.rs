@@ -1,7 +1,7 @@
-//! The client against a real server: does it find an error that somebody put into its clock?
+//! Tests that the client measures an injected clock error against a real server.
 //!
-//! The server shows the time of this machine, and so does the client's clock, but for the error. So the truth is known
-//! exactly, and every line that the client prints can be judged.
+//! The server and the client both use this machine's clock, and the client adds the error. So the
+//! true offset is known exactly, and every line that the client prints can be checked.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};

@@ -9,7 +9,7 @@
 
 use clocks::Duration;
 
-/// How many bits a symbol carries: it lasts two to this power chips.
+/// The number of bits in a symbol. A symbol lasts two to this power chips.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -48,23 +48,24 @@ pub enum CodingRate {
     Eight = 4,
 }
 
-/// What all members of a group have set alike, or they do not hear each other.
+/// The modulation parameters, which must be the same on all members of a group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Modulation {
-    /// Range for time.
+    /// A higher factor gives more range, and takes more airtime.
     pub spreading_factor: SpreadingFactor,
-    /// Time for sensitivity.
+    /// A wider channel takes less airtime, and is less sensitive.
     pub bandwidth: Bandwidth,
-    /// Robustness for time.
+    /// More redundancy is more robust, and takes more airtime.
     pub coding_rate: CodingRate,
-    /// By which receivers notice a frame, in symbols: at least 6; 8 are usual.
+    /// The length of the preamble in symbols: at least 6, and usually 8.
     pub preamble_symbols: u16,
 }
 
 impl Modulation {
-    /// The usual one with this spreading factor: 125 kHz, four bits as five, 8 symbols before each frame.
+    /// The common settings with this spreading factor: 125 kHz, coding rate 4/5 and a preamble of 8
+    /// symbols.
     pub const fn usual(spreading_factor: SpreadingFactor) -> Self {
         Modulation {
             spreading_factor,
@@ -84,7 +85,8 @@ impl Modulation {
         Duration::from_micros(chip << self.spreading_factor as u8)
     }
 
-    /// Whether symbols carry two bits less, because an oscillator drifts during one of more than 16 milliseconds. Both sides must agree.
+    /// Whether the low data rate optimization is on: symbols carry two bits less, because an
+    /// oscillator drifts during a symbol of more than 16 milliseconds. Both sides must agree.
     pub const fn has_long_symbols(&self) -> bool {
         self.symbol_time().as_micros() > 16_000
     }

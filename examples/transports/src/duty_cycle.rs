@@ -15,7 +15,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// its place, which takes as long.
 const MINUTES: usize = 61;
 
-/// An account of what one station sends in one band.
+/// Tracks the airtime of one station in one band.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct DutyCycle {
@@ -37,8 +37,8 @@ impl DutyCycle {
         }
     }
 
-    /// From when on a frame of this airtime may be sent, if nothing else is sent before it; `None` if it is longer than what a whole hour
-    /// allows. Work: a look at each minute.
+    /// The earliest time at which a frame of this airtime may be sent, if nothing else is sent
+    /// first. `None` if it exceeds the budget of a whole hour. It examines each recorded minute.
     pub fn next(&self, now: Instant, airtime: Duration) -> Option<Instant> {
         let spare = self.hourly.as_micros().checked_sub(airtime.as_micros())?;
         let mut used = 0;

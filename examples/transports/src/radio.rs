@@ -35,9 +35,9 @@ pub struct Settings {
     pub frequency: u32,
     /// Power at the pin PA_BOOST, which most modules use: 2 to 17 dBm.
     pub power: u8,
-    /// Groups with different words do not hear each other; `0x34` is LoRaWAN's.
+    /// The sync word. Radios with different ones do not hear each other; `0x34` is LoRaWAN's.
     pub sync_word: u8,
-    /// As all others have it.
+    /// The modulation, which must match that of the other radios.
     pub modulation: Modulation,
 }
 
@@ -226,8 +226,9 @@ impl<S: SpiDevice> Radio<S> {
         Ok(Reception { len, snr, rssi })
     }
 
-    /// Whether somebody else is sending: ask before [`transmit`](Radio::transmit). Takes two to four symbols if nobody is, and a frame
-    /// that begins meanwhile is still heard if it is found.
+    /// Whether another radio is transmitting; call it before [`transmit`](Radio::transmit). It
+    /// takes two to four symbols on a free channel. A frame that begins meanwhile is still received
+    /// if it is detected.
     ///
     /// # Errors
     ///

@@ -26,7 +26,7 @@ use heapless::Vec;
 const CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
 const CRC_BYTES: usize = 4;
 
-/// How many bytes of a line a frame takes at most, if it has this many itself.
+/// The maximum encoded length of a frame of `frame_bytes` bytes.
 #[must_use]
 pub const fn line_bytes_max(frame_bytes: usize) -> usize {
     cobs::max_encoding_length(frame_bytes + CRC_BYTES) + 1
@@ -54,7 +54,8 @@ impl<E: fmt::Debug> fmt::Display for Error<E> {
 
 impl<E: fmt::Debug> core::error::Error for Error<E> {}
 
-/// Sends a frame, given in parts, over any port, for example a UART of a HAL. `LINE` is the longest form in which it travels.
+/// Sends a frame, given in parts, over any port, such as a HAL's UART. `LINE` is the maximum
+/// encoded length.
 ///
 /// # Errors
 ///
@@ -67,7 +68,7 @@ pub fn send<const LINE: usize, P: Write>(
     port.write_all(&line).map_err(Error::Port)
 }
 
-/// The form in which a frame travels, with the zero that ends it; none if it is longer than `LINE`.
+/// Encodes a frame with its terminating zero. Returns `None` if that is longer than `LINE`.
 #[must_use]
 pub fn encode<const LINE: usize>(parts: &[&[u8]]) -> Option<Vec<u8, LINE>> {
     let mut plain = Vec::<u8, LINE>::new();
@@ -117,7 +118,7 @@ pub struct Receiver<const LINE: usize> {
 }
 
 impl<const LINE: usize> Receiver<LINE> {
-    /// In step with the line after the first zero.
+    /// A receiver that is synchronized with the line after the first zero.
     #[must_use]
     pub const fn new() -> Self {
         Receiver {
@@ -128,7 +129,7 @@ impl<const LINE: usize> Receiver<LINE> {
         }
     }
 
-    /// Takes a byte; gives the frame that it ends.
+    /// Takes a byte, and returns the frame that it completes.
     pub fn accept(&mut self, byte: u8) -> Option<&[u8]> {
         if core::mem::take(&mut self.is_over) {
             self.line.clear();

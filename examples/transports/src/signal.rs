@@ -15,7 +15,7 @@ use loom::sync::atomic::{AtomicBool, Ordering, fence};
 #[cfg(not(loom))]
 use core::sync::atomic::{AtomicBool, Ordering, fence};
 
-/// A flag between one who sets it and one who takes it.
+/// A flag with one producer, which sets it, and one consumer, which takes it.
 #[derive(Debug, Default)]
 pub struct Signal(AtomicBool);
 
@@ -38,7 +38,7 @@ impl Signal {
         self.0.load(Ordering::Acquire)
     }
 
-    /// Whether it was set; it is not any more. Look at the data afterwards.
+    /// Clears the signal, and returns whether it was set. Read the data afterwards.
     pub fn take(&self) -> bool {
         let was_set = self.is_set();
         if was_set {

@@ -36,7 +36,7 @@ use raft_core::{Body, Piece, Raft, Ready, Round, Term};
 use crate::airtime::Modulation;
 use crate::duty_cycle::DutyCycle;
 
-/// Bytes in front of what the machine says: who sends, and to whom.
+/// The length of the header before each Raft frame: sender and receiver.
 pub const HEADER_BYTES: usize = 2;
 /// The name that stands for everybody.
 const ALL: u8 = 255;
@@ -73,8 +73,9 @@ pub struct Station<const F: usize> {
 }
 
 impl<const F: usize> Station<F> {
-    /// The station of this node. `answer_time` is what any member needs at most from the end of a frame to the beginning of its answer,
-    /// its write included. None if the node's id is above 254, or if a longest frame is more than an hour allows.
+    /// Creates the station of a node. `answer_time` is the longest that any member needs from the
+    /// end of a frame to the start of its answer, including its write. Returns `None` if the node's
+    /// id is above 254, or if the longest frame exceeds the duty cycle of an hour.
     pub fn new(
         node: NodeId,
         modulation: Modulation,
@@ -97,7 +98,8 @@ impl<const F: usize> Station<F> {
         })
     }
 
-    /// A frame was heard, whose end is `now`. Gives the machine what is for it.
+    /// Handles a frame that ended at `now`, and passes it to the Raft node if it is addressed to
+    /// it.
     ///
     /// # Errors
     ///
@@ -126,8 +128,8 @@ impl<const F: usize> Station<F> {
         }
     }
 
-    /// The frame to be sent now, until [`handle_sent`](Station::handle_sent); call it after each input. `snapshot` is the latest that the
-    /// machine was told of, from which it may want to send a piece.
+    /// The frame to send now, until [`handle_sent`](Station::handle_sent). Call it after each
+    /// input. `snapshot` is the Raft node's latest snapshot, from which it may send a chunk.
     ///
     /// # Errors
     ///
@@ -161,7 +163,8 @@ impl<const F: usize> Station<F> {
         self.len = 0;
     }
 
-    /// Somebody else is sending: the frame waits, for each member another time.
+    /// Another radio is transmitting, so the frame backs off for a time that differs between
+    /// members.
     pub fn handle_busy<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(
         &mut self,
         now: Instant,
@@ -172,7 +175,7 @@ impl<const F: usize> Station<F> {
         self.is_waiting = true;
     }
 
-    /// When the driver wants to be called next, unless the radio calls it: the machine's time, or this member's turn.
+    /// The next deadline: that of the Raft node, or this member's turn to transmit.
     pub fn poll_timeout<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(
         &self,
         raft: &Raft<B, N>,

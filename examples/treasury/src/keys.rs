@@ -1,6 +1,7 @@
 //! Keys for `pbft-core` from Ed25519, SHA-256 and HMAC. This file needs no allocator and no standard library.
 //!
-//! Each party has one secret. Two parties get the key for their tags from X25519, so only public keys are handed around.
+//! Each party has one secret. Two parties derive their MAC key with X25519, so only public keys are
+//! exchanged.
 
 use ed25519_compact::{Error, KeyPair, PublicKey, Seed, x25519};
 use hmac_sha256::{HMAC, Hash};
@@ -19,7 +20,7 @@ pub struct Keyring {
     others: [(PublicKey, [u8; 32]); PARTIES],
 }
 
-/// The place of a party in every list: the members, then the one client.
+/// The index of a party in every list: the members, then the one client.
 pub fn place(party: Party) -> usize {
     match party {
         Party::Member(member) if member < MEMBERS => usize::from(member),
@@ -75,7 +76,7 @@ impl Keys for Keyring {
     }
 
     fn tag(&self, peer: Party, parts: &[&[u8]]) -> Tag {
-        // For a stranger the key is one that nobody else has.
+        // For an unknown party, use a key that no other party has.
         let shared = self.others.get(place(peer));
         let mut mac = HMAC::new(shared.map_or(&self.own.sk[..], |(_, shared)| shared));
         parts.iter().for_each(|part| mac.update(part));

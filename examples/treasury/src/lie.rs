@@ -1,4 +1,5 @@
-//! How the liar lies. It runs the honest code, and changes each frame on its way out. It has its own keys and no others.
+//! The Byzantine member. It runs the honest code and alters each outgoing frame. It has only its
+//! own keys.
 
 use clap::ValueEnum;
 use pbft_core::{Digest, Frame, Group, Message, Party, Request, Statement, Vote};

@@ -90,7 +90,7 @@ struct Member {
     lie: Option<Lie>,
     has_served: bool,
     forgeries: u32,
-    /// The warnings so far. None depends on what a stranger sends, so they are few.
+    /// The warnings so far. None depends on input from unknown senders, so the set stays small.
     warnings: BTreeSet<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Members whose directories are wrong, second processes, and strangers.
+//! Members with wrong directories, duplicate processes, and unknown senders.
 
 use std::fs;
 use std::net::UdpSocket;

@@ -49,7 +49,7 @@ impl World {
         }
     }
 
-    /// A node's log is cut at its front.
+    /// Compacts a node's log.
     pub fn compact(&mut self, bytes: &mut Bytes<'_>) {
         let place = self.pick(bytes);
         let host = &mut self.hosts[place];

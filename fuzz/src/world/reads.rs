@@ -35,7 +35,7 @@ impl World {
         host.check();
     }
 
-    /// A node is told to hand over.
+    /// Asks a node to transfer leadership.
     pub fn transfer(&mut self, bytes: &mut Bytes<'_>) {
         let (now, place) = (self.now, self.pick(bytes));
         let to = NodeId::new(bytes.below(HOSTS + 1) as u64 + 1);

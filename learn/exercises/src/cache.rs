@@ -1,4 +1,4 @@
-//! A place for a few values.
+//! The cache exercise: a bounded cache and its eviction policy.
 
 use core::fmt::Write as _;
 use std::collections::VecDeque;
@@ -9,7 +9,7 @@ use crate::{Verdict, shortest};
 
 /// Keeps values for a while.
 pub trait Cache {
-    /// With room for so many.
+    /// An empty cache with room for `capacity` values.
     fn new(capacity: usize) -> Self;
 
     /// Stores a value. If there is no room, the value that nobody used for longest goes.
@@ -23,11 +23,11 @@ const CAPACITY: usize = 3;
 const KEYS: u64 = 5;
 const STEPS_MAX: usize = 20;
 
-/// Uses many small caches.
+/// Tests many small caches.
 ///
 /// # Errors
 ///
-/// The shortest way to an answer that is wrong.
+/// The shortest sequence of operations that gives a wrong answer.
 pub fn check<C: Cache>() -> Verdict {
     match shortest(1..=STEPS_MAX, complaint::<C>) {
         Some(complaint) => Err(complaint),

@@ -1,7 +1,8 @@
 //! Which of two events came first?
 //!
-//! Processes have events of their own, and tell each other of them. One event came before another if the process of the later one
-//! could know of it: because both are its own, or because it was told, also by way of others.
+//! Processes have local events and exchange messages. One event happened before another if it could
+//! have influenced it: both are in the same process, or a chain of messages leads from the first to
+//! the second.
 
 use core::fmt::{Debug, Write as _};
 
@@ -14,7 +15,7 @@ pub trait Clock {
     /// What an event is marked with, and what a message carries.
     type Stamp: Clone + Debug;
 
-    /// The clock of process `me`, from 0, of so many.
+    /// The clock of process `me`, counted from 0, in a system of `processes`.
     fn new(me: usize, processes: usize) -> Self;
 
     /// An event of this process.

@@ -1,4 +1,4 @@
-//! Who leads?
+//! The leader election exercise.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,12 @@ use crate::Verdict;
 
 const STORMS: u64 = 2_000;
 
-/// Lets members vote in many storms. When one leads, it [tells](proof_kit::Out::tell) in which term.
+/// Runs many simulated elections with fault injection. A new leader [reports](proof_kit::Out::tell)
+/// its term.
 ///
 /// # Errors
 ///
-/// The shortest story that was found in which two lead in one term, or nobody leads at last.
+/// The shortest counterexample that was found: two leaders in one term, or no leader in the end.
 pub fn check<M: Process<Plan = (), Wish = (), Fact = u64>>() -> Verdict {
     let seeds = Seeds {
         seeds: Some(STORMS),
@@ -34,7 +35,7 @@ pub fn check<M: Process<Plan = (), Wish = (), Fact = u64>>() -> Verdict {
     Err(picture::<M>(&said).unwrap_or(said))
 }
 
-/// A finding as a picture, if it has a story.
+/// Draws a violation as a diagram, if it has a trace.
 fn picture<M: Process<Plan = (), Wish = (), Fact = u64>>(said: &str) -> Option<String> {
     let (finding, story) = said.split_once("\n\n")?;
     let story: Story<()> = story.parse().ok()?;
@@ -46,7 +47,7 @@ fn picture<M: Process<Plan = (), Wish = (), Fact = u64>>(said: &str) -> Option<S
     ))
 }
 
-/// Who led in which term.
+/// The invariant checker, which records the leader of each term.
 #[derive(Clone, Debug, Default)]
 pub struct Laws(BTreeMap<u64, usize>);
 

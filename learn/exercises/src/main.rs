@@ -1,4 +1,4 @@
-//! Says what is wrong with the files in `yours`.
+//! Checks the student's solutions in `yours`.
 
 use std::process::ExitCode;
 

@@ -1,10 +1,10 @@
-//! Which node has which key?
+//! The consistent hashing exercise: which node owns which key?
 
 use std::collections::BTreeMap;
 
 use crate::Verdict;
 
-/// Says where keys are.
+/// Assigns keys to nodes.
 pub trait Ring {
     /// Of these nodes, which are numbers in any order.
     fn new(nodes: &[u64]) -> Self;

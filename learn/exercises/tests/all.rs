@@ -1,4 +1,4 @@
-//! Each exercise can be solved, and what it begins with is told what is wrong.
+//! Each solution passes, and each starting file fails with an explanation.
 
 #[path = "../yours/cache.rs"]
 mod your_cache;

@@ -1,4 +1,4 @@
-//! Yours: a place for a few values. This one throws all away when it is full.
+//! Yours: a bounded cache. This one evicts everything when it is full.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! Yours: stamps that tell which event came first. This clock counts.
+//! Yours: timestamps that tell which event came first. This clock is a plain counter.
 
 use exercises::clock;
 

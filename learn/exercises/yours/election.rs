@@ -1,4 +1,4 @@
-//! Yours: a member of a group that needs one leader. This one takes the office whenever it hears of no leader for a while.
+//! Yours: leader election. This member declares itself leader when it hears from none for a while.
 
 use proof_kit::{Duration, Input, Instant, Out, Print, Process, Random, Seat, read, words};
 use serde::{Deserialize, Serialize};

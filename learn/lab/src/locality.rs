@@ -129,7 +129,7 @@ fn measure(arguments: &Arguments, design: Design, layout: &Layout, local: u64) -
     let mut versions = vec![0; KEYS];
     let (mut reads, mut writes, mut hits, mut stale) = (Vec::new(), Vec::new(), 0, 0);
     for now in (0..arguments.requests).map(|number| number * GAP) {
-        // A key's popularity is about inverse to its rank, as in Zipf's law.
+        // A key's popularity is about inverse to its rank, as in a Zipf distribution.
         let (home, bits) = (random.index(SITES), random.between(0, KEY_BITS));
         let key = random.index(1 << bits) * SITES + home;
         let abroad = (home + 1 + random.index(SITES - 1)) % SITES;

@@ -32,7 +32,7 @@ pub(crate) const BROKEN: [(Sabotage, &str); 6] = [
 /// The most nodes of a group, which have one digit each.
 pub(crate) const NODES_MAX: usize = 7;
 
-/// Something that a visitor does. Nodes count from 0 here and from 1 in words.
+/// A visitor's action. Nodes count from 0 here, and from 1 in text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Deed {
     /// `x`: a node loses power.

@@ -21,19 +21,20 @@ thread_local! {
     static OUTPUT: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// Where the page writes its line.
+/// The address of the input buffer, into which the page writes its line.
 #[unsafe(no_mangle)]
 pub extern "C" fn input() -> *const AtomicU8 {
     INPUT.as_ptr()
 }
 
-/// How many bytes have room there.
+/// The size of the input buffer in bytes.
 #[unsafe(no_mangle)]
 pub extern "C" fn room() -> usize {
     INPUT_BYTES
 }
 
-/// Does what the first `len` bytes of the input say. The answer: its length above, its place in the lower 32 bits.
+/// Executes the first `len` bytes of the input. Returns the answer's length in the upper 32 bits,
+/// and its address in the lower ones.
 #[unsafe(no_mangle)]
 pub extern "C" fn tell(len: usize) -> u64 {
     let line = INPUT.iter().take(len);

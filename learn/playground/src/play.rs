@@ -47,7 +47,7 @@ pub(crate) struct Wish {
     pub(crate) is_remarked: bool,
 }
 
-/// A situation.
+/// A running scenario.
 pub struct Play {
     pub(crate) story: Story,
     /// The number of the scenario's actions executed so far.
@@ -128,7 +128,7 @@ impl Play {
         play
     }
 
-    /// Does what a line says, and answers.
+    /// Executes a line from the page, and writes the answer.
     pub fn tell(&mut self, line: &str, answer: &mut String) {
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
         let numbers = || rest.split(' ').filter_map(|word| word.parse::<u64>().ok());
@@ -171,7 +171,7 @@ impl Play {
         self.go_to(link.at);
     }
 
-    /// Something new is done now; what was done later is forgotten.
+    /// Performs an action now, and discards all later actions.
     pub fn act(&mut self, deed: Deed) {
         if self.ended.is_some() || self.story.kind == Kind::Told {
             return;

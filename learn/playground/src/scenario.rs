@@ -36,18 +36,18 @@ impl Kind {
     ];
 }
 
-/// All that a situation depends on.
+/// A scenario: everything that determines a run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Story {
     /// What the nodes run.
     pub kind: Kind,
     /// How many nodes.
     pub nodes: usize,
-    /// What chance depends on.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// What was done, in tenths of a millisecond.
+    /// The actions, with their times in tenths of a millisecond.
     pub deeds: Vec<(u64, Deed)>,
-    /// Of [`Kind::Told`] the text, of others nothing.
+    /// The scenario's text for [`Kind::Told`], and otherwise empty.
     pub text: String,
 }
 

@@ -73,7 +73,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         true
     }
 
-    /// A random moment within so many timeouts from now, and not long after the faults end.
+    /// A random moment at most `timeouts` timeouts from now, and not long after the faults end.
     fn within(&mut self, timeouts: u64) -> Moment {
         let at = self.world.now.as_micros() + self.chance.below(timeouts * self.profile.patience);
         Moment::from_micros(at.min(self.profile.storm))

@@ -74,7 +74,7 @@ impl Answers {
         parts.all(|part| matches!(part, Answer::Now(_)))
     }
 
-    /// Goes on with all of them, each as far as it can. `Ready` when all are there.
+    /// Polls all answers, and returns `Ready` when all have arrived.
     pub fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let parts = match self {
             Self::One(answer) => core::slice::from_mut(answer),

@@ -22,15 +22,15 @@ pub use peer::Peer;
 use crate::members::Members;
 use crate::operation::Operation;
 
-/// The name of the command in which nodes pass tasks on.
+/// The name of the command with which nodes forward tasks.
 pub const DO: &[u8] = b"CACHE.DO";
 
-/// One thing to do with one key.
+/// An operation on one key.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Task<'a> {
-    /// What.
+    /// The operation.
     pub operation: Operation<'a>,
-    /// With which.
+    /// The key.
     pub key: &'a [u8],
     words: Words<'a>,
 }
@@ -43,7 +43,7 @@ enum Words<'a> {
 }
 
 impl Task<'_> {
-    /// The request that asks another node to do it.
+    /// The request that forwards this task to another node.
     pub fn request(&self) -> Vec<u8> {
         let mut words = vec![DO];
         match &self.words {
@@ -68,7 +68,7 @@ pub enum Gather {
     Ok,
 }
 
-/// A request that makes sense.
+/// A valid request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command<'a> {
     /// Concerns one key.
@@ -89,7 +89,7 @@ pub enum Command<'a> {
     Peer(Peer<'a>),
 }
 
-/// What concerns nothing but the connection.
+/// A command that affects only the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Session<'a> {
     /// Answer `PONG`, or this.
@@ -119,7 +119,7 @@ pub enum Describe<'a> {
     Count,
 }
 
-/// What concerns the server, or all of them.
+/// A command about this server or the whole cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Server {
     /// Facts for people and for monitoring.
@@ -136,10 +136,10 @@ pub enum Server {
     Leave(Option<u16>),
 }
 
-/// Understands a request that is not empty.
+/// Parses a non-empty request.
 ///
 /// # Errors
-/// It is no command; nothing was done.
+/// The request is not a valid command. Nothing was executed.
 pub fn parse(args: Args<'_>) -> Result<Command<'_>, CommandError> {
     let name = args.at(0).unwrap_or_default();
     let row = table::find(name).ok_or_else(|| CommandError::unknown(name))?;

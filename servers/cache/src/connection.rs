@@ -33,7 +33,7 @@ pub use unproven::{Budget, Unproven};
 
 /// The most requests of one connection that may be unanswered.
 pub const WAITING_MAX: usize = 256;
-/// With more than this kept for a connection, its requests are not taken.
+/// Reading pauses while more than this many bytes are buffered for a connection.
 pub const KEPT_BYTES_MAX: usize = 1024 * 1024;
 const BUFFER_BYTES: usize = 16 * 1024;
 /// How long a client may take to take replies before its place is given to others.
@@ -60,7 +60,7 @@ struct Connection {
 /// Serves a connection until it ends.
 ///
 /// # Errors
-/// It broke. Nobody is left to be told.
+/// The connection failed, so no reply can be sent.
 pub async fn run(
     node: Rc<Node>,
     mut stream: TcpStream,

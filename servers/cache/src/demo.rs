@@ -43,7 +43,7 @@ pub struct Scale {
 }
 
 impl Scale {
-    /// For people.
+    /// The scale for an interactive run.
     pub const FULL: Self = Self {
         keys: 200_000,
         memory: 8,
@@ -57,7 +57,7 @@ impl Scale {
     };
 }
 
-/// Runs the demonstration. Says whether all promises held.
+/// Runs the demo, and returns whether all guarantees held.
 ///
 /// # Errors
 /// The nodes could not be run.
@@ -244,7 +244,7 @@ impl Story {
             let taking_part = facts.iter().filter(|(id, _)| self.leaving != Some(**id));
             let numbers = taking_part.map(|(id, facts)| {
                 let old = before.facts.get(id).map_or(0, |facts| facts.number(name));
-                // One that was started anew counts from 0.
+                // A restarted node counts from 0.
                 let new = facts.number(name);
                 new.checked_sub(old).unwrap_or(new)
             });

@@ -34,7 +34,8 @@ pub mod server;
 pub mod store;
 pub mod wire;
 
-/// The time by which values expire. Nodes compare theirs: keep the clocks of all machines together.
+/// The wall clock time by which values expire. Nodes compare these times, so keep their clocks
+/// synchronized.
 pub fn now() -> record::Millis {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     let millis = since.map_or(0, |since| since.as_millis());

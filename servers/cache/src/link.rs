@@ -50,7 +50,7 @@ pub trait Handshake {
     fn check(&self, address: SocketAddr, reply: &Outcome) -> Result<(), String>;
 }
 
-/// An answer that is on its way.
+/// A pending answer.
 pub type Asked = oneshot::Receiver<Result<Outcome, Lost>>;
 
 /// Waits for an answer.
@@ -97,7 +97,7 @@ impl fmt::Debug for Link {
 }
 
 impl Link {
-    /// A link that [`run`](Self::run) has to keep up, on which no answer takes longer than this.
+    /// A link that [`run`](Self::run) keeps connected, with this timeout for each answer.
     pub fn new(address: SocketAddr, answer_time_max: Duration) -> Self {
         Self {
             address,
@@ -127,7 +127,7 @@ impl Link {
         self.refusal.take()
     }
 
-    /// Sends a request, which is whole RESP.
+    /// Sends a request, which is already encoded as RESP.
     pub fn ask(&self, request: &[u8]) -> Asked {
         let (answer, asked) = oneshot::channel();
         let mut unsent = self.unsent.borrow_mut();

@@ -15,15 +15,15 @@ use crate::wire;
 
 /// The most nodes that a list can name, those that have left included.
 pub const MEMBERS_MAX: usize = 64;
-/// The most memory of a node that counts, in MiB: the ring has points in proportion.
+/// The cap on a node's memory as its weight on the ring, in MiB.
 pub const MEMORY_MAX: u32 = 1024;
 
 /// One node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Member {
-    /// When this was said.
+    /// The epoch in which this entry was written.
     pub epoch: u64,
-    /// Whether it takes part.
+    /// Whether it is a member, or has left.
     pub is_in: bool,
     /// Where it listens.
     pub address: SocketAddr,
@@ -31,7 +31,7 @@ pub struct Member {
     pub memory: u32,
 }
 
-/// All nodes, and what else concerns all of them.
+/// The member list, and the state that the whole cluster shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Members {
     nodes: BTreeMap<u16, Member>,
@@ -64,7 +64,7 @@ impl Members {
         self.nodes.iter().map(|(id, member)| (*id, member))
     }
 
-    /// Says something new about a node.
+    /// Writes a node's entry in a new epoch.
     pub fn declare(&mut self, id: u16, address: SocketAddr, memory: u32, is_in: bool) {
         let epoch = self.epoch().saturating_add(1);
         let member = Member {
@@ -76,7 +76,7 @@ impl Members {
         self.nodes.insert(id, member);
     }
 
-    /// Assumes something about a node until somebody knows it.
+    /// Adds a provisional entry for a node, which any declared entry replaces.
     pub fn assume(&mut self, id: u16, address: SocketAddr, memory: u32) {
         self.nodes.entry(id).or_insert(Member {
             epoch: 0,
@@ -86,17 +86,17 @@ impl Members {
         });
     }
 
-    /// What was written up to this version was removed from all nodes.
+    /// The version up to which all writes were flushed on all nodes.
     pub fn flushed(&self) -> Version {
         self.flushed
     }
 
-    /// Says that everything up to this version is removed.
+    /// Records a flush of all writes up to this version.
     pub fn flush(&mut self, version: Version) {
         self.flushed = self.flushed.max(version);
     }
 
-    /// Lets a node go. Says whether it was there and is not the last.
+    /// Marks a node as departed. Returns `false` if it is not a member, or is the last one.
     pub fn release(&mut self, id: u16) -> bool {
         let others = self
             .iter()
@@ -111,7 +111,7 @@ impl Members {
         }
     }
 
-    /// Takes over what `others` know better.
+    /// Merges the newer entries of `others`.
     pub fn merge(&mut self, others: &Self) {
         self.flush(others.flushed);
         for (id, member) in &others.nodes {
@@ -146,7 +146,8 @@ impl Members {
             && !elsewhere.any(is_shared)
     }
 
-    /// A line for what was removed, then one for each node: number, epoch, in or out, address, memory.
+    /// Encodes the list: a line for the flush version, then one for each node with its number,
+    /// epoch, in or out, address and memory.
     pub fn text(&self) -> String {
         let Version { time, id } = self.flushed;
         let mut text = format!("{} {id}\n", time.bits());
@@ -164,7 +165,7 @@ impl Members {
         text
     }
 
-    /// The list that was written so.
+    /// Parses the output of [`text`](Self::text).
     pub fn parse(text: &[u8]) -> Option<Self> {
         let mut lines = str::from_utf8(text).ok()?.lines();
         let (time, id) = lines.next()?.split_once(' ')?;

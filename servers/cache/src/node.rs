@@ -44,7 +44,7 @@ pub use twin::Twin;
 use watch::Peer;
 pub use watch::{DOWN_AFTER, Standing};
 
-/// How a node is to be.
+/// The settings of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     /// Its number, which no other node has.
@@ -53,7 +53,7 @@ pub struct Settings {
     pub memory: usize,
     /// How many nodes hold each value, itself included.
     pub replicas: usize,
-    /// How many bytes per second it fetches from others when it has to hold more.
+    /// The rate at which it fetches newly assigned ranges from other nodes, in bytes per second.
     pub transfer_rate: u64,
 }
 
@@ -68,7 +68,7 @@ pub struct Counters {
     pub hits: Cell<u64>,
     /// Reads that found none.
     pub misses: Cell<u64>,
-    /// Reads that were answered with a value that another node lent.
+    /// Reads that were answered with a value leased from another node.
     pub lent: Cell<u64>,
     /// Records that were fetched because this node has to hold them now.
     pub moved: Cell<u64>,
@@ -104,7 +104,7 @@ pub struct Node {
     is_acquainted: Cell<bool>,
     changed_at: Cell<Instant>,
     displacements: Displacements,
-    /// What it counted.
+    /// Its statistics.
     pub counters: Counters,
 }
 
@@ -143,7 +143,7 @@ impl Node {
         node
     }
 
-    /// How it is.
+    /// Its settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
@@ -163,7 +163,7 @@ impl Node {
         self.store.borrow().bytes()
     }
 
-    /// What has gone from here, and why.
+    /// The counts of evicted and expired values.
     pub fn gone(&self) -> Gone {
         self.store.borrow().gone()
     }
@@ -172,8 +172,8 @@ impl Node {
         Rc::clone(&self.view.borrow())
     }
 
-    /// Sees to a task that a client gave to this node. `writing` are the keys that the same client is writing to: a value that
-    /// another node has lent may be older than that.
+    /// Executes or forwards a client's task. `writing` are the keys with pending writes of the same
+    /// client, for which a leased value may be stale.
     pub fn execute(self: &Rc<Self>, task: &Task<'_>, writing: &VecDeque<Key>) -> Answer {
         count(&self.counters.asked);
         let key = Key::of(task.key);

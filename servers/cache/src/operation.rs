@@ -34,7 +34,7 @@ pub enum Operation<'a> {
     Add(i64),
 }
 
-/// How lifetimes are told.
+/// The unit of a time to live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     /// In seconds, rounded.
@@ -43,7 +43,7 @@ pub enum Unit {
     Millis,
 }
 
-/// How long a value stays.
+/// When a value expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stay {
     /// As long as there is room.
@@ -65,7 +65,8 @@ pub enum Only {
     IfPresent,
 }
 
-/// On what conditions a value gets another time to go away. A value that stays counts as one that goes away at the end of time.
+/// The conditions for changing a value's expiry. A value without one counts as expiring infinitely
+/// late.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ExpireOnly {
     /// If it has none yet (`NX`).
@@ -91,7 +92,7 @@ impl ExpireOnly {
     }
 }
 
-/// What the client is told, and what nodes tell each other.
+/// The result of an operation, for a client or another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It is done.
@@ -108,7 +109,7 @@ pub enum Outcome {
     Array(Vec<Outcome>),
 }
 
-/// What becomes of the key.
+/// The effect of an operation on its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// It has this value, until then.
@@ -117,7 +118,7 @@ pub enum Change {
     Deleted,
 }
 
-/// What the key holds: its value and when that goes away.
+/// A key's current value and expiry.
 pub type Held<'a> = Option<(&'a Bytes, Option<Millis>)>;
 
 impl Operation<'_> {
@@ -134,7 +135,7 @@ impl Operation<'_> {
         !matches!(self, Self::Get | Self::Exists | Self::Lifetime(_))
     }
 
-    /// Whether doing it twice is the same as doing it once, also for who asked.
+    /// Whether it is idempotent, including its reply.
     pub fn is_repeatable(&self) -> bool {
         match self {
             Self::Get | Self::Exists | Self::Lifetime(_) | Self::ExpireAt(_) => true,
@@ -230,7 +231,7 @@ fn add(held: Held<'_>, step: i64) -> (Outcome, Option<Change>) {
     )
 }
 
-/// The number that is written there as Redis writes numbers: no plus, no blanks, no zeros in front.
+/// Parses an integer as Redis does: no plus sign, spaces or leading zeros.
 pub fn number(text: &[u8]) -> Option<i64> {
     let number: i64 = str::from_utf8(text).ok()?.parse().ok()?;
     (number.to_string().as_bytes() == text).then_some(number)

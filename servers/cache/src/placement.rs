@@ -22,7 +22,7 @@ const POINTS: NonZeroU16 = NonZeroU16::new(16).unwrap();
 
 type Ring = ring::Ring<u16, Vec<Point<u16>>>;
 
-/// A few nodes, the most important one first.
+/// A short list of nodes, in order of preference.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Nodes {
     nodes: [u16; REPLICAS_MAX],
@@ -64,7 +64,7 @@ impl FromIterator<u16> for Nodes {
     }
 }
 
-/// The members that answer, and what follows from that. It never changes: when something happens, there is another view.
+/// The live members and the resulting placement. It is immutable: a change creates a new view.
 #[derive(Clone, Debug)]
 pub struct View {
     /// `None` if nobody answers.
@@ -81,7 +81,7 @@ impl View {
         Self::of(up, replicas.clamp(1, REPLICAS_MAX))
     }
 
-    /// Whether it is still right, which is quick to say.
+    /// Whether this view is still current. The check is cheap.
     pub fn holds(&self, members: &Members, is_up: impl Fn(u16) -> bool) -> bool {
         answering(members, is_up).eq(self.up.iter().copied())
     }
@@ -103,7 +103,7 @@ impl View {
         Self::of(others.copied().collect(), self.replicas)
     }
 
-    /// Whether the other view says the same of every key.
+    /// Whether the other view places every key the same way.
     pub fn is_same(&self, other: &Self) -> bool {
         self.up == other.up
     }
@@ -113,12 +113,12 @@ impl View {
         self.up.iter().map(|(id, _)| *id)
     }
 
-    /// Who holds the key. The first one decides what happens to it.
+    /// The owners of a key. The first one orders its operations.
     pub fn owners(&self, key: Key) -> Nodes {
         self.owners_without(key, &[])
     }
 
-    /// Who would hold the key if these nodes did not answer.
+    /// The owners of a key if these nodes were down.
     pub fn owners_without(&self, key: Key, silent: &[u16]) -> Nodes {
         let Some(ring) = &self.ring else {
             return Nodes::default();
@@ -141,7 +141,7 @@ impl View {
         held.into_iter().chain(stand_ins).collect()
     }
 
-    /// What `node` has to hold in this view and had not to hold in the one before, by the nodes that held it.
+    /// The ranges that `node` has gained since the view `before`, grouped by their former holders.
     pub fn gains(&self, before: &Self, node: u16) -> BTreeMap<Nodes, Ranges> {
         match self.replicas {
             1 => self.gains_of::<1>(before, node),

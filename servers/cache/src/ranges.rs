@@ -5,12 +5,12 @@ use hashring::Key;
 /// The most ranges that one node asks another for at once.
 pub const RANGES_MAX: usize = 64 * 1024;
 
-/// Ranges of positions, in order, which do not touch. The last position of a range is part of it.
+/// Sorted, non-adjacent, inclusive ranges of ring positions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ranges(Vec<(u32, u32)>);
 
 impl Ranges {
-    /// Adds a range behind all others.
+    /// Appends a range that follows all others.
     pub fn push(&mut self, first: u32, last: u32) {
         match self.0.last_mut() {
             Some((_, end)) if end.checked_add(1) == Some(first) => *end = last,
@@ -18,7 +18,7 @@ impl Ranges {
         }
     }
 
-    /// All of these together; no two may have a key in common.
+    /// The union of disjoint sets of ranges.
     pub fn union<'a>(parts: impl Iterator<Item = &'a Self>) -> Self {
         let mut all: Vec<(u32, u32)> = parts.flat_map(|part| part.0.iter().copied()).collect();
         all.sort_unstable();
@@ -56,7 +56,7 @@ impl Ranges {
         ends.flat_map(|position| position.to_be_bytes()).collect()
     }
 
-    /// The ranges that were written so, if they are as ranges must be.
+    /// Decodes the output of [`to_bytes`](Self::to_bytes), if the ranges are valid.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (words, []) = bytes.as_chunks::<4>() else {
             return None;

@@ -4,13 +4,13 @@ use std::rc::Rc;
 
 use clocks::hybrid::{Stamp, Time};
 
-/// Keys and values: shared between the store and the replies that are on their way.
+/// A key or value, shared between the store and pending replies.
 pub type Bytes = Rc<[u8]>;
 
-/// Milliseconds since 1970, as keys expire by them.
+/// Milliseconds since 1970, the time base of expiry.
 pub type Millis = u64;
 
-/// When and where a record was written. Of two records of a key the one with the later version counts, on all nodes.
+/// When and where a record was written. On all nodes, the later version of a key wins.
 pub type Version = Stamp<u16>;
 
 /// Before every version that a clock gives.
@@ -19,23 +19,23 @@ pub const VERSION_ZERO: Version = Version {
     id: 0,
 };
 
-/// How long a node remembers that a key was deleted: far longer than a copy of the old value can be on its way.
+/// How long a tombstone is kept: far longer than a copy of the old value can be in flight.
 pub const TOMBSTONE_LIFE: Millis = 60_000;
 
 /// The latest that a node knows of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// The value, or `None` if the key was deleted: that has to be remembered for a time, or an older copy would bring the
-    /// value back.
+    /// The value, or `None` for a tombstone, which keeps an older copy from restoring a deleted
+    /// value.
     pub value: Option<Bytes>,
-    /// Which one it is.
+    /// Its version.
     pub version: Version,
-    /// When it goes away by itself.
+    /// When it expires.
     pub expires_at: Option<Millis>,
 }
 
 impl Record {
-    /// That there was a value until `now`.
+    /// A tombstone for a key that was deleted at `now`.
     pub fn deleted(version: Version, now: Millis) -> Self {
         Self {
             value: None,
@@ -44,7 +44,7 @@ impl Record {
         }
     }
 
-    /// Whether it is over.
+    /// Whether it has expired.
     pub fn is_expired(&self, now: Millis) -> bool {
         self.expires_at.is_some_and(|at| at <= now)
     }

@@ -28,17 +28,17 @@ const JOIN_INTERVAL: Duration = Duration::from_millis(500);
 /// How to run a node.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How it is to be.
+    /// The node's settings.
     pub settings: Settings,
     /// The name of its cluster, which may be empty.
     pub cluster: String,
     /// Where it listens for clients and for other nodes; port 0 is any that is free.
     pub listen: SocketAddr,
-    /// A node whose acquaintances this one joins.
+    /// A node of the cluster to join.
     pub join: Option<SocketAddr>,
     /// Nodes that are known from the beginning.
     pub nodes: Vec<(u16, SocketAddr)>,
-    /// Whether other machines may reach it, although it asks nobody for a password.
+    /// Whether other machines may reach it, although it has no authentication.
     pub is_open: bool,
     /// End when the standard input is closed.
     pub exits_with_stdin: bool,

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 
 use crate::record::{Bytes, Millis, Record, VERSION_ZERO, Version};
 
-/// What a record takes beside its key and its value: its slot, its place in the map, and what the allocator adds.
+/// The memory overhead of a record: its slot, its map entry and the allocator's share.
 pub const OVERHEAD: usize = 160;
 
 /// There is no slot there.
@@ -32,12 +32,12 @@ impl Slot {
     }
 }
 
-/// What has gone, and why.
+/// The counts of removed records, by cause.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Gone {
-    /// To make room for others.
+    /// Evicted to make room.
     pub evicted: u64,
-    /// Because their time was over.
+    /// Expired.
     pub expired: u64,
 }
 
@@ -95,7 +95,7 @@ impl Store {
         self.bytes
     }
 
-    /// What has gone so far, and why.
+    /// The counts of evicted and expired records so far.
     pub fn gone(&self) -> Gone {
         self.gone
     }
@@ -106,7 +106,7 @@ impl Store {
         self.slot(*place).map(|slot| &slot.record)
     }
 
-    /// The record of a key that has a value now. It is then the one used last.
+    /// The record of a key that has a live value. It becomes the most recently used.
     pub fn get(&mut self, key: &[u8], now: Millis) -> Option<&Record> {
         let place = *self.places.get(key)?;
         self.slot(place)?.record.value_at(now)?;
@@ -117,8 +117,8 @@ impl Store {
         Some(&slot.record)
     }
 
-    /// Takes a record unless a later one is known. `used_at` is when somebody last wanted it: one from elsewhere does not push
-    /// out what was used later here. Says whether it was taken.
+    /// Stores a record unless a later one is known, and returns whether it did. `used_at` is its
+    /// last use, so that a transferred record does not evict more recently used ones.
     pub fn put(&mut self, key: &[u8], record: Record, used_at: Millis) -> bool {
         let known = self.places.get(key).copied();
         let latest = known
@@ -159,7 +159,7 @@ impl Store {
         }
     }
 
-    /// Forgets everything, and takes nothing any more that was written up to `version`.
+    /// Removes everything, and from now on refuses records up to `version`.
     pub fn clear(&mut self, version: Version) {
         let floor = self.floor.max(version);
         let gone = self.gone;
@@ -167,8 +167,9 @@ impl Store {
         (self.floor, self.gone) = (floor, gone);
     }
 
-    /// Shows `look` the records in the `count` slots from `cursor` on, each with its key and its last use, as long as it
-    /// says `true`. The cursor for the next call, or `None` at the end. What was there all the time is seen exactly once.
+    /// Passes the records in `count` slots from `cursor` on to `look`, with their key and last use,
+    /// while it returns `true`. Returns the next cursor, or `None` at the end. A record that exists
+    /// throughout the scan is visited exactly once.
     pub fn scan(
         &self,
         cursor: u32,
@@ -187,8 +188,8 @@ impl Store {
         Some(next).filter(|next| (*next as usize) < self.slots.len())
     }
 
-    /// Frees, of the `count` slots from `cursor` on, those that have expired and those that `keep` does not want. The cursor
-    /// for the next call, 0 after the last slot.
+    /// Frees the records in `count` slots from `cursor` on that have expired or that `keep`
+    /// rejects. Returns the next cursor, which is 0 after the last slot.
     pub fn sweep(
         &mut self,
         cursor: u32,

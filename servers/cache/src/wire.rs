@@ -7,7 +7,7 @@ use clocks::hybrid::Time;
 use crate::operation::Outcome;
 use crate::record::{Bytes, Millis, Record, Version};
 
-/// The line of numbers that goes with a value: version, expiry, for how long nobody has wanted it, and whether there is a value.
+/// Encodes a record's header: version, expiry, idle time, and whether there is a value.
 pub fn header(record: &Record, idle: Millis) -> String {
     let Version { time, id } = record.version;
     let expires_at = record.expires_at.unwrap_or(0);
@@ -15,7 +15,7 @@ pub fn header(record: &Record, idle: Millis) -> String {
     format!("{} {id} {expires_at} {idle} {has_value}", time.bits())
 }
 
-/// The record that was written down so, and for how long nobody has wanted it.
+/// Decodes a record and its idle time.
 pub fn record(header: &[u8], value: &[u8]) -> Option<(Record, Millis)> {
     let mut numbers = str::from_utf8(header).ok()?.split(' ');
     let mut next = || numbers.next()?.parse::<u64>().ok();
@@ -28,7 +28,7 @@ pub fn record(header: &[u8], value: &[u8]) -> Option<(Record, Millis)> {
     Some((record, idle))
 }
 
-/// The version that these numbers stand for.
+/// Builds a version from its time and node id.
 pub fn version(time: u64, id: u16) -> Version {
     Version {
         time: Time::from_bits(time),
@@ -36,7 +36,7 @@ pub fn version(time: u64, id: u16) -> Version {
     }
 }
 
-/// What a node answers that was asked for a record.
+/// Encodes the answer to a request for one record.
 pub fn known(record: Option<&Record>) -> Outcome {
     let Some(record) = record else {
         return Outcome::Null;
@@ -47,7 +47,7 @@ pub fn known(record: Option<&Record>) -> Outcome {
     ])
 }
 
-/// The record in such an answer.
+/// Decodes the record in such an answer.
 pub fn answered(outcome: &Outcome) -> Option<Record> {
     match outcome {
         Outcome::Array(items) => match items.as_slice() {
@@ -60,10 +60,10 @@ pub fn answered(outcome: &Outcome) -> Option<Record> {
     }
 }
 
-/// One record of many that a node sends on request.
+/// One record of a range transfer, with its key and idle time.
 pub type Moved = (Bytes, Record, Millis);
 
-/// What a node answers that was asked for a range: where to go on, and what there is.
+/// Encodes the answer to a request for a range: the next cursor and the records.
 pub fn batch(next: u32, moved: &[Moved]) -> Outcome {
     let mut items = Vec::with_capacity(1 + 3 * moved.len());
     items.push(Outcome::Integer(next.into()));
@@ -75,7 +75,7 @@ pub fn batch(next: u32, moved: &[Moved]) -> Outcome {
     Outcome::Array(items)
 }
 
-/// Where to go on and what there is, in such an answer.
+/// Decodes the next cursor and the records in such an answer.
 pub fn unpack(outcome: Outcome) -> Option<(u32, Vec<Moved>)> {
     let Outcome::Array(items) = outcome else {
         return None;

@@ -32,7 +32,7 @@ pub use shift::Lease;
 /// After this time without an answer, the next server is asked as well.
 pub const HEDGE_DELAY: Duration = Duration::from_secs(2);
 
-/// The outside world. Every call ends, if only with a timeout.
+/// The agent's I/O and clock. Every call completes, at the latest with a timeout.
 pub trait Host: Send + Sync {
     /// Executes a command or answers a query, linearizably.
     fn ask_names(&self, request: Request) -> BoxFuture<'_, Result<Reply>>;

@@ -1,8 +1,10 @@
-//! The replicated state: buckets, objects, and where the copies of their chunks are.
+//! The replicated metadata, called *the names*: buckets, objects, and the locations of their
+//! chunks.
 //!
-//! Chunks never change. A write stores new ones, and one command makes them count. A file can be
-//! listed only by a command of the shift in which it was written, and a closed shift never reopens.
-//! So an unlisted file of a closed shift is garbage for ever, whatever any clock says.
+//! Chunks are immutable. A write stores new ones, and one command publishes them. Files are written
+//! in a *shift*, a leased write session of one server. Only a command of that shift can list a
+//! file, and a closed shift never reopens. So an unlisted file of a closed shift is garbage for
+//! ever, independently of any clock.
 //!
 //! All large maps are persistent, so a clone for a snapshot or a repair plan copies only their roots.
 

@@ -1,4 +1,5 @@
-//! One client's connection: carries out all requests that have arrived, waits for one sync, and replies to all of them.
+//! One client's connection: it executes all received requests, waits for one sync, and replies to
+//! all.
 
 use core::time::Duration;
 use std::io;
@@ -26,7 +27,7 @@ const AUTH_TIME_MAX: Duration = Duration::from_secs(10);
 const LONG_WAIT: Duration = Duration::from_millis(250);
 /// How long the owner of a key may take.
 const FORWARD_TIME_MAX: Duration = Duration::from_secs(5);
-/// So many requests are carried out before their replies are sent, and fewer if the replies have so many bytes.
+/// A batch ends after this many requests, or when its replies reach `REPLY_BYTES_MAX`.
 const REQUESTS_MAX: usize = 1024;
 const REPLY_BYTES_MAX: usize = 1 << 20;
 const READ_LEN: usize = 16 << 10;

@@ -10,9 +10,9 @@ use crate::roster::Id;
 use crate::scan::{COUNT_MAX, Items, PATTERN_LEN_MAX};
 use crate::value::{Answer, Operation};
 
-/// Of a key, and of a member of a set.
+/// The maximum length of a key, and of a member of a set.
 pub const NAME_LEN_MAX: usize = 4096;
-/// Of the values that one `MGET` reads.
+/// The maximum total size of the values that one `MGET` reads.
 pub const REPLY_LEN_MAX: usize = 64 << 20;
 /// The reply to a larger one.
 pub const TOO_LARGE: &str = "ERR the reply is too large; ask for fewer keys";
@@ -28,15 +28,15 @@ const UNKEYED: &str = "PING ECHO SELECT READONLY READWRITE DBSIZE MESH.NODES MES
 pub enum Shape {
     /// There is one.
     One,
-    /// So many numbers are added up.
+    /// The sum of this many numbers.
     Sum(usize),
-    /// So many values make an array.
+    /// An array of this many values.
     Values(usize),
-    /// So many are `OK`.
+    /// `OK`, if this many operations succeed.
     AllOk(usize),
-    /// So many nodes have each taken a step through their keys.
+    /// One step of a key scan, with a part from each of this many nodes.
     Keys(usize),
-    /// The same through their records.
+    /// The same for a scan of records.
     Records(usize),
     /// There are none; the connection speaks this version from here on.
     Hello(Option<Protocol>),

@@ -18,14 +18,14 @@ use crate::roster::{Id, NODES_MAX, Roster, View};
 use crate::scan::Scan;
 use crate::value::{Answer, Operation};
 
-/// Of the frames between nodes.
+/// The version of the frames between nodes.
 pub const VERSION: u8 = 1;
 /// More than the largest state of a key: a value of 1 MiB from each node.
 pub const LEN_MAX: usize = 32 << 20;
 const DELTA_TAG: u8 = 4;
 const NOTE_TAG: u8 = 5;
 
-/// The bytes are no frame of this version. Their sender, or the disk, is at fault.
+/// The bytes are not a valid frame of this version, through a fault of the sender or the disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Damaged;
 
@@ -47,7 +47,7 @@ impl Serialize for Bytes<'_> {
     }
 }
 
-/// All that is not the state of a key.
+/// Any frame between nodes other than the state of a key.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Message<'a> {
     /// The first frame of a connection, in both directions. In a journal it says whose that is.
@@ -287,7 +287,7 @@ pub fn take<'a>(bytes: &mut &'a [u8]) -> Result<Option<Frame<'a>>, Damaged> {
     }))
 }
 
-/// The records in `bytes`, up to the first frame that is none.
+/// The records in `bytes`, up to the first frame that is not a record.
 pub fn records(mut bytes: &[u8]) -> impl Iterator<Item = Record<'_>> {
     core::iter::from_fn(move || match take(&mut bytes) {
         Ok(Some(Frame::Record(record))) => Some(record),

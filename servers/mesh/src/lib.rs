@@ -1,9 +1,10 @@
-//! An eventually consistent store: every node takes writes, also when it is cut off, and all copies meet later.
+//! An eventually consistent store: every node accepts writes, even in a partition, and all replicas
+//! converge.
 //!
-//! The way of a write: [`client`] reads it and [`command`] makes operations of it. The [`node`] lets
-//! [`value`] change the CRDT of the key, puts the new state into the [`store`] and the [`storage`],
-//! and answers when the journal is synced. Then [`peers`] sends the change to the other owners that
-//! the [`roster`] names. What is lost on the way, [`repair`] finds.
+//! The path of a write: [`client`] reads it, and [`command`] splits it into operations. The
+//! [`node`] has [`value`] update the key's CRDT, puts the new state into the [`store`] and the
+//! [`storage`], and answers when the journal is synced. Then [`peers`] sends the change to the
+//! other owners in the [`roster`]. [`repair`] recovers the changes that are lost on the way.
 
 #![forbid(unsafe_code)]
 

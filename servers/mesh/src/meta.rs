@@ -11,7 +11,7 @@ const RUN_SHIFT: u32 = 36;
 /// How many earlier runs are remembered.
 const RUNS_MAX: usize = 256;
 
-/// Who a node is, and how far it has come.
+/// A node's identity and replication progress.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Meta {
     /// Its id.
@@ -26,14 +26,14 @@ pub struct Meta {
     /// The node has received the keys that it would own in a mesh of these members. Empty until it
     /// has first caught up with all members.
     pub settled: MemberSet,
-    /// Where its numbers begin.
+    /// The lower bound for the numbers of its new changes.
     pub floor: Floor,
-    /// How far its own journal and those of its peers have come.
+    /// The latest positions of its own journal and those of its peers.
     pub positions: Positions,
 }
 
 impl Meta {
-    /// Of a node that has dropped no record and told no position yet.
+    /// The metadata of a node that has dropped no record and announced no position yet.
     pub fn new(id: Id, roster: Roster, settled: MemberSet) -> Self {
         Self {
             id,
@@ -46,7 +46,7 @@ impl Meta {
         }
     }
 
-    /// What tells this directory from all others.
+    /// The random id that distinguishes this directory from all others.
     pub fn incarnation(&self) -> u64 {
         self.roster.0[&self.id].incarnation
     }

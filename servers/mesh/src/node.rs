@@ -131,7 +131,7 @@ impl<D: Directory> Node<D> {
         self.owners.view
     }
 
-    /// Why the node has to stop, with the cure. It acknowledges and sends nothing any more.
+    /// Why the node has to stop, with the remedy. It then acknowledges and sends nothing.
     pub fn failure(&self) -> Option<&str> {
         self.failure.as_deref()
     }
@@ -146,7 +146,7 @@ impl<D: Directory> Node<D> {
         self.meta.roster.is_alone() && self.store.bytes() == 0
     }
 
-    /// Takes a node's keys from it, for good.
+    /// Removes a node from the mesh permanently, so that it owns no keys.
     ///
     /// # Errors
     /// There is no such node, or it is the last one.
@@ -181,7 +181,7 @@ impl<D: Directory> Node<D> {
         self.is_dirty() || is_awaited || self.is_batch_full()
     }
 
-    /// Makes everything durable, and lets the frames go that have waited for it.
+    /// Makes everything durable, and releases the frames that were waiting for that.
     ///
     /// # Errors
     /// The journal cannot be written, or the node has a [`failure`](Self::failure).
@@ -197,7 +197,7 @@ impl<D: Directory> Node<D> {
         self.sync_and_compact(STEP_BYTES)
     }
 
-    /// Lets the frames go that need no sync.
+    /// Releases the frames that need no sync.
     pub fn release(&mut self) {
         if !self.is_dirty() {
             for link in self.links.values_mut() {

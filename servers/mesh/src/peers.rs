@@ -168,7 +168,7 @@ pub async fn meet(server: &Rc<Server>, contact: Option<&str>) -> anyhow::Result<
         let node = server.node.borrow();
         node.links.keys().any(|peer| node.reaches(*peer))
     };
-    // Its contact runs, but has to place all its keys anew before it connects.
+    // Its contact is running, but has to recompute the owners of all its keys before it connects.
     let deadline = Instant::now() + JOINING_TIME_MAX;
     while is_joining && !has_peer() && Instant::now() < deadline {
         sleep(Duration::from_millis(5)).await;

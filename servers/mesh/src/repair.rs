@@ -11,14 +11,14 @@ use crate::frame::{Bytes, Damaged, Message};
 use crate::node::Protocol;
 use crate::store::{Store, hash_of, range_of};
 
-/// Of a question and of an answer.
+/// The maximum length of a reconciliation request or answer.
 pub const FRAME_LEN: usize = 16 << 10;
 /// From one round to the next.
 const REST: Duration = Duration::from_secs(5);
 /// Until a question is asked again.
 const PATIENCE: Duration = Duration::from_millis(250);
 
-/// Where the comparison with one peer stands.
+/// The state of anti-entropy with one peer.
 #[derive(Debug)]
 pub struct Repair {
     me: Member,

@@ -11,7 +11,7 @@ use hashring::{Key, Placement};
 use replication_core::{Member, MemberSet};
 use serde::{Deserialize, Serialize};
 
-/// How many nodes a mesh can have in its whole life. Each has its own place in every CRDT.
+/// The maximum number of nodes that a mesh can ever have. Each has its own slot in every CRDT.
 pub const NODES_MAX: usize = 16;
 /// How many nodes own a key.
 pub const COPIES: usize = 3;
@@ -22,12 +22,12 @@ pub const COPIES: usize = 3;
 pub struct Id(u8);
 
 impl Id {
-    /// As people write it.
+    /// The id as operators write it.
     pub fn number(self) -> u8 {
         self.0
     }
 
-    /// Its place in CRDTs and in sets of owners.
+    /// Its index in CRDTs and in sets of owners.
     pub fn member(self) -> Member {
         Member::new(usize::from(self.0 - 1)).expect("ids are small")
     }
@@ -55,7 +55,8 @@ impl FromStr for Id {
 /// What is known of a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Entry {
-    /// Drawn when its directory was made. A node that lost its directory has another one, and must not use its id again.
+    /// Chosen at random when its directory was created. A node that has lost its directory gets a
+    /// new one, and must not reuse its id.
     pub incarnation: u64,
     /// How often it has moved, and where nodes reach it now.
     pub address: (u64, String),
@@ -78,7 +79,7 @@ impl Entry {
         is_removed: true,
     };
 
-    /// Of a node with a new directory.
+    /// The entry of a node with a new directory.
     ///
     /// # Errors
     /// The operating system has no random numbers.
@@ -125,7 +126,8 @@ pub struct View {
 pub struct Roster(pub BTreeMap<Id, Entry>);
 
 impl Roster {
-    /// Takes over what `other` knows, and says whether any of it was new. Two nodes with one id are both expelled.
+    /// Merges `other`, and returns whether anything changed. Two nodes with one id are both
+    /// expelled.
     pub fn join(&mut self, other: &Self) -> bool {
         let before = self.clone();
         for (id, theirs) in &other.0 {
@@ -169,7 +171,7 @@ impl Roster {
         roster
     }
 
-    /// Who owns which key.
+    /// The placement of keys on this roster's members.
     pub fn owners(&self) -> Owners {
         let ids = |is_meant: fn(&Entry) -> bool| -> MemberSet {
             let entries = self.0.iter().filter(|(_, entry)| is_meant(entry));

@@ -16,7 +16,7 @@ use crate::value::Answer;
 
 /// The most records that a node examines in one step.
 pub const COUNT_MAX: u32 = 10_000;
-/// Of a pattern. Matching takes at most its length times that of the key.
+/// The maximum length of a pattern. Matching takes at most its length times that of the key.
 pub const PATTERN_LEN_MAX: usize = 256;
 /// A step also ends after this many bytes of keys, or of records for a backup.
 const BYTES_MAX: usize = 256 << 10;
@@ -24,7 +24,7 @@ const BYTES_MAX: usize = 256 << 10;
 /// What is asked of each node.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Scan<'a> {
-    /// Of [`Store::walk`].
+    /// A cursor of [`Store::walk`].
     pub cursor: u64,
     /// How many records to examine.
     pub count: u32,

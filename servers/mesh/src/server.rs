@@ -55,7 +55,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// The time for the machines.
+    /// The current time, for the sans-IO state machines.
     pub fn now(&self) -> replication_core::Instant {
         replication_core::Instant::ZERO.saturating_add(self.start.elapsed().into())
     }
@@ -88,7 +88,7 @@ impl Server {
         }
     }
 
-    /// Lets the node do what is due, and sends what comes of it.
+    /// Runs the node's due work, and sends the resulting frames.
     pub fn advance(&self) {
         self.node.borrow_mut().advance(self.now());
         while self
@@ -103,7 +103,7 @@ impl Server {
         self.release();
     }
 
-    /// Lets frames go, and asks for the sync that others wait for.
+    /// Releases frames, and requests the sync that others wait for.
     pub fn release(&self) {
         let mut node = self.node.borrow_mut();
         node.release();

@@ -16,7 +16,7 @@ pub struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    /// Of a client that has just connected to a node with this password.
+    /// The session of a client that has just connected to a node with this password.
     pub fn new(password: Option<&'a Password>) -> Self {
         let is_authenticated = password.is_none();
         Self {

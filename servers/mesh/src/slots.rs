@@ -32,9 +32,9 @@ type Totals = [Vec<u64>; 4];
 /// Numbers that this node may have used in records that it has dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Floor {
-    /// Of strings and sets.
+    /// The floor for strings and sets.
     pub dots: u64,
-    /// Of counters. It covers all slots and spreads to all nodes, so that they agree on
+    /// The floor for counters. It covers all slots and spreads to all nodes, so that they agree on
     /// [`admits`](Self::admits).
     pub totals: u64,
 }

@@ -32,7 +32,7 @@ pub const STEP_BYTES: usize = 1 << 20;
 const SEGMENT_BYTES: u64 = 2 * STEP_BYTES as u64 + (128 << 10);
 const RESERVE_BYTES: u64 = 4 << 20;
 
-/// Who a node is, on its disk and in its handshakes.
+/// A node's identity, on its disk and in its handshakes.
 pub fn identity(meta: &Meta) -> Identity {
     Identity {
         program: PROGRAM.into(),

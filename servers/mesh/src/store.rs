@@ -1,7 +1,8 @@
 //! The records of a node in memory, in the order of the hashes of their keys.
 //!
-//! Buckets by the first bits of the hash make it a hash table for clients and a sorted store for `reconcile`. For each peer it keeps
-//! the summaries of 64 *segments* up to date, so that two level nodes find that out with one message and no scan.
+//! Buckets are indexed by the first bits of the hash, so this is a hash table for clients and a
+//! sorted store for `reconcile`. For each peer it maintains the summaries of 64 *segments*, so that
+//! two nodes can confirm that they are in sync with one message and no scan.
 
 use core::convert::Infallible;
 use core::hint::black_box;
@@ -14,7 +15,7 @@ use crate::frame::{Kind, Presence, Record};
 use crate::roster::{NODES_MAX, Owners};
 use crate::value::Held;
 
-/// The parts in which a store is compared.
+/// The number of segments into which a store is divided for comparison.
 pub const SEGMENTS: usize = 64;
 const BUCKETS: usize = 1 << 16;
 const CURSOR_SHIFT: u32 = 16;
@@ -128,9 +129,10 @@ impl Store {
         held
     }
 
-    /// Fetches the records of keys that are about to be used into the processor's cache.
+    /// Prefetches the records of keys that are about to be used into the CPU cache.
     ///
-    /// A look-up waits for memory three times in a row, and that is a third of a node's time. Here many keys wait at once.
+    /// A lookup has three dependent cache misses, which take a third of a node's time. Here the
+    /// misses of many keys overlap.
     pub fn warm(&self, keys: impl Iterator<Item = Key>) {
         let hashes: Vec<u64> = keys.map(Key::hash).collect();
         let buckets = || hashes.iter().map(|hash| &self.buckets[bucket_of(*hash)]);
@@ -188,7 +190,7 @@ impl Store {
         }
     }
 
-    /// The roster has changed.
+    /// Recomputes the owners of all records after a change of the roster.
     pub fn place(&mut self, owners: &Owners) {
         self.totals = Totals::new(self.totals.me);
         for entry in self.buckets.iter_mut().flatten() {

@@ -1,7 +1,8 @@
 //! What a key holds: a string with siblings, a counter or a set, each a CRDT of `replication-core`.
 //!
-//! A key has one record for each kind that it has ever had. Two sides of a cut can give it different kinds; then it has both until
-//! a `SET` or `DEL`, and nothing is lost. States are kept as bytes and borrow their strings from there while they are changed.
+//! A key has one record for each kind that it has ever had. The two sides of a partition can give
+//! it different kinds; it then has both until a `SET` or `DEL`, and nothing is lost. States are
+//! stored as bytes, and borrow their strings from those while they are changed.
 
 use replication_core::Member;
 use replication_core::crdt::{ChangeError, Crdt};
@@ -11,7 +12,7 @@ use crate::frame::{Bytes, Kind, Record, SetDelta};
 use crate::slots::Floor;
 use crate::state::{QUOTA, Set, SmallText, State, Tally, Text};
 
-/// What a client wants of one key.
+/// A client's operation on one key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Operation<'a> {
     /// One value.
@@ -40,7 +41,7 @@ pub enum Operation<'a> {
     Contains(Bytes<'a>),
 }
 
-/// What it is told.
+/// The result of an operation.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Answer {
     /// `OK`.
@@ -116,7 +117,7 @@ impl Change {
 pub struct Slot<'a> {
     /// The node.
     pub me: Member,
-    /// Where its numbers begin.
+    /// The lower bound for the numbers of its new changes.
     pub floor: Floor,
     /// The key.
     pub key: &'a [u8],

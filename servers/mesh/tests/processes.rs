@@ -218,7 +218,7 @@ async fn a_node_that_is_killed_alone_keeps_all_that_it_acknowledged() {
     cluster.cut(&[1]);
     let mut count = 0;
     for _ in 0..3 {
-        // It is killed while further increments are under way.
+        // It is killed while further increments are in flight.
         let mut connection = Connection::open(cluster.address(1)).await.unwrap();
         (0..5_000).for_each(|_| connection.push([&b"INCR"[..], b"count"].into_iter()));
         connection.send().await.unwrap();

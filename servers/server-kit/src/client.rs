@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use resp::encode;
 use resp::reply::{self, Reply};
 
-/// How long a connection may take to be made.
+/// The timeout for establishing a connection.
 pub const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// How long an answer may take: longer than any election, so that it means a node that hangs.
@@ -24,8 +24,8 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(15);
 /// How much room there has to be before a read.
 const READ_LEN: usize = 64 * 1024;
 
-/// The connection broke, or what came over it makes no sense. Requests that were not answered may or may
-/// not have taken place.
+/// The connection failed, or a reply was malformed. Unanswered requests may or may not have taken
+/// effect.
 #[derive(Debug)]
 pub struct Lost(pub String);
 
@@ -103,10 +103,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
     }
 
-    /// Waits for the next answer and hands it to `look`.
+    /// Waits for the next reply and passes it to `look`.
     ///
     /// # Errors
-    /// The connection broke, no answer came in time, or it was none.
+    /// The connection failed, or the reply timed out or was malformed.
     pub async fn receive<T>(&mut self, look: impl FnOnce(&Reply<'_>) -> T) -> Result<T, Lost> {
         loop {
             let fresh = self.arrived.get(self.parsed..).unwrap_or_default();
@@ -120,10 +120,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
     }
 
-    /// Hands the next answer to `look` if it has arrived already.
+    /// Passes the next reply to `look` if it has already arrived.
     ///
     /// # Errors
-    /// What arrived is no answer.
+    /// The reply is malformed.
     pub fn receive_arrived<T>(
         &mut self,
         look: impl FnOnce(&Reply<'_>) -> T,

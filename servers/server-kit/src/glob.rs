@@ -4,13 +4,13 @@
 //! Backtracking over every `*` takes exponential time. Only the last one ever needs to be extended,
 //! so the time is at most the pattern's length times the text's.
 
-/// Whether a text looks like that.
+/// Whether `text` matches `pattern`.
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     matches_within(pattern, text, usize::MAX).is_some_and(|(is_met, _)| is_met)
 }
 
-/// Whether a text looks like that, and how many steps it took to find out. `None` if it takes more
-/// than `steps_max`. A step is one look at one byte of the pattern.
+/// Whether `text` matches `pattern`, and the number of steps that took. `None` if it takes more
+/// than `steps_max`. A step examines one byte of the pattern.
 pub fn matches_within(pattern: &[u8], text: &[u8], steps_max: usize) -> Option<(bool, usize)> {
     let (mut pattern, mut text, mut steps) = (pattern, text, 0usize);
     // What stands behind the last `*`, and the text that it was not tried for yet.

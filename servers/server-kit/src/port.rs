@@ -37,7 +37,7 @@ impl Port {
     /// Listens at an address.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     pub async fn open(
         address: SocketAddr,
         whom: &'static str,
@@ -54,15 +54,16 @@ impl Port {
         })
     }
 
-    /// Where it listens.
+    /// The local address.
     ///
     /// # Errors
-    /// What the system says.
+    /// Any I/O error.
     pub fn address(&self) -> std::io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// Lets `serve` serve each connection, for ever. While it holds the ticket, the connection may have to go.
+    /// Accepts connections for ever, and runs `serve` for each. A connection may be evicted while
+    /// it holds its ticket.
     pub async fn accept<Serving>(
         self,
         serve: impl Fn(TcpStream, SocketAddr, Ticket) -> Serving + 'static,

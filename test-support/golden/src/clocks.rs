@@ -1,8 +1,9 @@
-//! Values of every kind and the bytes that they have, on every processor.
+//! Golden encodings of every kind of clock value.
 
 use clocks::{Canonical, WallTime, bounded, hybrid, itc, lamport, sync, vector, version};
 
-/// The number of the first value whose bytes are others, from 1 on. With `spoiled` the last one cannot hold.
+/// Checks the encodings, and fails with the number of the first wrong one, from 1. `spoiled`
+/// corrupts the last one.
 pub fn check(spoiled: bool) -> Result<(), i32> {
     let vectors: [fn() -> bool; 16] = [
         wall_time,

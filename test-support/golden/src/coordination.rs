@@ -1,4 +1,4 @@
-//! Who gets which lock, and how payments end, on every processor.
+//! Golden runs of the lock service and of payments.
 
 use coordination_core::commit::{
     Coordinator, Decision, Participant, Parties, Presumption, Transaction, Vote, paxos,
@@ -10,7 +10,8 @@ use coordination_core::{Duration, Instant, Member, MemberSet};
 /// all of them.
 const EXPECTED: [u64; 5] = [207, 11_697_956_269_031_822_694, 11, 5, 55];
 
-/// Whether all is as it always is, or which figure is another one. With `spoiled` the last one cannot hold.
+/// Checks the run, and fails with the number of the first wrong figure. `spoiled` corrupts the last
+/// one.
 pub fn check(spoiled: bool) -> Result<(), i32> {
     let ((grants, times), (commits, messages)) = (locks(), payments());
     let found = [

@@ -1,4 +1,4 @@
-//! How a register, a chain and a causal broadcast go over a lossy network, on every processor.
+//! Golden runs of a register, chain replication and causal broadcast on a lossy network.
 
 use quorum::systems::Sizes;
 use replication_core::causal::Broadcast;
@@ -15,7 +15,8 @@ const EXPECTED: [(u32, u32); 3] = [
 const PATIENCE: Duration = Duration::from_millis(4);
 const ROUNDS: u32 = 200;
 
-/// Whether all is as it always is, or which of the three differs. With `spoiled` the last one cannot hold.
+/// Checks the three runs, and fails with the number of the first wrong one. `spoiled` corrupts the
+/// last one.
 pub fn check(spoiled: bool) -> Result<(), i32> {
     let runs = [register, chain, causal];
     for (number, (run, expected)) in (1..).zip(runs.iter().zip(EXPECTED)) {

@@ -1,4 +1,4 @@
-//! What every processor has to answer.
+//! Golden results of `hashring`.
 
 mod anchor;
 mod balance;
@@ -13,7 +13,8 @@ mod rendezvous;
 mod replicas;
 mod ring;
 
-/// The number of the first module whose answers are others, from 1 on. With `spoiled` the last one cannot hold.
+/// Checks all modules, and fails with the number of the first wrong one, from 1. `spoiled` corrupts
+/// the last one.
 pub fn check(spoiled: bool) -> Result<(), i32> {
     let vectors: [fn() -> bool; 12] = [
         hash::hold,

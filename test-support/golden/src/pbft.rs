@@ -1,4 +1,4 @@
-//! What one member of four sends and stores while its primary lies, on every processor.
+//! A golden run of PBFT: what one member of four sends and stores under a Byzantine primary.
 
 use pbft_core::*;
 
@@ -9,7 +9,8 @@ const NOW: Instant = Instant::ZERO;
 
 type Member = Replica<StandIn, 1, 2, 1, 4>;
 
-/// Whether all is as it always is, or which figure is another one. With `spoiled` the last one cannot hold.
+/// Checks the run, and fails with the number of the first wrong figure. `spoiled` corrupts the last
+/// one.
 pub fn check(spoiled: bool) -> Result<(), i32> {
     let mut found = story().ok_or(9)?;
     found[3] ^= u64::from(spoiled);

@@ -1,4 +1,4 @@
-//! What replicas end with, and which bytes reconciliation sends, on every processor.
+//! Golden final states of replicas, and golden bytes of a reconciliation.
 
 use core::convert::Infallible;
 
@@ -15,7 +15,8 @@ const EXPECTED: [u64; 5] = [
     292_383_761_966_465_329,
 ];
 
-/// Whether all is as it always is, or which figure is another one. With `spoiled` the last one cannot hold.
+/// Checks the run, and fails with the number of the first wrong figure. `spoiled` corrupts the last
+/// one.
 pub fn check(spoiled: bool) -> Result<(), i32> {
     let (keys, frames) = reconcile(flash(7), flash(11));
     let (leaves, tree_frames) = reconcile(&tree(7), &tree(11));

@@ -1,4 +1,4 @@
-//! When a client calls a service that is down for a while, to the microsecond, on every processor.
+//! The golden times, to the microsecond, at which a client calls a service during an outage.
 
 use resilience_core::client::{Client, NoAnswer, Rules};
 use resilience_core::{Deadline, Duration, Instant, Rate};
@@ -14,7 +14,8 @@ const SEED: u64 = 4_711;
 /// Calls without an answer because of the breaker, attempts, and a sum of the times of all attempts.
 const EXPECTED: (u32, u32, u64) = (19, 28, 4_828_592_098_400_579_482);
 
-/// Whether 40 calls go as they always do, or which figure is another one. With `spoiled` the last one cannot hold.
+/// Checks 40 calls, and fails with the number of the first wrong figure. `spoiled` corrupts the
+/// last one.
 pub fn check(spoiled: bool) -> Result<(), i32> {
     let (open, attempts, times) = run();
     let (known_open, known_attempts, known_times) = EXPECTED;

@@ -1,6 +1,6 @@
-//! The words by which a message names the cause of a mishap, and its cure.
+//! The phrases with which a message has to name the cause of a mishap, and its remedy.
 
-/// A message passes if it has one phrase of each list, in any case of letters.
+/// A message passes if it contains one phrase of each list, ignoring case.
 #[derive(Clone, Copy)]
 pub(crate) struct Cause {
     pub(crate) name: &'static str,

@@ -138,7 +138,7 @@ pub(crate) trait Program: Sync {
     /// Starts the node's process, with the same command line each time.
     fn start(&self, node: &Node) -> Result<()>;
 
-    /// Does at `member` what an operator has to do so that a running node is let in.
+    /// Adds a running node to the cluster through `member`, as an operator would.
     fn add(&self, _member: Contact, _new: Contact) -> Result<()> {
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! The latest reading of every meter.
 //!
-//! A meter only counts up. So of two readings the larger is the later one, and a command that comes late or twice changes nothing.
+//! A meter only counts up, so the larger reading is the later one, and a delayed or duplicated
+//! command changes nothing.
 
 use raft_core::{Entry, EntryId};
 

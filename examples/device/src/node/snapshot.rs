@@ -19,8 +19,8 @@ where
     F: NorFlash,
     S: State,
 {
-    /// Makes room in the window by a snapshot of the state; says whether there was something to drop. [`serve`](Node::serve) does it when
-    /// half of the window is taken.
+    /// Takes a snapshot to free the log window, and returns whether any entry was dropped.
+    /// [`serve`](Node::serve) does this when the window is half full.
     pub fn compact(&mut self) -> bool {
         let raft = &mut self.raft;
         let index = raft.delivered();

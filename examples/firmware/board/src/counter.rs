@@ -1,7 +1,8 @@
-//! Counts executed instructions, in an emulator that lets each take the same time (`-icount shift=10`).
+//! Counts executed instructions, in an emulator where each takes the same time
+//! (`-icount shift=10`).
 //!
-//! Then a timer is a counter of instructions. How many of its ticks one takes differs between the boards, so a loop whose
-//! length is known tells.
+//! A timer then counts instructions. The ticks per instruction differ between boards, so they are
+//! calibrated with a loop of known length.
 
 use core::arch::asm;
 
@@ -18,12 +19,13 @@ const INSTRUCTIONS_PER_TURN: u32 = 2;
 pub struct Counter {
     /// Ticks of measuring nothing.
     empty: u32,
-    /// Ticks of so many turns of the loop.
+    /// The ticks that the calibration loop takes.
     turns: u32,
 }
 
 impl Counter {
-    /// Starts the timer. `None` if somebody has it already, or if instructions do not all take the same time.
+    /// Starts the timer. `None` if it is already in use, or if instructions do not all take the
+    /// same time.
     pub fn start() -> Option<Self> {
         let mut timer = cortex_m::Peripherals::take()?.SYST;
         timer.set_clock_source(SystClkSource::Core);
@@ -46,7 +48,7 @@ impl Counter {
         (is_exact(10) && is_exact(1_000) && is_exact(TURNS)).then_some(counter)
     }
 
-    /// How many instructions some work takes, and what comes of it.
+    /// Runs `work`, and returns its instruction count and its result.
     #[inline(always)]
     pub fn count<T>(&self, work: impl FnOnce() -> T) -> (u32, T) {
         let (ticks, result) = ticks(work);

@@ -1,6 +1,6 @@
 //! The Ethernet port of the MPS2 boards (SMSC LAN9118) as a device of smoltcp, with clock and sleep.
 //!
-//! Nothing handles its interrupt: with interrupts masked, one that is due only ends the sleep.
+//! Its interrupt has no handler: with interrupts masked, a pending one only wakes the CPU.
 
 use clocks::{Instant, Tick32};
 use smoltcp::phy::{Device, DeviceCapabilities, Medium, RxToken, TxToken};
@@ -30,7 +30,7 @@ const CONTROL: u32 = 1;
 const ADDRESS_HIGH: u32 = 2;
 const ADDRESS_LOW: u32 = 3;
 
-/// The port. There is one.
+/// The board's only Ethernet port.
 pub struct Ethernet {
     clock: Tick32,
     frame: [u8; FRAME_BYTES_MAX],
@@ -61,7 +61,7 @@ impl Ethernet {
         self.clock.observe(timer::ticks())
     }
 
-    /// Sleeps until a frame arrives, or until then. Look at everything afterwards.
+    /// Sleeps until a frame arrives, or until `wake`. Poll all inputs afterwards.
     pub fn sleep_until(&mut self, wake: Instant) {
         timer::alarm(ticks_of(wake.saturating_since(self.now())));
         cortex_m::asm::wfi();
@@ -119,7 +119,7 @@ impl RxToken for Received<'_> {
     }
 }
 
-/// Leave to send a frame.
+/// A token for sending one frame.
 pub struct Sender;
 
 impl TxToken for Sender {

@@ -1,4 +1,4 @@
-//! What a program does that must not go on.
+//! Ends the program after a fatal error.
 #![expect(
     unsafe_code,
     reason = "whoever handles a fault has to say that it can come at any time"

@@ -1,7 +1,7 @@
-//! A flash that outlives the emulator: a file of the host, with the manners of NOR.
+//! Emulated NOR flash in a file of the host, so that it outlives the emulator.
 //!
-//! Words are programmed once after their page was erased, and programming makes zeros of ones only. On the MPS2 boards the file is memory;
-//! elsewhere it is read and written through the debugger.
+//! A word is programmed once after its page was erased, and programming only clears bits. On the
+//! MPS2 boards the file is memory-mapped; elsewhere it is accessed through semihosting.
 
 #[cfg_attr(all(target_arch = "arm", not(thumbv6m)), path = "flash/memory.rs")]
 #[cfg_attr(not(all(target_arch = "arm", not(thumbv6m))), path = "flash/file.rs")]
@@ -19,7 +19,7 @@ const PAGES: usize = 3;
 /// Bytes that are programmed at a time.
 const CHUNK: usize = 64;
 
-/// The flash. There is one.
+/// The board's only flash.
 #[derive(Debug)]
 pub struct Flash(Cells);
 

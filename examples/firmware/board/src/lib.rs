@@ -1,6 +1,6 @@
-//! The board that the target stands for, so that a firmware need not know which it runs on.
+//! Board support, selected by the build target, so that firmware is independent of the board.
 //!
-//! A firmware depends on this crate and says
+//! Firmware depends on this crate, and starts like this:
 //!
 //! ```ignore
 //! #![no_std]
@@ -13,8 +13,9 @@
 //! }
 //! ```
 //!
-//! Memory, start, critical sections and what happens in a panic come with it. Console, arguments and exit code go through
-//! the debugger (*semihosting*), which here is the emulator; on a board without one they stop the processor.
+//! The crate provides the memory layout, startup code, critical sections and the panic handler. The
+//! console, arguments and exit code use *semihosting*, which the emulator provides. On a board
+//! without a debugger they halt the CPU.
 #![no_std]
 
 #[cfg(target_arch = "arm")]
@@ -61,7 +62,7 @@ pub fn exit(success: bool) -> ! {
     semihosting::process::exit(i32::from(!success))
 }
 
-/// The number in the word `name=number` of the command line; `None` if there is no such word.
+/// The number in the command line argument `name=number`, or `None` if there is none.
 pub fn argument(name: &str) -> Option<u64> {
     let words = semihosting::experimental::env::args::<ARGUMENTS_BYTES>().ok()?;
     let mut numbers = words.into_iter().filter_map(|word| {

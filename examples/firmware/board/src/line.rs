@@ -1,6 +1,7 @@
-//! The serial line and the clock of the MPS2 boards, for a program that has other things to do than to wait for a byte.
+//! The interrupt-driven serial line and the clock of the MPS2 boards.
 //!
-//! An interrupt handler puts what arrives into a queue, and wakes the main loop; so does the alarm. Between them the processor sleeps.
+//! An interrupt handler queues received bytes and wakes the main loop, as does the alarm. The CPU
+//! sleeps in between.
 #![expect(
     unsafe_code,
     reason = "whoever switches interrupts on has to say that nothing minds"
@@ -30,7 +31,7 @@ static QUEUE: ConstStaticCell<Queue<u8, QUEUE_BYTES>> = ConstStaticCell::new(Que
 static RECEIVED: Mutex<RefCell<Option<Producer<'static, u8>>>> = Mutex::new(RefCell::new(None));
 static SIGNAL: Signal = Signal::new();
 
-/// Line, clock and sleep. There is one.
+/// The board's serial line and clock. There is only one instance.
 pub struct Line {
     received: Consumer<'static, u8>,
     clock: Tick32,
@@ -43,7 +44,7 @@ impl Line {
         critical_section::with(|token| RECEIVED.borrow_ref_mut(token).replace(producer));
         port::start();
         timer::start();
-        // SAFETY: no critical section is under way.
+        // SAFETY: this is not inside a critical section.
         unsafe { interrupt::enable() };
         let clock = Tick32::new(HERTZ);
         Line { received, clock }
@@ -64,7 +65,7 @@ impl Line {
         port::write(byte);
     }
 
-    /// Sleeps until something arrives, or until then. Look at everything afterwards.
+    /// Sleeps until a byte arrives, or until `wake`. Poll all inputs afterwards.
     pub fn sleep_until(&mut self, wake: Instant) {
         sleep(wake.saturating_since(self.now()));
     }

@@ -1,4 +1,4 @@
-//! How much of its memory a program has needed.
+//! Measures a program's peak RAM use.
 #![expect(unsafe_code, reason = "nothing safe looks at the whole stack")]
 
 use core::ptr;
@@ -10,10 +10,10 @@ unsafe extern "C" {
     static _stack_start: u32;
 }
 
-/// Bytes of RAM taken until now: variables, and the stack where it was deepest.
+/// The peak RAM use so far, in bytes: static variables and the deepest stack.
 ///
-/// The emulator hands out memory full of zeros, so the stack reached down to the first word that is none. On a board
-/// whose memory begins with chance this says too much.
+/// The emulator zeroes memory, so the first non-zero word marks the deepest point of the stack. On
+/// a board whose memory starts with random contents, the result is too high.
 pub fn ram_bytes() -> usize {
     let start = &raw const _stack_start;
     let mut deepest = &raw const __euninit;

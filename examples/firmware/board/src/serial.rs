@@ -1,7 +1,7 @@
-//! The serial line of the board, and sleep until something comes over it.
+//! The board's serial line, with blocking reads.
 //!
-//! Reading switches the processor off until a byte is there. Nothing handles the interrupt: it is what wakes the processor, and with
-//! interrupts masked none can come between the look at the line and the sleep.
+//! A read puts the CPU to sleep until a byte arrives. The interrupt has no handler and only wakes
+//! the CPU. Interrupts are masked, so none is missed between checking the line and sleeping.
 #![expect(unsafe_code, reason = "a device is registers at fixed addresses")]
 
 #[cfg_attr(target_arch = "riscv32", path = "serial/ns16550.rs")]
@@ -16,7 +16,7 @@ use core::convert::Infallible;
 
 use embedded_io::{ErrorType, Read, Write};
 
-/// The line. There is one.
+/// The board's serial line. There is only one instance.
 #[derive(Debug)]
 pub struct Serial(());
 

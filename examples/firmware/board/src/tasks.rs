@@ -1,6 +1,7 @@
-//! Tasks of embassy on the MPS2 boards, with the same line, the same clock and the same sleep as a bare loop.
+//! An embassy executor for the MPS2 boards, with the serial line, clock and sleep of a bare loop.
 //!
-//! Interrupts only end the sleep. Whoever waits for a time or for the line is woken by the loop that runs the tasks.
+//! Interrupts only wake the CPU. The executor's loop then wakes the tasks that wait for a deadline
+//! or for the serial line.
 #![expect(
     unsafe_code,
     reason = "embassy finds clock and alarm by name, and its executor wants to be polled by one"

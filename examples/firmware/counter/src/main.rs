@@ -1,4 +1,5 @@
-//! A sum that a group of boards keeps, on flash and over a serial line. It goes on where it was after a loss of power.
+//! A sum that a group of boards replicates over a serial line. It is on flash, and survives power
+//! loss.
 #![no_std]
 #![no_main]
 

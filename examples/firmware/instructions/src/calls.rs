@@ -1,4 +1,4 @@
-//! Operations that are one call.
+//! Instruction counts of single calls.
 
 use core::hint::black_box;
 use core::num::{NonZeroU16, NonZeroU32};

@@ -1,9 +1,11 @@
-//! An entry of 16 bytes in a Raft group of three, from the proposal until all have applied it, with nothing else under way.
+//! A 16-byte entry in a Raft group of three, from the proposal until all nodes have applied it,
+//! with nothing else in flight.
 //!
-//! A node is served after each input, and as long as it wants anything. A write counts as done when it is offered.
+//! A node is polled after each input until it has no more work. Writes complete at once.
 //!
-//! Counted once with all told at once that it is committed, and once where the next entry comes as soon as the leader has applied
-//! the one before: what tells of that one is the next.
+//! There are two counts. In one, the leader announces the commit at once. In the other, the next
+//! entry is proposed as soon as the leader has applied the previous one, and carries the commit
+//! index.
 
 use board::Counter;
 use clocks::Instant;

@@ -1,4 +1,4 @@
-//! How many instructions a Cortex-M executes for what the core crates do most.
+//! Counts the Cortex-M instructions of the core crates' most frequent operations.
 //!
 //! ```sh
 //! cargo run --release -p instructions -- -icount shift=10

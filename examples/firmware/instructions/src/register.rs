@@ -1,4 +1,4 @@
-//! A register of 16 bytes that one of three members changes again and again: `paxos_core::register`.
+//! Repeated changes of a 16-byte `paxos_core::register` by one of three members.
 
 use board::Counter;
 use clocks::{Canonical, Duration, Instant};

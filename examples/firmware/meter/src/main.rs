@@ -1,6 +1,7 @@
-//! A meter that counts seconds, and agrees with others and with a server about what each has counted.
+//! A meter that counts seconds, and replicates its count with other meters and a server.
 //!
-//! The words `address` and `group` say who it is. It sleeps until a letter arrives or a deadline comes.
+//! The arguments `address` and `group` identify it. It sleeps until a message or a deadline
+//! arrives.
 #![no_std]
 #![no_main]
 

@@ -1,4 +1,5 @@
-//! A member of a group of boards. Its time, its air and its power are made by the program at the other end of the serial line.
+//! A member of a group of boards. A test program controls its clock, network and power over the
+//! serial line.
 #![no_std]
 #![no_main]
 

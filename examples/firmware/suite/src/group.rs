@@ -1,8 +1,8 @@
-//! A group of three nodes in one program, with every message through the wire format.
+//! Three Raft nodes in one program, with every message encoded in the wire format.
 //!
-//! Time is a number that this loop moves: when no node has anything to say, it goes to the next moment at which one
-//! wants to be woken. There is no flash here, so a write counts as done when it is taken: this shows that the machines
-//! fit and work on the processor, not that they survive a power cut.
+//! Time is simulated: when no node has anything to send, the loop jumps to the next deadline. There
+//! is no flash, so writes complete at once. This shows that the state machines fit and work on the
+//! CPU, and not that they survive a power cut.
 
 use clocks::Instant;
 use harness::raft_group::{self, FRAME_BYTES, NODES, Node, Nodes, WINDOW_BYTES};
@@ -22,7 +22,7 @@ struct Group<'a, 'b> {
     applied: [Option<EntryId>; NODES],
 }
 
-/// Runs the whole story.
+/// Runs the whole scenario.
 ///
 /// # Errors
 ///

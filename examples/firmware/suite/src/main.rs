@@ -1,7 +1,7 @@
-//! What all core crates do, on a microcontroller: each chapter is a function that says what did not happen.
+//! Runs all core crates on a microcontroller. Each check is a function that returns what failed.
 //!
-//! The exit code is 0 when nothing is left to say. Run it in QEMU with `cargo run --release`, or with
-//! `cargo run --release --target thumbv6m-none-eabi` for a Cortex-M0.
+//! The exit code is 0 if all checks pass. Run it in QEMU with `cargo run --release`, or with `cargo
+//! run --release --target thumbv6m-none-eabi` for a Cortex-M0.
 #![no_std]
 #![no_main]
 

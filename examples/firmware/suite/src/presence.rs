@@ -1,4 +1,4 @@
-//! Three devices that watch each other, until one falls silent.
+//! Failure detection among three devices, one of which stops responding.
 
 use clocks::{Duration, Instant};
 use membership_core::swim::{Config, Event, Swim};

@@ -1,5 +1,5 @@
-//! Three members that each want to add one to a counter, at the same time: `paxos_core::register` on a network that loses
-//! nothing, with every message as bytes.
+//! Three members increment one `paxos_core::register` concurrently, with every message encoded, on
+//! a lossless network.
 
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::register::{Outcome, Register, State};

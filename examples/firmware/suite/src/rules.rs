@@ -1,4 +1,4 @@
-//! Who suffices to decide, by some rules of the `quorum` crate.
+//! Checks which sets are quorums under several rules of the `quorum` crate.
 
 use quorum::systems::{Level, hierarchical, read_write};
 use quorum::{Joint, Majority, Member, MemberSet, Outcome};

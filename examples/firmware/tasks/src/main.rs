@@ -1,6 +1,7 @@
-//! The firmware `meter` as two tasks of embassy: one counts seconds, the other agrees with the group about them.
+//! The firmware `meter` as two embassy tasks: one counts seconds, and the other replicates the
+//! count.
 //!
-//! Same words, same letters, same flash: a board may change from one to the other.
+//! Arguments, messages and flash format are the same, so a board can switch between the two.
 #![no_std]
 #![no_main]
 

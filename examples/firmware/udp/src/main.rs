@@ -1,10 +1,11 @@
 //! The firmware `meter` over UDP: boards on a network agree without a server.
 //!
-//! The word `address` says who it is, `group` whom to join; without that word it founds a group, and prints its number and the readings.
-//! It ends when every member has read at least `until`.
+//! The argument `address` identifies the board, and `group` is the group to join. Without `group`
+//! it bootstraps one, and prints its id and the readings. It exits when every member has read at
+//! least `until`.
 //!
-//! Letters go to everybody, and whoever is not meant drops them: one for a board that is away would wait for an answer to the question
-//! where that is, and hold up all behind it.
+//! All messages are broadcast, and boards drop those for other addresses. A unicast to an absent
+//! board would wait for address resolution, and block the messages behind it.
 #![no_std]
 #![no_main]
 
@@ -22,10 +23,10 @@ use smoltcp::wire::{EthernetAddress, IpAddress, IpCidr};
 const PORT: u16 = 7000;
 const EVERYBODY: (IpAddress, u16) = (IpAddress::v4(255, 255, 255, 255), PORT);
 const SECOND: Duration = Duration::from_millis(1_000);
-/// Letters that wait, either way.
+/// The capacity of the receive and send queues, in messages.
 const WAITING_MAX: usize = 16;
 const WAITING_BYTES: usize = WAITING_MAX * (2 + LETTER_BYTES_MAX);
-/// Members that the founder waits for before it ends.
+/// The number of members that the bootstrap node waits for before it exits.
 const BOARDS: usize = 3;
 
 static WINDOW: ConstStaticCell<[u8; MEMORY_BYTES[0]]> = ConstStaticCell::new([0; MEMORY_BYTES[0]]);

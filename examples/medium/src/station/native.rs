@@ -1,4 +1,4 @@
-//! A device in this process, on a flash that notices misuse.
+//! A device in this process, on a simulated flash that detects misuse.
 
 use anyhow::{Result, ensure};
 use device::agent::{Agent, Order, RECORD_BYTES, WINDOW_BYTES};

@@ -1,4 +1,4 @@
-//! What happens when.
+//! The queue of future events, ordered by time.
 
 use std::collections::BTreeMap;
 

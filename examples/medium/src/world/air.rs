@@ -1,4 +1,4 @@
-//! Frames on their way: late, lost, damaged, doubled.
+//! The simulated network, which delays, drops, corrupts and duplicates frames.
 
 use clocks::Jitter;
 

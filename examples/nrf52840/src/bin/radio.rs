@@ -1,7 +1,8 @@
-//! Is the radio wired right, and how far does it reach? Says what it hears, and greets now and then.
+//! Tests the radio's wiring and range: it logs received frames, and sends one periodically.
 //!
-//! A module with an SX1276 to SX1278 at the Arduino header: NRESET, DIO0, NSS, MOSI, MISO, SCK at D8 to D13. The first thing to run before
-//! a group lives on the air, whose loop is in the README of `transports`.
+//! It needs an SX1276 to SX1278 module on the Arduino header, with NRESET, DIO0, NSS, MOSI, MISO
+//! and SCK at D8 to D13. Run it before you run a group over the radio; that loop is in the README
+//! of `transports`.
 #![no_std]
 #![no_main]
 
@@ -15,14 +16,14 @@ use embedded_hal_bus::spi::ExclusiveDevice;
 use transports::airtime::{Modulation, SpreadingFactor};
 use transports::radio::{FRAME_BYTES_MAX, Happened, Radio, Settings, reset};
 
-/// As all have it that want to hear each other. Frequency and power are what the law of the place allows.
+/// All radios need the same settings. Frequency and power must comply with local regulations.
 const SETTINGS: Settings = Settings {
     frequency: 868_100_000,
     power: 14,
     sync_word: 0x12,
     modulation: Modulation::usual(SpreadingFactor::Sf7),
 };
-/// A greeting takes 31 ms of it: far less than the one percent that the law allows at this frequency.
+/// A greeting takes 31 ms of this interval, far below the legal duty cycle of 1% at this frequency.
 const INTERVAL: Duration = Duration::from_secs(10);
 const GREETING: &[u8] = b"hello";
 

@@ -2,7 +2,8 @@
 
 use core::fmt;
 
-/// What went wrong; except after [`Spi`](Error::Spi) and [`WrongChip`](Error::WrongChip) the radio works on.
+/// A radio error. The radio remains usable, except after [`Spi`](Error::Spi) and
+/// [`WrongChip`](Error::WrongChip).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -103,13 +103,13 @@ impl Air {
         }
     }
 
-    /// Counts anew.
+    /// Resets the counts.
     pub(crate) fn forget(&mut self) {
         self.sent.clear();
         self.hosts.iter_mut().for_each(|host| host.wakes.clear());
     }
 
-    /// Lets time pass until all are quiet, then counts anew.
+    /// Runs until all nodes are quiescent, then resets the counts.
     pub(crate) fn fall_silent(&mut self) {
         self.run_until(|air| air.hosts.iter().all(|host| host.raft.is_quiet()));
         // The last sender is still waiting for a response.

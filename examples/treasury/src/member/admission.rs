@@ -93,7 +93,7 @@ pub(super) struct Admission {
     me: u8,
     run: u64,
     mark: Mark,
-    /// Signed once, so that a stranger cannot make this member sign.
+    /// Signed once, so that an unknown sender cannot make this member compute signatures.
     foreign: Body,
     memory: Memory,
     peers: [Peer; MEMBERS as usize],

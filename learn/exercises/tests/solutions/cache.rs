@@ -1,4 +1,4 @@
-//! A queue: what is used goes to its end, and what has to go is at its front.
+//! An LRU queue: a used value moves to the back, and the front one is evicted.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,5 @@
-//! A majority votes, each member once in a term, and no vote is told before it is stored.
+//! A majority elects the leader. Each member votes once per term, and stores its vote before
+//! sending it.
 
 use proof_kit::random::Stream;
 use proof_kit::{Duration, Input, Instant, Out, Print, Process, Random, Seat, read, words};

@@ -9,7 +9,7 @@ use super::replica::{Replica, Stamp};
 /// Something that happens, whichever way the document is kept.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
-    /// Somebody looks at the document anew.
+    /// A user reads the document again.
     Read { person: usize },
     /// Somebody adds a line to what they saw last, and is shown what is there now.
     Edit { person: usize, line: u32 },

@@ -6,7 +6,7 @@ use core::fmt;
 /// How much of a wrong word is shown back to its sender.
 const SHOWN_LEN_MAX: usize = 128;
 
-/// Why a request is no command. Always the client's fault; nothing changed, the connection goes on.
+/// Why a request is not a valid command. Nothing has changed, and the connection stays open.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommandError {
     /// There is no command of that name.

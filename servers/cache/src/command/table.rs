@@ -149,7 +149,7 @@ commands! {
     "cache.lend" 4 Admin NONE peer::lend, "Internal: carries the value of a hot key.";
 }
 
-/// The command of a name in any case.
+/// Finds a command by its name, ignoring case.
 pub fn find(name: &[u8]) -> Option<&'static Specification> {
     let is_named = |row: &&Specification| row.name.as_bytes().eq_ignore_ascii_case(name);
     COMMANDS.iter().find(is_named)

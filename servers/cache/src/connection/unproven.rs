@@ -9,7 +9,7 @@ use server_kit::port::Ticket;
 /// What all of them may hold beyond their first buffers.
 const BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// The bytes that they hold.
+/// The bytes that these connections hold in total.
 #[derive(Clone, Debug, Default)]
 pub struct Budget(Rc<Cell<usize>>);
 

@@ -15,7 +15,7 @@ impl Client {
     /// Connects to a node.
     ///
     /// # Errors
-    /// Nobody listens there.
+    /// The connection cannot be established.
     pub async fn open(address: SocketAddr) -> io::Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;

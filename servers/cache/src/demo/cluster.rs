@@ -34,7 +34,7 @@ pub struct Cluster {
     nodes: BTreeMap<u16, Process>,
 }
 
-/// What a node says of itself: the numbers in `INFO`.
+/// A node's statistics: the numbers in `INFO`.
 #[derive(Clone, Debug, Default)]
 pub struct Facts(BTreeMap<String, u64>);
 
@@ -46,7 +46,7 @@ impl Facts {
 }
 
 impl Cluster {
-    /// No node yet; each will have so much memory, such as `8MiB`.
+    /// An empty cluster. `memory` is the budget of each node, such as `8MiB`.
     pub fn new(program: PathBuf, memory: &str) -> Self {
         Self {
             program,
@@ -102,7 +102,7 @@ impl Cluster {
         node.child.kill().await.context("cannot kill a node")
     }
 
-    /// Says something to a node.
+    /// Sends a command to a node.
     ///
     /// # Errors
     /// It does not answer, or refuses.
@@ -112,7 +112,7 @@ impl Cluster {
         Ok(client.ask(words).await?)
     }
 
-    /// What each node says of itself.
+    /// The statistics of each node.
     ///
     /// # Errors
     /// One does not answer.

@@ -9,7 +9,7 @@ use hashring::hash::mix64;
 /// How long a value is, to make the cache smaller than what is wanted.
 const VALUE_LEN: usize = 256;
 
-/// Numbers that look random and are the same in each run.
+/// A deterministic pseudo-random number generator.
 #[derive(Debug)]
 pub struct Dice(u64);
 
@@ -46,7 +46,7 @@ struct Truth {
     acknowledged: u32,
 }
 
-/// All keys there are.
+/// All keys of the workload.
 #[derive(Debug)]
 pub struct Keys {
     /// For each key which share of all requests is for it and for those before.
@@ -81,14 +81,14 @@ impl Keys {
         self.truths.is_empty()
     }
 
-    /// A key that somebody wants.
+    /// Picks a key according to its popularity.
     pub fn draw(&self, dice: &mut Dice) -> usize {
         let roll = dice.roll();
         let key = self.shares.partition_point(|share| *share < roll);
         key.min(self.shares.len() - 1)
     }
 
-    /// How it is called.
+    /// The name of a key.
     pub fn name(key: usize) -> String {
         format!("item:{key}")
     }
@@ -104,17 +104,17 @@ impl Keys {
         self.truths[key].written += 1;
     }
 
-    /// The cache has taken what the database holds.
+    /// Records that the cache has acknowledged the database's current value.
     pub fn acknowledge(&mut self, key: usize) {
         self.truths[key].acknowledged = self.truths[key].written;
     }
 
-    /// The oldest value that a read may return that begins now.
+    /// The oldest version that a read which begins now may return.
     pub fn oldest(&self, key: usize) -> u32 {
         self.truths[key].acknowledged
     }
 
-    /// Judges what a read returned that was to return `oldest` or something later.
+    /// Checks the result of a read that had to return version `oldest` or a later one.
     pub fn judge(&self, key: usize, oldest: u32, value: &[u8]) -> Verdict {
         let text = String::from_utf8_lossy(value);
         let mut parts = text.split(':');

@@ -35,12 +35,12 @@ pub struct Tally {
     pub failed: u64,
     /// Values that had been replaced before the read began.
     pub old: u64,
-    /// Values that never were those of their key.
+    /// Values that were never written to their key.
     pub wrong: u64,
 }
 
 impl Tally {
-    /// What came since `before`.
+    /// The difference from `before`.
     pub fn since(&self, before: &Self) -> Self {
         Self {
             requests: self.requests - before.requests,
@@ -111,7 +111,7 @@ impl Load {
         self.shared.nodes.replace(nodes);
     }
 
-    /// Makes this share of all reads want the same key.
+    /// Directs this share of all reads at one hot key.
     pub fn heat(&self, share: f64) {
         self.shared.heat.set(share);
     }

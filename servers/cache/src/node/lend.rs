@@ -197,7 +197,7 @@ impl Node {
         });
     }
 
-    /// How many keys are lent to others.
+    /// The number of keys that are leased to other nodes.
     pub fn lent_len(&self) -> usize {
         self.loans.borrow().given.len()
     }

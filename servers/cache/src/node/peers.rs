@@ -13,7 +13,7 @@ use crate::operation::Outcome;
 use crate::wire;
 
 impl Node {
-    /// Does what another node asks for.
+    /// Serves a request from another node.
     pub fn serve(self: &Rc<Self>, request: Peer<'_>) -> Answer {
         let outcome = match request {
             Peer::Do(task) => return self.perform(&task, Key::of(task.key)),

@@ -46,7 +46,8 @@ pub(super) struct Part {
 }
 
 impl Node {
-    /// Whether something is still to be fetched, or somebody has come or gone since this node looked around.
+    /// Whether a range is still to be fetched, or the membership has changed since this node last
+    /// updated its view.
     pub fn is_moving(&self) -> bool {
         !self.parts.borrow().is_empty()
             || !self
@@ -54,7 +55,7 @@ impl Node {
                 .holds(&self.members.borrow(), |id| self.is_up(id))
     }
 
-    /// Fetches everything that this node has to hold, for it may have missed something.
+    /// Fetches all of this node's ranges again, because it may have missed a write.
     pub fn begin_anew(&self) {
         let (view, id) = (self.view(), self.settings.id);
         let gains = view.gains(&view.without(id), id);
@@ -132,7 +133,7 @@ impl Node {
                 bytes += crate::store::size(&name, &record);
                 self.arrive(&name, record, now.saturating_sub(idle));
             }
-            // Begun anew in the meantime: then this is no longer what is wanted.
+            // Stop if the transfer was restarted in the meantime.
             if !self.parts.borrow().iter().any(|part| part.since == since) {
                 return true;
             }

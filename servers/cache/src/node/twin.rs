@@ -93,7 +93,7 @@ impl Node {
         }
     }
 
-    /// Waits until this node has to end because of a twin.
+    /// Waits until this node has to exit because another one has its number.
     pub async fn displaced(&self) -> Twin {
         loop {
             self.displacements.given_way.notified().await;

@@ -26,7 +26,7 @@ use crate::now;
 use crate::operation::Outcome;
 use crate::placement::View;
 
-/// After so long without an answer a node is passed over.
+/// A node counts as down after this long without an answer.
 pub const DOWN_AFTER: Duration = Duration::from_secs(2);
 /// How long an answer may take, and one that needs the answers of others.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
@@ -58,7 +58,7 @@ impl Drop for Peer {
     }
 }
 
-/// What the members say of one node, for people.
+/// The status of one node, for display.
 #[derive(Clone, Copy, Debug)]
 pub struct Standing {
     /// Its number.
@@ -87,7 +87,7 @@ impl Node {
         id == self.settings.id || is_heard(id)
     }
 
-    /// What each node is like, as seen from here.
+    /// The status of each node, as this one sees it.
     pub fn standings(&self) -> Vec<Standing> {
         let members = self.members.borrow();
         let standing = |(id, member): (u16, &crate::members::Member)| Standing {
@@ -108,12 +108,12 @@ impl Node {
         self.members.borrow().epoch()
     }
 
-    /// Whom it knows, as it tells others.
+    /// The member list that this node gossips.
     pub fn acquaintances(&self) -> Members {
         self.members.borrow().clone()
     }
 
-    /// Learns whom another node knows.
+    /// Merges another node's member list.
     pub fn meet(self: &Rc<Self>, others: &Members) {
         let id = self.settings.id;
         {
@@ -137,7 +137,7 @@ impl Node {
         self.look_around();
     }
 
-    /// Gets to know whom the node at this address knows, and they this one.
+    /// Exchanges member lists with the node at this address.
     ///
     /// # Errors
     /// It does not answer, is no node of this cluster, or knows a [`Twin`](super::Twin) of this one.
@@ -187,7 +187,7 @@ impl Node {
         }
     }
 
-    /// Lets a node go. Says whether it was there and is not the last.
+    /// Removes a node from the cluster. Returns `false` if it is not a member, or is the last one.
     pub fn release(self: &Rc<Self>, id: u16) -> bool {
         let is_released = self.members.borrow_mut().release(id);
         self.look_around();
@@ -292,7 +292,7 @@ impl Node {
         Outcome::Array(vec![Outcome::Integer(moving), Outcome::Value(text.into())])
     }
 
-    /// Looks after what changes with time, for ever.
+    /// Runs the node's periodic work. It never returns.
     pub async fn watch(self: Rc<Self>) {
         spawn_local(transfer::run(Rc::clone(&self)));
         let mut look = interval(LOOK_INTERVAL);

@@ -1,4 +1,4 @@
-//! HTTP requests, other clusters, and connections that say nothing or too much.
+//! HTTP requests, other clusters, and connections that send nothing or too much.
 
 use super::*;
 

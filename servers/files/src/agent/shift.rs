@@ -1,4 +1,4 @@
-//! A server's side of its shifts: it keeps one open for as long as a request uses it.
+//! A server's shifts: leased write sessions, each kept open for as long as a request uses it.
 //!
 //! No file of an open shift is deleted. If the names close a shift all the same, because its server
 //! was silent, its later changes fail. So no write lists a file that a sweep may have deleted.

@@ -199,9 +199,9 @@ pub struct Completion {
 pub struct Ages {
     pub trash: Duration,
     pub upload: Duration,
-    /// Of a shift that is not renewed.
+    /// The timeout of a shift that is not renewed.
     pub shift: Duration,
-    /// Of a suspicion, after which the server is down.
+    /// How long a server is suspected before it counts as down.
     pub suspicion: Duration,
 }
 

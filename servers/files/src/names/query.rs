@@ -1,4 +1,4 @@
-//! Questions to the names. Commands wait while one is answered, so each looks at one page.
+//! Queries of the metadata. Commands wait while a query runs, so each reads at most one page.
 
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub enum Query {
     Objects(Listing),
     /// With an id, the later uploads of the key `after` come first.
     Uploads(Listing, Option<u64>),
-    /// An upload with so many of its parts after a number.
+    /// An upload with a page of its parts: those after a part number, up to a limit.
     Upload(Name, u64, u16, usize),
     /// The trash after this name and entry.
     Trash(Name, u64),

@@ -1,4 +1,4 @@
-//! Names that come from a backup or from one survivor, and so describe the past.
+//! Recovery of the metadata from a backup or from one survivor, either of which may be stale.
 //!
 //! The invariants, from `Restored` or `Recovered` until the operator allows deletion:
 //!

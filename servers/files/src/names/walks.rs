@@ -1,4 +1,4 @@
-//! What background work reads from the names: where a pass ends, and what the trash occupies.
+//! Metadata queries for background work: the end of a pass, and the space that the trash occupies.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};

@@ -1,8 +1,8 @@
 //! The order in which the steps of successive plans are started.
 //!
-//! Each target has a lane with its own slots, so a slow server delays only the copies to itself.
-//! Among the lanes with a free slot, the most urgent step goes first. A plan stays in force until
-//! the next one replaces it, and a chunk has at most one step in flight.
+//! Each target server has its own queue and concurrency slots, so a slow server delays only the
+//! copies to itself. Among the queues with a free slot, the most urgent step goes first. A plan
+//! stays in force until the next one replaces it, and a chunk has at most one step in flight.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -45,7 +45,7 @@ impl Queue {
         }
     }
 
-    /// Whether a lane has started all its steps, so that a new plan may have more for it.
+    /// Whether a server's queue has started all its steps, so that a new plan may have more for it.
     pub fn has_dry_lane(&self) -> bool {
         self.lanes.values().any(VecDeque::is_empty)
     }

@@ -1,5 +1,5 @@
-//! The 256 MiB of buffers. They are divided so that no use waits for another: two servers that had
-//! spent all on their clients could otherwise not store each other's chunks.
+//! The 256 MiB of buffers, in a separate pool for each use. With one pool, two servers that had
+//! given all buffers to their clients could not store each other's chunks.
 
 use std::sync::Arc;
 

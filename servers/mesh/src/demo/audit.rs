@@ -1,4 +1,4 @@
-//! Asks every node for all that the clients were told, until all nodes have it.
+//! Polls every node until all of them have every acknowledged write.
 
 use core::net::SocketAddr;
 use core::time::Duration;

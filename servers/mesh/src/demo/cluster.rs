@@ -1,7 +1,8 @@
-//! Processes of mesh on loopback, for the demonstration and for tests: started, killed without warning, and cut apart.
+//! Starts, kills and partitions mesh processes on loopback, for the demo and for tests.
 //!
-//! Each node announces a port of this process, which passes on what arrives there. A cut swallows the bytes and tells neither end,
-//! as a broken cable does. The processes end with this one, because their standard input closes.
+//! Each node announces a proxy port of this process. During a partition the proxy silently drops
+//! the bytes, as a broken cable does. The processes exit with this one, because their standard
+//! input closes.
 
 use core::convert::Infallible;
 use core::net::{Ipv4Addr, SocketAddr};
@@ -55,7 +56,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// So many nodes that all reach each other.
+    /// Starts `count` fully connected nodes.
     pub async fn start(program: &Path, count: usize) -> anyhow::Result<Self> {
         Self::start_with(program, count, &[]).await
     }
@@ -186,7 +187,7 @@ impl Cluster {
         )?)
     }
 
-    /// From now on nothing passes between these nodes and the others. None: the network is whole.
+    /// Partitions these nodes from the others. An empty list heals the network.
     pub fn cut(&self, apart: &[usize]) {
         self.wiring.send_modify(|it| it.apart = apart.into());
     }
@@ -201,14 +202,14 @@ impl Cluster {
         self.directory.path().join(format!("n{}", index + 1))
     }
 
-    /// What a node answers, in words.
+    /// Sends a command to a node, and returns the reply as text.
     pub async fn ask(&self, index: usize, words: &[&str]) -> anyhow::Result<String> {
         let words: Vec<_> = words.iter().map(|it| it.as_bytes()).collect();
         let mut connection = Connection::open(self.address(index)).await?;
         Ok(connection.call(&words, |reply| reply.to_string()).await?)
     }
 
-    /// Asks until the answer is as it should be.
+    /// Repeats a command until its reply satisfies a condition.
     pub async fn wait(
         &self,
         index: usize,

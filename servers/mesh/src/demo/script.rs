@@ -1,4 +1,5 @@
-//! What the two clients do during the cut, and what they were told. It uses only commands that both stores have.
+//! The two clients' workload during the partition, and its acknowledged results. It uses only
+//! commands that both stores have.
 
 use core::cell::Cell;
 use core::net::SocketAddr;

@@ -15,7 +15,7 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// One that may pass.
+    /// A refusal that may be temporary.
     pub fn new(why: impl Into<String>) -> Self {
         let (why, is_final) = (why.into(), false);
         Self { why, is_final }
@@ -139,7 +139,7 @@ impl<D: Directory> Node<D> {
         let is_alone = own.is_alone();
         let known_as = roster.0.get(&self.id).map(|it| it.incarnation);
         if to.is_some_and(|to| to != own.0[&self.id].incarnation) {
-            // A mesh with several members is not stopped by a stranger that has its address.
+            // A foreign node that has its address does not stop a mesh with several members.
             if is_alone && known_as == to && !self.meta.is_restored {
                 self.failure = Some(format!(
                     "the id {id} is taken: node {} expects an earlier node at this address, so the \

@@ -23,7 +23,7 @@ const BACKLOG_MAX: usize = 64 << 20;
 const BUSY_BYTES: usize = 4 << 20;
 /// While this much is not sent, the repair gets only its share.
 const REPAIR_BACKLOG_MAX: usize = 1 << 20;
-/// That share is one byte for so many bytes of copies, which can keep the backlog high for ever.
+/// That share is one byte per this many bytes of copies, which can keep the backlog high for ever.
 const COPY_BYTES_PER_REPAIR_BYTE: usize = 8;
 /// A link is also given up if the peer answers no question of the repair for this long, although
 /// the failure detector reaches it through other nodes.

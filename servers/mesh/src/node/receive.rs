@@ -13,7 +13,7 @@ use crate::scan::{Items, PATTERN_LEN_MAX, Scan};
 use crate::slots::TOTALS_FLOOR_MAX;
 use crate::state::{self, Joined};
 
-/// For so many frames the store is warmed at once.
+/// The number of frames whose records are prefetched together.
 const FRAMES_AT_ONCE: usize = 64;
 
 impl<D: Directory> Node<D> {

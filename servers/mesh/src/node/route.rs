@@ -1,4 +1,4 @@
-//! Which node carries out an operation: this one if it has the key, otherwise one that does.
+//! Routing: this node executes an operation if it has the key, and otherwise forwards it.
 
 use std::collections::BTreeMap;
 

@@ -17,7 +17,7 @@ async fn ask(node: &Process, words: &[&str]) -> String {
     connection.call(&words, |it| it.to_string()).await.unwrap()
 }
 
-/// Writes at one node, and waits until the other has so many keys.
+/// Writes at one node, and waits until the other's key count is `keys`.
 async fn copy([from, to]: &[Process; 2], (key, value): (&str, &str), keys: &str) {
     let copied = async {
         while ask(from, &["SET", key, value]).await != "+OK" {

@@ -130,7 +130,7 @@ async fn a_removed_id_was_dialled_at_the_address_of_its_successor() {
             .unwrap()
             .to_owned()
     };
-    // An attempt from before the join may still be under way.
+    // An attempt from before the join may still be in flight.
     let pause = node_io::peer::Settings::new(&address).redial_time_max() * 2;
     for attempt in 1.. {
         let before = refusals().await;

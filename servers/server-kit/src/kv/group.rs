@@ -24,7 +24,7 @@ use crate::process;
 /// How many nodes there are.
 pub const NODES: usize = 3;
 
-/// How long founding, joining, or electing a leader may take before something must be wrong.
+/// The timeout for bootstrapping, joining and electing a leader.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
 /// How long to wait between looks at something that should happen soon.
@@ -33,7 +33,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 /// How much of the end of a log is shown when its process has ended by itself.
 const LOG_TAIL_LEN: usize = 2000;
 
-/// One node: its place, its addresses, and its process while it runs.
+/// One node: its directory, its addresses, and its process while it runs.
 #[derive(Debug)]
 pub struct Node {
     /// Its id in the group.
@@ -107,18 +107,19 @@ impl Group {
         nodes.map(|node| (node.id, node.peer_address)).collect()
     }
 
-    /// Lets the nodes tell each other that they are to be reached there; before the group is founded.
+    /// Sets the addresses that the nodes announce to each other. Call it before the group is
+    /// bootstrapped.
     pub fn announce(&mut self, addresses: &[SocketAddr]) {
         for (node, address) in self.nodes.iter_mut().zip(addresses) {
             node.announced = Some(*address);
         }
     }
 
-    /// Founds the group with the first node and lets the others join, one after the other.
-    /// The protocol is `raft` or `paxos`.
+    /// Bootstraps the group on the first node, and joins the others one by one. The protocol is
+    /// `raft` or `paxos`.
     ///
     /// # Errors
-    /// One of the commands failed or a node did not come up; with what it said.
+    /// A command failed or a node did not start. The error includes its output.
     pub async fn found(&mut self, protocol: impl AsRef<str>) -> anyhow::Result<()> {
         let member = self.nodes[0].address.to_string();
         for index in 0..NODES {
@@ -203,10 +204,10 @@ impl Group {
         Ok(())
     }
 
-    /// Stops the process of a node as it is, or lets it go on.
+    /// Pauses or resumes the process of a node.
     ///
     /// # Errors
-    /// There is none.
+    /// The node has no process.
     pub fn stop(&mut self, index: usize, is_stopped: bool) -> anyhow::Result<()> {
         let node = &mut self.nodes[index];
         let id = node.process.as_ref().and_then(Child::id);
@@ -234,8 +235,9 @@ impl Group {
         Ok(())
     }
 
-    /// Lets the disk of a node be full, or not any more; its log is there too. What stands for that is the limit on the size of files, which the system
-    /// lets anybody lower for an own process, and to which writes fail as to the end of a disk.
+    /// Simulates a full disk for a node, or ends that. This also affects its log. It lowers the
+    /// process's file size limit, which needs no privileges, and makes writes fail as on a full
+    /// disk.
     ///
     /// # Errors
     /// There is no process.
@@ -254,7 +256,7 @@ impl Group {
         Ok(())
     }
 
-    /// Other systems cannot do that to a process that runs.
+    /// Other systems cannot change the limits of a running process.
     ///
     /// # Errors
     /// Always.
@@ -263,15 +265,15 @@ impl Group {
         bail!("only Linux changes the limits of a process that runs")
     }
 
-    /// Says whether a node is being removed from the group, so that its process may end by itself.
+    /// Marks a node as being removed from the group, so that its process may exit by itself.
     pub fn leave(&mut self, index: usize, is_leaving: bool) {
         self.nodes[index].is_leaving = is_leaving;
     }
 
-    /// Lets a node that was removed join anew, with nothing of what it had.
+    /// Joins a removed node again, without its former data.
     ///
     /// # Errors
-    /// What `kv join` says.
+    /// `kv join` failed.
     pub async fn join_again(&mut self, index: usize, member: usize) -> anyhow::Result<()> {
         if let Some(mut process) = self.nodes[index].process.take() {
             // It has ended already, unless it has not heard of it.
@@ -317,10 +319,10 @@ impl Group {
         views
     }
 
-    /// Waits until the nodes' views are as they should be, and returns them.
+    /// Waits until the nodes' views satisfy a condition, and returns them.
     ///
     /// # Errors
-    /// They were not in time, or a process ended by itself.
+    /// The wait timed out, or a process exited by itself.
     pub async fn wait(
         &mut self,
         is_met: impl FnMut(&[Option<View>]) -> bool,
@@ -337,8 +339,8 @@ impl Group {
         }
     }
 
-    /// Waits until the nodes' views are as they should be, for so long at most; returns the last ones seen,
-    /// as an `Err` if they were not.
+    /// Waits until the nodes' views satisfy a condition, with this timeout. Returns the last views,
+    /// as an `Err` after a timeout.
     ///
     /// # Errors
     /// A process ended by itself.
@@ -361,7 +363,7 @@ impl Group {
         }
     }
 
-    /// Waits until there is a leader, and returns its place among the nodes.
+    /// Waits until there is a leader, and returns its index.
     ///
     /// # Errors
     /// There is none in time, or a process ended by itself.
@@ -371,7 +373,7 @@ impl Group {
         leader_of(&views).context("there is no leader")
     }
 
-    /// Who leads now, if anybody does.
+    /// The index of the current leader, if there is one.
     pub async fn leading(&self) -> Option<usize> {
         leader_of(&self.views().await)
     }

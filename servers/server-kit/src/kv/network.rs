@@ -29,13 +29,13 @@ const HELLO_BYTES_MAX: u32 = 16 << 10;
 /// How long each piece takes on a slow way.
 const SLOWNESS: Duration = Duration::from_millis(80);
 
-/// From which node to which.
+/// A directed link: the ids of its sender and its receiver.
 pub type Way = (u64, u64);
 
 /// Stands in a [`Way`] for all nodes of other shards, on the connections that they open.
 pub const OTHER_SHARDS: u64 = 0;
 
-/// What becomes of messages.
+/// How a link treats messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Passage {
     /// They take long.
@@ -47,7 +47,7 @@ pub enum Passage {
 /// The ways that are not as they should be.
 type Troubles = BTreeMap<Way, Passage>;
 
-/// All ways between the nodes.
+/// All directed links between the nodes.
 #[derive(Debug)]
 pub struct Network {
     troubles: watch::Sender<Troubles>,
@@ -56,7 +56,7 @@ pub struct Network {
 }
 
 impl Network {
-    /// A network in which everything passes, and where each of these nodes is to be reached in it.
+    /// Creates a network without faults, and returns it with each node's proxy address.
     ///
     /// # Errors
     /// There is no port left.
@@ -75,13 +75,13 @@ impl Network {
         Ok((network, addresses))
     }
 
-    /// Lets these ways be so from now on.
+    /// Injects a fault into these links.
     pub fn trouble(&self, ways: impl IntoIterator<Item = Way>, passage: Passage) {
         let ways = ways.into_iter().map(|way| (way, passage));
         self.troubles.send_modify(|troubles| troubles.extend(ways));
     }
 
-    /// Lets everything pass again.
+    /// Heals all links.
     pub fn mend(&self) {
         self.troubles.send_modify(Troubles::clear);
     }

@@ -12,9 +12,9 @@ pub struct View {
     pub role: String,
     /// The latest term it has seen.
     pub term: u64,
-    /// Up to which entry it knows that a majority has them.
+    /// Its commit index.
     pub commit: u64,
-    /// Up to which entry its map has them.
+    /// Its applied index.
     pub applied: u64,
 }
 
@@ -39,7 +39,7 @@ impl View {
         self.role == "leader"
     }
 
-    /// How many committed entries its map lacks, going by what another node knows of.
+    /// How far its applied index is behind another node's commit index.
     pub fn behind(&self, commit: u64) -> u64 {
         commit.saturating_sub(self.applied)
     }

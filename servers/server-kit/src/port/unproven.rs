@@ -39,7 +39,7 @@ impl Unproven {
     }
 }
 
-/// The place of a connection among the unproven ones, until it is dropped.
+/// Marks a connection as unauthenticated, until it is dropped.
 #[derive(Debug)]
 pub struct Ticket {
     of: Unproven,

@@ -1,4 +1,4 @@
-//! The rows in which things that are no requests arrive at the ports of a node.
+//! The rows in which a node's ports receive traffic that is not a request.
 
 use std::fs;
 use std::io::{self, ErrorKind, Write as _};

@@ -1,4 +1,4 @@
-//! The rows in which a process that is no member acts like one.
+//! The rows in which a non-member acts like a member.
 
 use anyhow::{Context as _, Result, ensure};
 use rustix::process::Signal;

@@ -1,4 +1,4 @@
-//! The rows about a cluster's later life: other settings, a slow link, an expired certificate, and
+//! The rows about day-to-day operation: changed settings, a slow link, an expired certificate, and
 //! what monitoring shows.
 
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,4 +1,4 @@
-//! A file of the host, through the debugger.
+//! Accesses a file of the host through semihosting.
 
 use embedded_storage::nor_flash::NorFlashErrorKind;
 use semihosting::fs::File;

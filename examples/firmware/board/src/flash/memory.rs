@@ -1,4 +1,4 @@
-//! Memory that is a file of the host: the PSRAM of the MPS2 boards.
+//! The PSRAM of the MPS2 boards, which is backed by a file of the host.
 #![expect(unsafe_code, reason = "memory that the linker does not know")]
 
 use embedded_storage::nor_flash::NorFlashErrorKind;

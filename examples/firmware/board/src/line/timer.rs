@@ -26,7 +26,7 @@ pub(crate) fn ticks() -> u32 {
     u32::MAX - read(CLOCK + VALUE)
 }
 
-/// Once, after so many ticks.
+/// Sets a one-shot alarm that fires after `ticks`.
 pub(crate) fn alarm(ticks: u32) {
     write(ALARM + CONTROL, 0);
     write(ALARM + RELOAD, ticks);

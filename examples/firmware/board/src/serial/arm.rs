@@ -1,4 +1,4 @@
-//! How a Cortex-M sleeps until a line asks for an interrupt.
+//! Puts a Cortex-M to sleep until an interrupt is pending.
 
 use super::write;
 

@@ -1,4 +1,4 @@
-//! The flash alone, from which the others are counted.
+//! The baseline for the size comparison: only the flash driver.
 #![no_std]
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! A record is kept, stands for all before it, and is there after a start.
+//! Stores a record that supersedes all earlier ones, and reads it back after a restart.
 #![no_std]
 #![no_main]
 

@@ -1,4 +1,5 @@
-//! The same with a queue of `sequential-storage`, which has no word for what stands for all before.
+//! The same with a queue of `sequential-storage`, which has no operation that supersedes earlier
+//! records.
 #![no_std]
 #![no_main]
 

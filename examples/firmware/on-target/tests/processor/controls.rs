@@ -1,4 +1,4 @@
-//! Tests that fail, each in another way. They are ignored; `--ignored` runs them, to see whether a failure is noticed.
+//! Tests that fail in different ways. `--ignored` runs them, to check that failures are detected.
 
 #[embedded_test::tests]
 mod tests {

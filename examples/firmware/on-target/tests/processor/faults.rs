@@ -1,4 +1,4 @@
-//! A fault ends the program, as a panic does: a processor that stands still tells nobody.
+//! A CPU fault ends the program as a panic does, because a halted CPU would report nothing.
 
 #[embedded_test::tests]
 mod tests {

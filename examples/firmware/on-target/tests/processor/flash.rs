@@ -1,4 +1,4 @@
-//! The flash driver: manners of NOR, and what is left of it when the processor starts again.
+//! The flash driver: NOR semantics, and persistence across a reset.
 
 #[embedded_test::tests]
 mod tests {
@@ -49,7 +49,7 @@ mod tests {
             // The processor starts again, and with it this test.
             SCB::sys_reset();
         }
-        // On a flash that outlives the test, the next run has to begin with its first life again.
+        // If the flash outlives the test, the next run has to find it erased.
         flash.erase(PAGE, 2 * PAGE).unwrap();
     }
 }

@@ -1,6 +1,6 @@
-//! What an interrupt handler and the main loop use at the same time, without a lock.
+//! Lock-free types that an interrupt handler shares with the main loop.
 //!
-//! A timer interrupts the loop again and again, each time between two other instructions of it.
+//! A timer interrupts the loop repeatedly, each time at a different instruction.
 
 use core::cell::Cell;
 

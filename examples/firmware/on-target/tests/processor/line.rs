@@ -1,4 +1,4 @@
-//! The serial line and the clock for a program that sleeps between its duties.
+//! The interrupt-driven serial line and the clock.
 #![expect(unsafe_code, reason = "the counter of the clock is a register")]
 
 /// What the clock counts down, and starts again after zero.

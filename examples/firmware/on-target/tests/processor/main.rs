@@ -1,6 +1,6 @@
-//! What no host can try: a processor that sleeps, is interrupted, loses its memory, or does what it must not do.
+//! Tests that cannot run on a host: sleep, interrupts, resets and CPU faults.
 //!
-//! The board starts anew for each test, so tests share nothing but the flash. Whatever is sent over the serial line comes back.
+//! The board restarts for each test, so tests share only the flash. The serial line is a loopback.
 #![no_std]
 #![no_main]
 

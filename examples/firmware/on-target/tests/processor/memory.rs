@@ -1,4 +1,4 @@
-//! How much memory the program has needed.
+//! The measurement of peak RAM use.
 
 #[embedded_test::tests]
 mod tests {

@@ -1,4 +1,4 @@
-//! The serial line for a program that has nothing else to do.
+//! The blocking serial line.
 
 #[embedded_test::tests]
 mod tests {
