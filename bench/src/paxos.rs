@@ -15,7 +15,7 @@ use quorum::{Majority, Member, MemberSet};
 pub(crate) use log::{CONTENDERS, ELECTION, HEARTBEAT};
 pub(crate) use register::REGISTERS;
 
-const PATIENCE: Duration = Duration::from_millis(100);
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The configuration of member `at` in a group of `members`.
 fn config(at: usize, members: usize) -> Config<Majority, Majority> {
@@ -25,7 +25,7 @@ fn config(at: usize, members: usize) -> Config<Majority, Majority> {
         epoch: Epoch::FIRST,
         rule: ReadWrite::new(majority, majority).expect("majorities meet"),
         learners: MemberSet::EMPTY,
-        patience: PATIENCE,
+        patience: ELECTION_TIMEOUT,
     }
 }
 

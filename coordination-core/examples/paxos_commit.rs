@@ -53,8 +53,8 @@ impl Host {
 }
 
 /// The payment's status at both banks, ten seconds after the first coordinator has received
-/// `lives_for` messages and crashed.
-pub(crate) fn run(paxos_nodes: usize, lives_for: usize) -> [Option<Standing>; BANKS] {
+/// `crash_after` messages and crashed.
+pub(crate) fn run(paxos_nodes: usize, crash_after: usize) -> [Option<Standing>; BANKS] {
     let mut now = Instant::ZERO;
     let until = now.saturating_add(Duration::from_secs(1));
     let mut coordinators: Vec<_> = (0..paxos_nodes)
@@ -76,7 +76,7 @@ pub(crate) fn run(paxos_nodes: usize, lives_for: usize) -> [Option<Standing>; BA
     let (mut heard, mut packets) = (0, VecDeque::new());
     for _ in 0..2_000 {
         for (me, paxos_node) in coordinators.iter_mut().enumerate() {
-            if me > 0 || heard <= lives_for {
+            if me > 0 || heard <= crash_after {
                 paxos_node.serve(now);
                 while let Some(it) = paxos_node.coordinator.poll_transmit() {
                     packets.push_back((me, it.to, it.message));
@@ -101,7 +101,7 @@ pub(crate) fn run(paxos_nodes: usize, lives_for: usize) -> [Option<Standing>; BA
         };
         let (to, from) = (to.index(), member(from));
         heard += usize::from(to == 0);
-        if to == 0 && heard > lives_for {
+        if to == 0 && heard > crash_after {
             continue;
         }
         match packet {
@@ -126,12 +126,12 @@ fn member(index: usize) -> Member {
 fn main() {
     for paxos_nodes in [1, 3] {
         println!("{paxos_nodes} coordinator(s). The first one crashes after");
-        for lives_for in 0..8 {
-            let [one, other] = run(paxos_nodes, lives_for).map(|standing| match standing {
+        for crash_after in 0..8 {
+            let [one, other] = run(paxos_nodes, crash_after).map(|standing| match standing {
                 Some(Standing::Decided(decision)) => format!("{decision:?}"),
                 _ => "in doubt".into(),
             });
-            println!("  {lives_for} messages: {one}, {other}");
+            println!("  {crash_after} messages: {one}, {other}");
         }
     }
 }

@@ -367,7 +367,7 @@ mod paxos_commit;
 #[test]
 fn one_crash_among_three_coordinators_blocks_no_participant() {
     let outcomes = |coordinators| {
-        let outcomes = (0..20).map(move |lives_for| paxos_commit::run(coordinators, lives_for));
+        let outcomes = (0..20).map(move |crash_after| paxos_commit::run(coordinators, crash_after));
         outcomes.map(|[one, other]| match (one, other) {
             (Some(Standing::Decided(one)), Some(Standing::Decided(other))) if one == other => {
                 Some(one)

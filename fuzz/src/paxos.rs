@@ -14,7 +14,7 @@ const MEMBERS: usize = 3;
 const WINDOW: usize = 4;
 const OPERATIONS_MAX: usize = 400;
 /// The maximum number of messages in flight. Further ones are dropped.
-const LETTERS_MAX: usize = 64;
+const IN_FLIGHT_MAX: usize = 64;
 
 type Node = Multi<u16, Threshold, Threshold, MEMBERS, WINDOW>;
 type Journal = Recovered<u16, WINDOW>;
@@ -41,7 +41,7 @@ struct Host {
 
 struct Group {
     hosts: Vec<Host>,
-    letters: Vec<(Member, Member, Vec<u8>)>,
+    in_flight: Vec<(Member, Member, Vec<u8>)>,
     now: Instant,
     starts: u64,
     /// Nobody has lied yet, so that everybody must agree.
@@ -53,7 +53,7 @@ impl Group {
     fn new() -> Self {
         let mut group = Self {
             hosts: Vec::new(),
-            letters: Vec::new(),
+            in_flight: Vec::new(),
             now: Instant::ZERO,
             starts: 0,
             is_honest: true,
@@ -102,9 +102,9 @@ impl Group {
         let mut buffer = [0; 80];
         let mut count = 0;
         while let Some(frame) = self.hosts[me].node.poll_frame(&mut buffer).expect("room") {
-            if self.letters.len() < LETTERS_MAX {
-                let letter = (member(me), frame.to, frame.bytes.to_vec());
-                self.letters.push(letter);
+            if self.in_flight.len() < IN_FLIGHT_MAX {
+                let packet = (member(me), frame.to, frame.bytes.to_vec());
+                self.in_flight.push(packet);
             }
             count += 1;
             assert!(count < 100, "it does not stop talking");
@@ -133,27 +133,27 @@ impl Group {
         assert!(heard.is_ok() || !self.is_honest, "{heard:?}");
     }
 
-    fn letter(&mut self, bytes: &mut Bytes<'_>) -> Option<(Member, Member, Vec<u8>)> {
-        let count = self.letters.len();
-        (count > 0).then(|| self.letters.swap_remove(bytes.below(count.max(1))))
+    fn packet(&mut self, bytes: &mut Bytes<'_>) -> Option<(Member, Member, Vec<u8>)> {
+        let count = self.in_flight.len();
+        (count > 0).then(|| self.in_flight.swap_remove(bytes.below(count.max(1))))
     }
 
     fn operate(&mut self, operation: u8, bytes: &mut Bytes<'_>) {
         let me = bytes.below(MEMBERS);
         match operation % 16 {
             0..=2 => {
-                if let Some(letter) = self.letter(bytes) {
-                    self.deliver(letter);
+                if let Some(packet) = self.packet(bytes) {
+                    self.deliver(packet);
                 }
             }
             3 => {
-                if let Some(letter) = self.letter(bytes) {
-                    self.deliver(letter.clone());
-                    self.letters.push(letter);
+                if let Some(packet) = self.packet(bytes) {
+                    self.deliver(packet.clone());
+                    self.in_flight.push(packet);
                 }
             }
             4 => {
-                if let Some((from, to, mut frame)) = self.letter(bytes) {
+                if let Some((from, to, mut frame)) = self.packet(bytes) {
                     self.is_honest = false;
                     let place = bytes.below(frame.len());
                     frame[place] = bytes.u8();
@@ -207,8 +207,8 @@ impl Group {
                 self.send(me);
                 self.apply(me);
             }
-            for letter in std::mem::take(&mut self.letters) {
-                self.deliver(letter);
+            for packet in std::mem::take(&mut self.in_flight) {
+                self.deliver(packet);
             }
         }
     }

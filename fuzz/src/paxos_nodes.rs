@@ -54,8 +54,8 @@ impl Disk<List> for Memory {
         Ok(())
     }
 
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, ()> {
-        self.records.retain(|_| anew.is_none());
+    fn append(&mut self, record: &[&[u8]], base: Option<&Snapshot>) -> Result<Stored, ()> {
+        self.records.retain(|_| base.is_none());
         self.records.push(record.concat());
         Ok(Stored::Done(()))
     }

@@ -16,7 +16,7 @@ use crate::host::{MEMBERS, Machine, config};
 
 const OPERATIONS_MAX: usize = 300;
 /// An encoded configuration: two voters in their first incarnation, with minimum stickiness.
-const SEATS: [u8; 9] = [1, 0, 2, 1, 1, 1, 2, 1, 1];
+const CONFIGURATION: [u8; 9] = [1, 0, 2, 1, 1, 1, 2, 1, 1];
 
 struct Model {
     base: EntryId,
@@ -247,7 +247,7 @@ impl Pair {
                 size: 4,
                 checksum: 0,
             },
-            configuration: &SEATS,
+            configuration: &CONFIGURATION,
             round: Round::ZERO,
             offset: 0,
             data: ChunkData::Received(&[1; 4]),

@@ -54,7 +54,7 @@ mod tests {
     use std::net::Ipv4Addr;
 
     #[test]
-    fn a_line_is_repeated_only_after_a_minute_and_strangers_get_few_lines() {
+    fn a_warning_repeats_only_after_a_minute_and_remote_ones_are_capped() {
         let complaints = Complaints::default();
         let here = Some(IpAddr::from(Ipv4Addr::LOCALHOST));
         let start = Instant::now();

@@ -293,7 +293,7 @@ fn a_replacement_that_failed_at_the_manifest_emptied_the_batch_for_the_next_atte
 }
 
 #[test]
-fn a_journal_of_which_only_the_reserve_was_left_was_created_anew() {
+fn a_journal_of_which_only_the_reserve_was_left_was_recreated() {
     let directory = SimulatedDirectory::new();
     directory.put("reserve", &[0; 4096]);
     let opened = Journal::open(directory, small_options(), |_, _| {});

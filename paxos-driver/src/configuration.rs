@@ -11,7 +11,7 @@ use raft_core::{Change, Identity, Incarnation, Seat, Standing};
 
 use crate::wire::{Reader, Writer};
 
-const SEAT_BYTES: usize = 13;
+const MEMBER_BYTES: usize = 13;
 
 /// A member's position in `seats` is its [`Member`] in Multi-Paxos. Epoch zero has no members.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -34,7 +34,7 @@ impl<const N: usize> AsRef<[u8]> for Encoded<N> {
 }
 
 impl<const N: usize> Configuration<N> {
-    pub(crate) const BYTES_MAX: usize = 2 + N * SEAT_BYTES;
+    pub(crate) const BYTES_MAX: usize = 2 + N * MEMBER_BYTES;
 
     /// `None` if the bytes are malformed, or name more than `N` members.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {

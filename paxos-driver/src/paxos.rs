@@ -90,7 +90,7 @@ pub struct Paxos<B, V, const N: usize, const W: usize> {
     /// Indexed by the member's position in the configuration.
     peers: [Peer; N],
     /// Non-members whose status has not been answered yet.
-    guests: Vec<NodeId, N>,
+    non_members: Vec<NodeId, N>,
     is_joint: bool,
     is_removed: bool,
     has_amnesia: bool,

@@ -29,7 +29,7 @@ pub struct Client<K, const B: usize> {
     request: Held<B>,
     /// When to retransmit the request; `None` once it has an outcome.
     again: Option<Instant>,
-    owed: Set,
+    unsent: Set,
     /// The members that have replied to this request, and the digests of their results.
     answered: Set,
     results: Table<Digest, 4>,
@@ -40,7 +40,7 @@ pub struct Client<K, const B: usize> {
 impl<K: fmt::Debug, const B: usize> fmt::Debug for Client<K, B> {
     debug_without_keys! {
         Client:
-        group, me, interval, time, request, again, owed, answered, results, beyond,
+        group, me, interval, time, request, again, unsent, answered, results, beyond,
     }
 }
 
@@ -94,7 +94,7 @@ impl<K: Keys, const B: usize> Client<K, B> {
             time: Latest::default(),
             request: Held::NULL,
             again: None,
-            owed: Set::EMPTY,
+            unsent: Set::EMPTY,
             answered: Set::EMPTY,
             results: Table::new(Digest::NULL),
             beyond: Set::EMPTY,
@@ -169,7 +169,7 @@ impl<K: Keys, const B: usize> Client<K, B> {
         if witnesses <= self.group.liars_max() {
             return Ok(None);
         }
-        (self.again, self.owed) = (None, Set::EMPTY);
+        (self.again, self.unsent) = (None, Set::EMPTY);
         Ok(Some(outcome))
     }
 
@@ -191,7 +191,7 @@ impl<K: Keys, const B: usize> Client<K, B> {
     /// The next frame and its recipient. A frame that does not fit is dropped; see
     /// [`FRAME_BYTES`](Self::FRAME_BYTES).
     pub fn poll_transmit<'b>(&mut self, buffer: &'b mut [u8]) -> Option<(Party, &'b [u8])> {
-        let to = Party::Member(self.owed.pop()?);
+        let to = Party::Member(self.unsent.pop()?);
         let (parties, message) = (
             (Party::Client(self.me), to),
             Message::Request(self.request.get()?),
@@ -213,7 +213,7 @@ impl<K: Keys, const B: usize> Client<K, B> {
 
     fn send(&mut self) {
         self.again = Some(self.time.now().saturating_add(self.interval));
-        self.owed = self.group.all();
+        self.unsent = self.group.all();
     }
 }
 

@@ -36,7 +36,7 @@ use clocks::Latest;
 use self::checkpoint::{Ballot, Proven};
 use self::durable::Storage;
 use self::pause::Pause;
-use self::poll::Owed;
+use self::poll::Unsent;
 use self::queue::Queue;
 use self::slot::Slot;
 use self::timer::ViewTimer;
@@ -119,7 +119,7 @@ pub struct Replica<K, const F: usize, const W: usize, const C: usize, const B: u
     /// advanced.
     deferred: Set,
     evidence: [Option<Evidence>; F],
-    owed: Owed<F>,
+    unsent: Unsent<F>,
     storage: Storage,
 }
 
@@ -130,7 +130,7 @@ impl<K: fmt::Debug, const F: usize, const W: usize, const C: usize, const B: usi
         Replica:
         config, peers, batching, time, view, is_established, changes, basis, views, timer,
         slots, queue, decided, executed, executed_in_batch, reports, reporters, stable, proven,
-        ballot, transfer, pause, tick, level, deferred, evidence, owed, storage,
+        ballot, transfer, pause, tick, level, deferred, evidence, unsent, storage,
     }
 }
 
@@ -213,7 +213,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             level: Set::EMPTY,
             deferred: Set::EMPTY,
             evidence: [None; F],
-            owed: Owed::NOTHING,
+            unsent: Unsent::NOTHING,
             storage: Storage::new(seed),
         })
     }

@@ -153,7 +153,7 @@ fn debug_does_not_show_the_keys() {
     let client = crate::Client::new(group(), 0, keys, crate::ms(100));
     for shown in [format!("{replica:?}"), format!("{client:?}")] {
         assert!(
-            shown.contains("owed") && !shown.contains(&format!("{keys:?}")),
+            shown.contains("unsent") && !shown.contains(&format!("{keys:?}")),
             "{shown}"
         );
     }

@@ -286,11 +286,11 @@ where
         } else if let Some(write) = self.replica.poll_persist() {
             let record = write.encode(self.buffer.as_mut()).ok_or(Failure::Buffer)?;
             let stable = write.stable().as_ref().map(name).unwrap_or_default();
-            let anew = write.is_anew().then_some(&stable);
+            let rewrite = write.is_anew().then_some(&stable);
             (
-                self.disk.append(&[record], anew),
+                self.disk.append(&[record], rewrite),
                 write.into_ticket(),
-                anew.is_some(),
+                rewrite.is_some(),
             )
         } else {
             return Ok(false);

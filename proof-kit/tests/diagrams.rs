@@ -13,7 +13,7 @@ use crate::synod::{Agreement, Synod};
 
 /// The server forgets the holder in a restart, and grants the lock again. Some packets have no
 /// effect.
-const STORY: &str = "
+const TRACE: &str = "
     seed 0
     expect one-holder
 
@@ -58,7 +58,7 @@ fn a_diagram_omits_events_without_effect() {
     1: HOLDER of token 1
     2: HOLDER of token 2
 ";
-    let text = diagram(STORY).text();
+    let text = diagram(TRACE).text();
     assert_eq!(
         text.trim_end(),
         expected.trim_start_matches('\n').trim_end()
@@ -68,7 +68,7 @@ fn a_diagram_omits_events_without_effect() {
 #[test]
 fn the_picture_of_the_lock_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("lock.svg");
-    let svg = diagram(STORY).svg();
+    let svg = diagram(TRACE).svg();
     if std::env::var_os("UPDATE").is_some() {
         return fs::write(path, svg).unwrap();
     }
@@ -120,7 +120,7 @@ fn facts_were_left_out_labels_were_cut_and_each_write_had_a_row() {
         assert!(text.contains(words), "{words}\n{text}");
     }
     assert!(diagram.svg().contains("C64 "), "a loop to oneself");
-    assert!(self::diagram(STORY).text().contains("reports 2"));
+    assert!(self::diagram(TRACE).text().contains("reports 2"));
 
     let mut diagram = Diagram::new("", ["a", "b"]);
     diagram.step(0, 0, Cause::Timeout);

@@ -11,7 +11,7 @@ use raft_core::{
 use crate::support;
 use crate::support::msg::entry_id;
 use crate::support::past::{
-    GROUP, Item, Past, commands, encode_entries, encode_seats, seats, voters,
+    GROUP, Item, Past, commands, encode_entries, encode_members, seats, voters,
 };
 use crate::support::solo::{Msg, Solo, ack, append};
 
@@ -305,7 +305,7 @@ fn snapshot_of_another_leader_waits_for_the_chunk_being_stored() {
         offset,
         round: 1,
         data: data.to_vec(),
-        configuration: encode_seats(&voters(&[1, 2, 3]), 100_000),
+        configuration: encode_members(&voters(&[1, 2, 3]), 100_000),
     };
     let now = solo.now;
     let offer = |solo: &mut Solo, from, term, msg: Msg| {

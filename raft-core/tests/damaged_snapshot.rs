@@ -3,7 +3,7 @@
 use quorum::NodeId;
 use raft_core::Receipt;
 
-use crate::support::past::{Past, STICKINESS_MICROS, encode_seats, voters};
+use crate::support::past::{Past, STICKINESS_MICROS, encode_members, voters};
 use crate::support::solo::{Msg, Solo, reject};
 
 const SNAPSHOT: &[u8] = b"snapshot";
@@ -16,7 +16,7 @@ fn half(solo: &mut Solo, offset: usize) -> Receipt {
         offset: offset as u64,
         round: 1,
         data: SNAPSHOT[offset..][..4].to_vec(),
-        configuration: encode_seats(&voters(&[1, 2, 3]), STICKINESS_MICROS),
+        configuration: encode_members(&voters(&[1, 2, 3]), STICKINESS_MICROS),
     };
     half.with(1, 1, 0, |message| {
         let piece = solo.raft.handle_message(solo.now, NodeId::new(1), message);

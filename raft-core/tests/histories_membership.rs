@@ -14,7 +14,9 @@ use quorum::NodeId;
 use raft_core::error::ReconfigureError;
 use raft_core::{Change, DropReason, LogIndex, Role, Standing};
 
-use crate::support::past::{Item, Past, command, commands, encode_seats, identity, seats, voters};
+use crate::support::past::{
+    Item, Past, command, commands, encode_members, identity, seats, voters,
+};
 use crate::support::solo::{Msg, Solo, ack, append, chunk};
 use crate::support::{self, World};
 
@@ -473,7 +475,7 @@ fn configuration_without_voters_accepted() {
     );
     assert_eq!(outcome.dropped(), Some(DropReason::Malformed));
     assert_eq!(solo.last(), (0, 0));
-    let configuration = encode_seats(&learners, 100_000);
+    let configuration = encode_members(&learners, 100_000);
     let Msg::Chunk {
         last,
         size,

@@ -286,7 +286,7 @@ fn any_said() -> impl Strategy<Value = Msg> {
                 offset,
                 round: 1,
                 data: vec![7; size.saturating_sub(offset) as usize],
-                configuration: support::past::encode_seats(&seats, 100_000),
+                configuration: support::past::encode_members(&seats, 100_000),
             }
         }),
     ]

@@ -5,7 +5,7 @@ use raft_core::{Fetch, LogIndex, Ready, Snapshot, wire};
 
 use crate::support::FRAME;
 use crate::support::msg::entry_id;
-use crate::support::past::{Past, commands, encode_entries, encode_seats, voters};
+use crate::support::past::{Past, commands, encode_entries, encode_members, voters};
 use crate::support::solo::{Msg, Solo, ack, reject};
 
 const MEMBER: NodeId = NodeId::new(2);
@@ -21,7 +21,7 @@ fn snapshot(index: u64) -> Snapshot {
 
 /// The configuration from before node 2 was added.
 fn configuration() -> Vec<u8> {
-    encode_seats(&voters(&[1, 3]), 100_000)
+    encode_members(&voters(&[1, 3]), 100_000)
 }
 
 /// Leads in term 2, with the window compacted up to entry 10. Node 2 has nothing and said so.

@@ -12,7 +12,7 @@ use raft_core::{Change, LogIndex, Role, Seat, Standing};
 use crate::support::MEMBERS;
 use crate::support::cases::check;
 use crate::support::past::{
-    Item, Past, STICKINESS_MICROS, command, encode_seats, identity, seats, voters,
+    Item, Past, STICKINESS_MICROS, command, encode_members, identity, seats, voters,
 };
 use crate::support::solo::{Msg, Solo, ack, append};
 
@@ -359,7 +359,7 @@ fn configuration_in_force_is_the_latest_of_snapshot_and_log() {
                         offset: 0,
                         round,
                         data: b"what".to_vec(),
-                        configuration: encode_seats(&configuration(number), STICKINESS_MICROS),
+                        configuration: encode_members(&configuration(number), STICKINESS_MICROS),
                     };
                     solo.hear(u64::from(term % 2 + 1), term, &piece);
                     note("installed");

@@ -9,7 +9,7 @@ use raft_core::{
 };
 
 use crate::support::past::{
-    Item, Past, command, commands, encode_entries, encode_seats, identity, record_header, voters,
+    Item, Past, command, commands, encode_entries, encode_members, identity, record_header, voters,
 };
 use crate::support::solo::{Msg, append, reject};
 
@@ -39,7 +39,7 @@ fn votes_changed_hands_when_a_candidate_installed_a_snapshot() {
         offset: 0,
         round: 1,
         data: b"nine".to_vec(),
-        configuration: encode_seats(&seats, 100_000),
+        configuration: encode_members(&seats, 100_000),
     };
     let (now, mut receipt) = (solo.now, None);
     msg.with(1, 1, 0, |message| {
@@ -108,7 +108,7 @@ fn torn_full_record_dropped_acknowledged_entries() {
         last: EntryId::new(LogIndex::new(2), Term::new(1)),
         ..Snapshot::default()
     };
-    let configuration = encode_seats(&voters(&[1, 2, 3]), 100_000);
+    let configuration = encode_members(&voters(&[1, 2, 3]), 100_000);
     let entries = encode_entries(&commands(3, &[1, 1]));
     let hard = HardState {
         term: Term::new(1),
@@ -226,7 +226,7 @@ fn snapshot_being_stored_was_replaced_by_a_later_one() {
         offset: 0,
         round: 1,
         data: b"half".to_vec(),
-        configuration: encode_seats(&voters(&[1, 2, 3]), 100_000),
+        configuration: encode_members(&voters(&[1, 2, 3]), 100_000),
     };
     let now = solo.now;
     let mut offer = |last| {

@@ -3,7 +3,7 @@
 use quorum::NodeId;
 use raft_core::{Committed, Receipt};
 
-use crate::support::past::{Past, commands, encode_seats, voters};
+use crate::support::past::{Past, commands, encode_members, voters};
 use crate::support::solo::{Msg, Solo, ack, append};
 
 /// A snapshot up to entry 5, in one chunk.
@@ -14,7 +14,7 @@ fn piece(round: u64) -> Msg {
         offset: 0,
         round,
         data: b"five".to_vec(),
-        configuration: encode_seats(&voters(&[1, 2, 3]), 100_000),
+        configuration: encode_members(&voters(&[1, 2, 3]), 100_000),
     }
 }
 

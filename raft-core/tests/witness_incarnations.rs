@@ -5,7 +5,8 @@ use raft_core::error::{ReconfigureError, RestoreError};
 use raft_core::{Change, Committed, DropReason, HardState, LogIndex, Recovered, Snapshot, Term};
 
 use crate::support::past::{
-    Item, Past, STICKINESS_MICROS, commands, encode_entries, encode_seats, identity, record_header,
+    Item, Past, STICKINESS_MICROS, commands, encode_entries, encode_members, identity,
+    record_header,
 };
 use crate::support::solo::{Msg, Run, ack, append, chunk, hollow};
 use crate::support::witnesses::{W, applied, group, kinds, leader, node, two_and_one, witness};
@@ -32,7 +33,7 @@ fn witness_takes_nothing_that_carries_payloads() {
 
 #[test]
 fn full_member_takes_nothing_that_lacks_payloads() {
-    let configuration = encode_seats(&two_and_one(), STICKINESS_MICROS);
+    let configuration = encode_members(&two_and_one(), STICKINESS_MICROS);
     let mut solo = Past::new(2).members(two_and_one()).log(&[1]).start();
     let before = solo.last();
     for msg in [
@@ -176,7 +177,7 @@ fn witness_comes_back_from_its_records() {
 fn records_that_mix_the_two_are_damaged() {
     let record = |is_witness: bool, after: u64, beginning: bool, items: &[(u32, Item)]| {
         let entries = encode_entries(items);
-        let configuration = encode_seats(&two_and_one(), STICKINESS_MICROS);
+        let configuration = encode_members(&two_and_one(), STICKINESS_MICROS);
         let hard = HardState {
             term: Term::new(1),
             vote: None,

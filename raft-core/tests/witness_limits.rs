@@ -3,7 +3,7 @@
 use raft_core::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, FRAME_BYTES_MIN};
 use raft_core::{ENTRY_HEADER_BYTES, Event};
 
-use crate::support::past::{Past, STICKINESS_MICROS, encode_seats};
+use crate::support::past::{Past, STICKINESS_MICROS, encode_members};
 use crate::support::solo::{Msg, Run, ack, reject};
 use crate::support::witnesses::{leader, two_and_one};
 
@@ -51,7 +51,7 @@ fn runs_fill_a_frame_to_its_last_byte() {
 
 #[test]
 fn leader_reports_a_frame_that_cannot_hold_the_snapshot_of_a_witness() {
-    let exact = CHUNK_HEADER_BYTES + encode_seats(&two_and_one(), STICKINESS_MICROS).len();
+    let exact = CHUNK_HEADER_BYTES + encode_members(&two_and_one(), STICKINESS_MICROS).len();
     assert!(exact > FRAME_BYTES_MIN);
     let past = Past::new(1).members(two_and_one()).base(5, 1, b"state");
     for (frame, fits) in [(exact, true), (exact - 1, false)] {

@@ -66,7 +66,7 @@ fn main() -> ExitCode {
     let mut places: BTreeMap<String, u64> = BTreeMap::new();
     let mut first: Option<(u64, Duration)> = None;
     // Messages until the panic, of each episode that ended so.
-    let mut lives = Vec::new();
+    let mut survived = Vec::new();
     for seed in 0..episodes {
         let before = MESSAGES.with(Cell::get);
         if panic::catch_unwind(AssertUnwindSafe(|| episode(seed))).is_ok() {
@@ -74,7 +74,7 @@ fn main() -> ExitCode {
         }
         let messages = MESSAGES.with(Cell::get);
         first.get_or_insert((messages, began.elapsed()));
-        lives.push(messages - before);
+        survived.push(messages - before);
         let place = PLACE.with(|place| place.borrow().clone());
         *places.entry(short(&place)).or_default() += 1;
     }
@@ -88,14 +88,14 @@ fn main() -> ExitCode {
         println!("FAILED: {messages} messages and no panic: the generator is weak");
         return ExitCode::FAILURE;
     };
-    lives.sort_unstable();
+    survived.sort_unstable();
     println!(
         "first panic after {until} messages, {} us; {} places; {} of {episodes} episodes, the median after {} \
          messages; {messages} messages in {} ms",
         time.as_micros(),
         places.len(),
-        lives.len(),
-        lives[lives.len() / 2],
+        survived.len(),
+        survived[survived.len() / 2],
         elapsed.as_millis()
     );
     println!("figure hostile-control places {} max", places.len());

@@ -15,7 +15,7 @@ const HEADER_HEIGHT: i32 = 64;
 /// The height of a bar's row, of a panel's title, and of its axis.
 const ROW_HEIGHT: i32 = 26;
 /// An estimate, because the viewer chooses the font.
-const LETTER_WIDTH: i32 = 7;
+const CHAR_WIDTH: i32 = 7;
 const FONT: &str = "Helvetica, Arial, sans-serif";
 const INK: RGBColor = RGBColor(31, 35, 40);
 
@@ -62,8 +62,8 @@ impl Chart {
         let note = format!("{} Each panel has its own scale.", self.note);
         area.draw_text(&note, &text(16, HPos::Left), (MARGIN, 47))?;
         let labels = self.panels[0].bars.iter().map(|Bar(_, label, _)| label);
-        let letters = labels.clone().map(|it| it.len()).max().unwrap_or(0);
-        let right = MARGIN + LETTER_WIDTH * letters as i32;
+        let label_len = labels.clone().map(|it| it.len()).max().unwrap_or(0);
+        let right = MARGIN + CHAR_WIDTH * label_len as i32;
         for (row, label) in (1..).zip(labels) {
             let middle = HEADER_HEIGHT + ROW_HEIGHT * row + ROW_HEIGHT / 2;
             area.draw_text(label, &text(16, HPos::Right), (right, middle))?;

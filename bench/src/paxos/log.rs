@@ -11,7 +11,7 @@ use paxos_core::multi::{Entry, Multi, Recovered, Role, Slot};
 use quorum::{Majority, Member};
 
 use super::carrier::{self, Cluster};
-use super::{PATIENCE, config};
+use super::{ELECTION_TIMEOUT, config};
 use crate::contender::{
     Applied, CommitStyle, Contender, LOG_ENTRIES_KEPT, Load, Registered, Side, Source,
     assert_applied,
@@ -231,7 +231,7 @@ impl<const N: usize> Contender for Heartbeats<N> {
         let cluster = &mut self.0.cluster;
         for _ in 0..batches {
             for node in &mut cluster.nodes {
-                node.now = node.now.saturating_add(PATIENCE);
+                node.now = node.now.saturating_add(ELECTION_TIMEOUT);
                 node.multi.handle_timeout(node.now);
             }
             cluster.settle_all();

@@ -12,7 +12,7 @@ use super::world::{Sent, Subject};
 
 /// The tick length, and a timeout short enough that each election round ends within one tick.
 const ROUND: Duration = Duration::from_millis(100);
-const PATIENCE: Duration = Duration::from_millis(80);
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(80);
 
 type Machine = Multi<u8, Majority, Majority, 9, 256>;
 
@@ -42,7 +42,7 @@ impl Subject for Ours {
                 epoch: Epoch::FIRST,
                 rule: ReadWrite::new(majority, majority).expect("majorities meet"),
                 learners: MemberSet::EMPTY,
-                patience: PATIENCE,
+                patience: ELECTION_TIMEOUT,
             };
             let (blank, seed) = (Recovered::blank(), seed << 8 | me.index() as u64);
             let machine = Multi::restore(config, blank, Slot::ZERO, 0, seed, Instant::ZERO);

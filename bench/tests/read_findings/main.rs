@@ -200,7 +200,7 @@ fn question_that_comes_twice_releases_another_read() {
 }
 
 #[test]
-fn lease_outlives_the_patience_of_the_others() {
+fn lease_outlives_the_election_timeout_of_the_others() {
     let stale = (0..10).filter(|ticks| lease_is_too_long::<Peer>(*ticks));
     assert!(stale.count() > 0, "raft-rs 0.7 holds now");
     for ticks in 0..10 {

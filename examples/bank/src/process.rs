@@ -21,7 +21,7 @@ pub const MEMBERS: usize = 3;
 pub const KEYS: [&str; MEMBERS] = ["coordinator", "bank:1", "bank:2"];
 
 /// The retransmission timeout: a few round trips with a write each, on a busy machine.
-pub const PATIENCE: Duration = Duration::from_millis(300);
+pub const RETRY_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// How often a process that starts asks the others.
 const ASK_INTERVAL: Duration = Duration::from_millis(20);
@@ -41,10 +41,10 @@ pub fn now() -> Instant {
 /// The stored state is invalid.
 pub fn restore(now: Instant, me: Member, stored: &[u8]) -> anyhow::Result<Box<dyn Role>> {
     if me == COORDINATOR {
-        return Ok(Box::new(Coordinator::restore(now, stored, PATIENCE)?));
+        return Ok(Box::new(Coordinator::restore(now, stored, RETRY_TIMEOUT)?));
     }
     let other = Member::new(MEMBERS - me.index()).context("there are two banks")?;
-    Ok(Box::new(Bank::restore(now, other, stored, PATIENCE)?))
+    Ok(Box::new(Bank::restore(now, other, stored, RETRY_TIMEOUT)?))
 }
 
 /// Runs a process until its standard input closes. It prints where it listens, and reads where the others do: lines such as
@@ -72,9 +72,9 @@ pub async fn run(cluster: ClusterId, me: Member, nodes: Vec<SocketAddr>) -> anyh
             link.send(to, &Frame::Packet(store.version(), packet));
         }
         let timer = role.poll_timeout();
-        let wait = timer.map_or(PATIENCE, |timer| timer.saturating_since(now()));
+        let wait = timer.map_or(RETRY_TIMEOUT, |timer| timer.saturating_since(now()));
         // All that has arrived by now is stored together.
-        for (from, frame) in link.receive(wait.min(PATIENCE).into()).await? {
+        for (from, frame) in link.receive(wait.min(RETRY_TIMEOUT).into()).await? {
             match (frame, member(from)) {
                 (Frame::Packet(_, packet), None) => {
                     role.handle_packet(now(), Peer::Client(from), packet);

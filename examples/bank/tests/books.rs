@@ -16,7 +16,7 @@ const ORDERS: u32 = 60;
 const SEEDS: u64 = 30;
 const CLIENTS: usize = 4;
 /// Of 20 ms each.
-const STORM_TICKS: u32 = 400;
+const FAULT_TICKS: u32 = 400;
 /// Long enough for everything to be asked for again, unless it is forgotten.
 const TICKS_MAX: u32 = 3_000;
 /// In each tick.
@@ -144,7 +144,7 @@ impl World {
     /// Lets everything happen, then nothing bad any more. Says what is wrong with the books.
     fn run(&mut self) -> Vec<String> {
         for tick in 0..TICKS_MAX {
-            let is_calm = tick > STORM_TICKS;
+            let is_calm = tick > FAULT_TICKS;
             if is_calm && self.is_over() {
                 break;
             }

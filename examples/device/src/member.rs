@@ -101,10 +101,10 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, F: NorFlash> Member<B, F> {
         &mut self,
         now: Instant,
         from: u8,
-        letter: &[u8],
+        message: &[u8],
     ) -> Result<(), Failure<F::Error>> {
         let id = NodeId::new(from.into());
-        match letter.split_first() {
+        match message.split_first() {
             Some((&FRAME, frame)) => self.node.handle_frame(now, id, frame)?,
             Some((&HELLO, incarnation)) => {
                 if let Ok(incarnation) = incarnation.try_into() {

@@ -168,7 +168,7 @@ fn nothing_promised_is_forgotten_whenever_power_fails() {
 
 /// Short commands fill the journal before the window, because each record has a header and a checksum.
 #[test]
-fn a_journal_without_room_is_written_anew() {
+fn a_full_journal_is_rewritten() {
     let flash = Flash::<4, PAGE>::new(3);
     let start = |origin, now| {
         let memory = [vec![0; 16 << 10], vec![0; PAGE]];

@@ -49,20 +49,20 @@ impl Pair<'_> {
     /// Lets them measure until everybody knows what both meters read.
     fn agree_on(&mut self, values: [u32; 2]) {
         for _ in 0..10_000 {
-            let mut letters = Vec::new();
+            let mut messages = Vec::new();
             for (index, device) in self.devices.iter_mut().enumerate() {
                 let from = index as u8 + 1;
-                let mut send = |to, parts: [&[u8]; 2]| letters.push((from, to, parts.concat()));
+                let mut send = |to, parts: [&[u8]; 2]| messages.push((from, to, parts.concat()));
                 device.serve(self.now, &mut send).expect("it works");
                 if device.raft().leader().is_some() {
                     device.measure(values[index], &mut send);
                 }
             }
-            for (from, to, letter) in letters {
+            for (from, to, message) in messages {
                 for (index, device) in self.devices.iter_mut().enumerate() {
                     let here = index as u8 + 1;
                     if here != from && (to == here || to == ALL) {
-                        let heard = device.handle_letter(self.now, from, &letter);
+                        let heard = device.handle_letter(self.now, from, &message);
                         heard.expect("it works");
                     }
                 }

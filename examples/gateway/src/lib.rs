@@ -67,13 +67,13 @@ impl Gateway {
                 .context("a member always waits for something")?;
             let wake = self.start + Duration::from_micros(wake.as_micros());
             tokio::select! {
-                letter = self.lines.receive() => self.take(letter?)?,
+                message = self.lines.receive() => self.take(message?)?,
                 () = time::sleep_until(wake) => {}
             }
             let now = self.now();
             let lines = &mut self.lines;
             self.member
-                .serve(now, &mut |to, letter| lines.send(ADDRESS, to, letter))?;
+                .serve(now, &mut |to, message| lines.send(ADDRESS, to, message))?;
         }
     }
 
@@ -92,12 +92,12 @@ impl Gateway {
         None
     }
 
-    fn take(&mut self, (from, to, letter): (u8, u8, Vec<u8>)) -> Result<()> {
+    fn take(&mut self, (from, to, message): (u8, u8, Vec<u8>)) -> Result<()> {
         if to != ADDRESS {
-            self.lines.send(from, to, [&letter, &[]]);
+            self.lines.send(from, to, [&message, &[]]);
         }
         if to == ADDRESS || to == ALL {
-            self.member.handle_letter(self.now(), from, &letter)?;
+            self.member.handle_letter(self.now(), from, &message)?;
         }
         Ok(())
     }

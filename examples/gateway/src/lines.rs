@@ -16,12 +16,12 @@ const BAUDS: u32 = 115_200;
 /// Frames that wait for a line; a line that is slower loses some.
 const WAITING_MAX: usize = 64;
 
-type Letter = (u8, u8, Vec<u8>);
+type Message = (u8, u8, Vec<u8>);
 
 /// All lines.
 #[derive(Debug)]
 pub struct Lines {
-    received: mpsc::Receiver<(usize, Letter)>,
+    received: mpsc::Receiver<(usize, Message)>,
     lines: Vec<Line>,
 }
 
@@ -62,10 +62,10 @@ impl Lines {
     /// # Errors
     ///
     /// There are no lines.
-    pub async fn receive(&mut self) -> Result<Letter> {
-        let (place, letter) = self.received.recv().await.context("there are no lines")?;
-        self.lines[place].address = Some(letter.0);
-        Ok(letter)
+    pub async fn receive(&mut self) -> Result<Message> {
+        let (place, message) = self.received.recv().await.context("there are no lines")?;
+        self.lines[place].address = Some(message.0);
+        Ok(message)
     }
 
     /// Sends a message to a device, or to all but its sender. It is dropped if a line's queue is
@@ -98,7 +98,7 @@ async fn serve(
     place: usize,
     path: PathBuf,
     listener: Option<UnixListener>,
-    inbox: mpsc::Sender<(usize, Letter)>,
+    inbox: mpsc::Sender<(usize, Message)>,
     mut waiting: mpsc::Receiver<Vec<u8>>,
 ) {
     loop {
@@ -126,7 +126,7 @@ fn open(path: &Path) -> tokio_serial::Result<SerialStream> {
 async fn carry(
     place: usize,
     line: impl AsyncRead + AsyncWrite,
-    inbox: &mpsc::Sender<(usize, Letter)>,
+    inbox: &mpsc::Sender<(usize, Message)>,
     waiting: &mut mpsc::Receiver<Vec<u8>>,
 ) -> Result<()> {
     let (mut input, mut output) = tokio::io::split(line);
@@ -139,8 +139,8 @@ async fn carry(
                     return Ok(());
                 }
                 for byte in &bytes[..len] {
-                    if let Some([to, from, letter @ ..]) = receiver.accept(*byte) {
-                        inbox.send((place, (*from, *to, letter.to_vec()))).await?;
+                    if let Some([to, from, message @ ..]) = receiver.accept(*byte) {
+                        inbox.send((place, (*from, *to, message.to_vec()))).await?;
                     }
                 }
             }

@@ -32,8 +32,10 @@ fn device(address: u8, group: u64, path: &Path, stop: Arc<AtomicBool>) {
         let mut bytes = [0; 64];
         let len = line.read(&mut bytes).unwrap_or(0);
         for byte in &bytes[..len] {
-            if let Some([_, from, letter @ ..]) = receiver.accept(*byte) {
-                member.handle_letter(now(), *from, letter).expect("it runs");
+            if let Some([_, from, message @ ..]) = receiver.accept(*byte) {
+                member
+                    .handle_letter(now(), *from, message)
+                    .expect("it runs");
             }
         }
         let mut send = |to: u8, [kind, rest]: [&[u8]; 2]| {

@@ -19,7 +19,7 @@ use air::Air;
 const MILLISECOND: u64 = 1_000;
 const SECOND: u64 = 1_000 * MILLISECOND;
 /// Time for the group to form before anything befalls it.
-const CALM: u64 = 10 * SECOND;
+const QUIET_TIME: u64 = 10 * SECOND;
 /// What the flash of a device may do between the order that its power shall fail and the failure.
 const OPERATIONS_MAX: u64 = 60;
 
@@ -111,16 +111,16 @@ pub fn run(options: &Options) -> Result<(Summary, Picture)> {
         let at = who as u64 * SECOND;
         world.agenda.add(at, Happening::PowerOn(who));
     }
-    world.agenda.add(CALM / 2, Happening::Command);
-    world.agenda.add(CALM, Happening::Incident);
-    let end = CALM + options.seconds * SECOND;
+    world.agenda.add(QUIET_TIME / 2, Happening::Command);
+    world.agenda.add(QUIET_TIME, Happening::Incident);
+    let end = QUIET_TIME + options.seconds * SECOND;
     while let Some(happening) = world.next(end) {
         let now = world.now;
         world
             .happen(happening)
             .with_context(|| format!("at {now} us"))?;
     }
-    world.calm_down(end)?;
+    world.stop_faults(end)?;
     let last: Vec<_> = world.places.iter().map(|place| place.last).collect();
     world.judge.end(&last)?;
     world.picture.end(world.now);
@@ -152,12 +152,8 @@ impl World {
         match happening {
             Happening::PowerOn(who) => self.power_on(who),
             Happening::Wake(who) => {
-                let is_wish = self.places[who].wake.is_some_and(|at| at <= self.now);
-                if is_wish {
-                    self.tell(who, None)
-                } else {
-                    Ok(())
-                }
+                let is_due = self.places[who].wake.is_some_and(|at| at <= self.now);
+                if is_due { self.tell(who, None) } else { Ok(()) }
             }
             Happening::Arrive { from, to, air } => {
                 let from = from as u64 + 1;
@@ -349,11 +345,11 @@ impl World {
     }
 
     /// Mends everything and waits until the devices have told each other all there is.
-    fn calm_down(&mut self, end: u64) -> Result<()> {
+    fn stop_faults(&mut self, end: u64) -> Result<()> {
         self.now = end;
         self.recover();
         self.air.is_good = true;
-        while let Some(happening) = self.next(end + CALM) {
+        while let Some(happening) = self.next(end + QUIET_TIME) {
             match happening {
                 Happening::Incident | Happening::Command => {}
                 other => self.happen(other)?,

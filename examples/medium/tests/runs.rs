@@ -15,7 +15,7 @@ fn history(seed: u64, devices: usize) -> Summary {
 }
 
 #[test]
-fn a_group_agrees_in_bad_weather_and_one_seed_is_one_history() {
+fn a_group_agrees_under_faults_and_a_seed_determines_the_history() {
     for seed in 1..=5 {
         let first = history(seed, 3);
         assert!(first.acknowledged > 50 && first.spoilt > 100, "{first:?}");

@@ -15,7 +15,7 @@ const TOKIO: &str = env!("CARGO_BIN_EXE_tokio-udp");
 const JOURNAL: &[u8] = include_bytes!("specimens/node-1.journal");
 
 /// After this a line is said again.
-const PATIENCE: Duration = Duration::from_secs(15);
+const WAIT_TIME_MAX: Duration = Duration::from_secs(15);
 
 struct Node {
     process: Process,
@@ -38,7 +38,7 @@ impl Node {
     /// Waits for this line, without its number; not for ever.
     fn hears(&self, line: &str) -> bool {
         loop {
-            match self.lines.recv_timeout(PATIENCE) {
+            match self.lines.recv_timeout(WAIT_TIME_MAX) {
                 Ok(heard) if heard.split_once(' ').is_some_and(|(_, rest)| rest == line) => {
                     return true;
                 }

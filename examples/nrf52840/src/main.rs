@@ -80,15 +80,15 @@ async fn main(_spawner: Spawner) -> ! {
         let now = nrf52840::now();
         let mut outbox = Vec::<u8, OUTBOX_BYTES>::new();
         let mut send = |to: u8, [kind, rest]: [&[u8]; 2]| {
-            let letter = encode::<LINE_BYTES>(&[&[to, address], kind, rest]).unwrap_or_default();
+            let message = encode::<LINE_BYTES>(&[&[to, address], kind, rest]).unwrap_or_default();
             // One without room is lost, as on any line: the machine says it again.
-            let _ = outbox.extend_from_slice(&letter);
+            let _ = outbox.extend_from_slice(&message);
         };
         match happened {
             Either3::First(Ok(len)) => {
                 for byte in bytes.iter().take(len) {
-                    if let Some([_, from, letter @ ..]) = receiver.accept(*byte) {
-                        let handled = member.handle_letter(now, *from, letter);
+                    if let Some([_, from, message @ ..]) = receiver.accept(*byte) {
+                        let handled = member.handle_letter(now, *from, message);
                         handled.unwrap_or_else(stop);
                     }
                 }

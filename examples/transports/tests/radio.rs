@@ -41,7 +41,7 @@ fn listens(band: u8) -> Vec<Bytes> {
 }
 
 /// How a chip is set up for [`SETTINGS`], once it is asleep in LoRa mode.
-const USUAL: [(u8, u8); 13] = [
+const COMMON: [(u8, u8); 13] = [
     (0x06, 0xd9), // 868.1 MHz in steps of 61.035 Hz: 14,222,950
     (0x07, 0x06),
     (0x08, 0x66),
@@ -67,7 +67,7 @@ fn starts(band: u8, changes: &[(u8, u8)], behind: &[(u8, u8)]) -> Vec<Bytes> {
     let behind = behind
         .iter()
         .map(|(register, value)| write(*register, *value));
-    let set_up: Vec<_> = USUAL.map(value).into_iter().chain(behind).collect();
+    let set_up: Vec<_> = COMMON.map(value).into_iter().chain(behind).collect();
     [
         read(0x42, &[0x12]),
         write(0x01, 0x00),

@@ -8,7 +8,7 @@ use proof_kit::{
 
 use crate::Verdict;
 
-const STORMS: u64 = 2_000;
+const SEEDS: u64 = 2_000;
 
 /// Runs many simulated elections with fault injection. A new leader [reports](proof_kit::Out::tell)
 /// its term.
@@ -18,7 +18,7 @@ const STORMS: u64 = 2_000;
 /// The shortest counterexample that was found: two leaders in one term, or no leader in the end.
 pub fn check<M: Process<Plan = (), Wish = (), Fact = u64>>() -> Verdict {
     let seeds = Seeds {
-        seeds: Some(STORMS),
+        seeds: Some(SEEDS),
         first: 1,
         seconds: None,
     };
@@ -29,7 +29,7 @@ pub fn check<M: Process<Plan = (), Wish = (), Fact = u64>>() -> Verdict {
     std::panic::set_hook(hook);
     let Err(said) = played else {
         return Ok(format!(
-            "Your election is right: in {STORMS} simulations with faults no term had two leaders, and afterwards there was one."
+            "Your election is right: in {SEEDS} simulations with faults no term had two leaders, and afterwards there was one."
         ));
     };
     Err(picture::<M>(&said).unwrap_or(said))

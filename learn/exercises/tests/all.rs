@@ -56,7 +56,7 @@ fn a_cache_that_throws_all_away_forgets_what_was_used_last() {
 }
 
 #[test]
-fn who_takes_the_office_unasked_is_not_the_only_one() {
+fn leading_without_an_election_gives_two_leaders() {
     let said = election::check::<your_election::Member>();
     is_wrong(said, "lead in term 1");
     election::check::<solutions::election::Member>().unwrap();

@@ -21,7 +21,7 @@ pub(crate) struct Member {
 }
 
 const PAUSE: Duration = Duration::from_millis(20);
-const PATIENCE: Duration = Duration::from_millis(100);
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(100);
 
 impl Process for Member {
     type Plan = ();
@@ -41,7 +41,7 @@ impl Process for Member {
             members: seat.members,
             term: 0,
             is_leader: false,
-            next: seat.now.saturating_add(PATIENCE),
+            next: seat.now.saturating_add(ELECTION_TIMEOUT),
         }
     }
 
@@ -53,7 +53,7 @@ impl Process for Member {
                 {
                     self.term = term;
                     self.is_leader = false;
-                    self.next = now.saturating_add(PATIENCE);
+                    self.next = now.saturating_add(ELECTION_TIMEOUT);
                 }
             }
             Input::Time if now >= self.next => {

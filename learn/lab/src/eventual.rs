@@ -45,7 +45,7 @@ pub(crate) struct Eventual {
     now: Moment,
     replicas: Vec<Replica>,
     /// States on their way: when they arrive, from where, where.
-    letters: Vec<(Moment, usize, usize, Replica)>,
+    in_flight: Vec<(Moment, usize, usize, Replica)>,
     /// When each node next sends its state.
     next: Vec<Moment>,
     side: Vec<bool>,
@@ -62,7 +62,7 @@ impl Eventual {
         Eventual {
             now: Moment::default(),
             replicas: vec![Replica::default(); nodes],
-            letters: Vec::new(),
+            in_flight: Vec::new(),
             next,
             side: vec![false; nodes],
             latency,
@@ -100,15 +100,15 @@ impl Eventual {
                 let at = self
                     .now
                     .plus(self.random.duration(self.latency.0, self.latency.1));
-                self.letters
+                self.in_flight
                     .push((at, node, to, self.replicas[node].clone()));
             }
         }
         let now = self.now;
-        let (arrived, coming) = std::mem::take(&mut self.letters)
+        let (arrived, coming) = std::mem::take(&mut self.in_flight)
             .into_iter()
-            .partition(|letter| letter.0 <= now);
-        self.letters = coming;
+            .partition(|sent| sent.0 <= now);
+        self.in_flight = coming;
         let arrived: Vec<(Moment, usize, usize, Replica)> = arrived;
         for (_, from, to, state) in arrived {
             if self.side[from] == self.side[to] {

@@ -16,7 +16,7 @@ use membership_core::{Duration, heartbeat};
 use crate::chart::{Chart, Line, Scale};
 use crate::report::{Table, conclude, say};
 use crate::time::in_ms;
-use watch::{Detector, Figures, INTERVAL, Weather};
+use watch::{Conditions, Detector, Figures, INTERVAL};
 
 /// Options of `members`.
 #[derive(Args, Debug)]
@@ -77,7 +77,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
          third of them, which the picture shows.\n",
         INTERVAL.as_millis()
     ));
-    let [calm, lossy, bad, own] = Weather::ALL.map(Weather::name);
+    let [calm, lossy, bad, own] = Conditions::ALL.map(Conditions::name);
     let mut table = Table::new([
         "detector",
         "detection, ms",
@@ -89,8 +89,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     ]);
     let mut all = Vec::new();
     for (name, detector) in KINDS {
-        let figures =
-            Weather::ALL.map(|weather| Figures::of(detector(SETTING), weather, hours, seed));
+        let figures = Conditions::ALL
+            .map(|conditions| Figures::of(detector(SETTING), conditions, hours, seed));
         let [calm, lossy, bad, own] = figures.map(|it| format!("{:.1}", it.mistakes));
         let [noticed, _, late, _] = figures.map(|it| format!("{:.0}", it.noticed));
         table.add([name.into(), noticed, calm, lossy, bad, own, late]);
@@ -114,7 +114,7 @@ fn answer(arguments: &Arguments, all: &[[Figures; 4]]) {
     // The plain timeout that detects a crash as soon as phi does.
     let equal = in_ms(INTERVAL) * f64::from(SETTING) / 10.0 + phi[2].noticed - bad.noticed;
     let equal = Detector::timeout(Duration::from_micros((equal * 1_000.0) as u64));
-    let equal = Figures::of(equal, Weather::Bad, arguments.hours, arguments.seed);
+    let equal = Figures::of(equal, Conditions::Bad, arguments.hours, arguments.seed);
     // Two standard deviations of the difference between two Poisson rates.
     let noise = 2.0 * ((phi[2].mistakes + equal.mistakes) / f64::from(arguments.hours)).sqrt();
     conclude(
@@ -167,8 +167,14 @@ fn answer(arguments: &Arguments, all: &[[Figures; 4]]) {
 /// Mistakes over the time until a crash is noticed, for all settings, where heartbeats are lost and the sender pauses.
 fn draw(arguments: &Arguments) -> Result<()> {
     let line = |(name, detector): Kind| {
-        let figures = SETTINGS
-            .map(|it| Figures::of(detector(it), Weather::Bad, arguments.hours, arguments.seed));
+        let figures = SETTINGS.map(|it| {
+            Figures::of(
+                detector(it),
+                Conditions::Bad,
+                arguments.hours,
+                arguments.seed,
+            )
+        });
         // On a logarithmic scale there is no zero.
         let seen = figures.iter().filter(|it| it.mistakes > 0.0);
         Line {
@@ -194,7 +200,7 @@ mod tests {
     #[test]
     fn whoever_waits_longer_is_wrong_more_seldom() {
         for (name, detector) in KINDS {
-            let figures = [20, 40, 60].map(|it| Figures::of(detector(it), Weather::Bad, 3, 1));
+            let figures = [20, 40, 60].map(|it| Figures::of(detector(it), Conditions::Bad, 3, 1));
             assert!(
                 figures.is_sorted_by(|one, next| one.noticed < next.noticed),
                 "{name}"
@@ -209,7 +215,7 @@ mod tests {
     #[test]
     fn only_a_timer_blames_others_for_its_own_pause() {
         let wrong = [0, 1, 2]
-            .map(|kind| Figures::of(KINDS[kind].1(SETTING), Weather::OwnPauses, 1, 1).mistakes);
+            .map(|kind| Figures::of(KINDS[kind].1(SETTING), Conditions::OwnPauses, 1, 1).mistakes);
         assert!(wrong[0] > 30.0 && wrong[1] + wrong[2] < 1.0, "{wrong:?}");
     }
 }

@@ -56,7 +56,7 @@ const LATENCY: u64 = 10_000;
 const WRITE: u64 = 10_000;
 
 /// The shortest wait of a proposer that was cut short.
-const PATIENCE: u64 = 5_000;
+const ELECTION_TIMEOUT: u64 = 5_000;
 
 /// How long one looks on, in microseconds.
 const LIMIT: u64 = 10_000_000;
@@ -193,7 +193,7 @@ fn fight(first: u64, count: u64, proposers: u64, latency: u64, wait: Wait) -> En
         latency,
         write: WRITE,
         spread: 5,
-        patience: PATIENCE,
+        patience: ELECTION_TIMEOUT,
         wait,
     };
     let duels = seeds(first, count).map(|seed| {

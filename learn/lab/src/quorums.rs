@@ -20,7 +20,7 @@ use crate::report::{Table, conclude, say};
 use crate::summary::{Summary, ms};
 use crate::time;
 use runs::{Answers, BIN, Setting, Tally, contradictions, measure};
-use world::{PATIENCE, Quorums};
+use world::{Quorums, REQUEST_TIMEOUT};
 
 /// Options of `quorums`.
 #[derive(Args, Debug)]
@@ -63,7 +63,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         arguments.seeds,
         time::in_ms(arguments.latency),
         arguments.loss,
-        PATIENCE / 1_000
+        REQUEST_TIMEOUT / 1_000
     ));
     say("Without a partition");
     let at_once = compare(&whole)?;

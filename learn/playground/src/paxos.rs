@@ -16,7 +16,7 @@ use crate::group::{Broken, Cell, Flight, Group};
 
 const WINDOW: usize = 64;
 /// A round of the election.
-const PATIENCE: Duration = Duration::from_millis(60);
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(60);
 /// Least and greatest delay of a message, one way, in microseconds.
 const DELAY: (u64, u64) = (8_000, 16_000);
 const WRITE: (u64, u64) = (1_000, 4_000);
@@ -43,7 +43,7 @@ struct Node {
     /// Up to here the state is on disk as well.
     kept: Slot,
     state: State,
-    lives: u64,
+    starts: u64,
     alarm: u64,
     paused_until: u64,
     /// Whether a copy of a state is on its way to it.
@@ -256,14 +256,14 @@ impl PaxosGroup {
             epoch: Epoch::FIRST,
             rule: ReadWrite::new(majority, majority).expect("majorities meet"),
             learners: MemberSet::EMPTY,
-            patience: PATIENCE,
+            patience: ELECTION_TIMEOUT,
         };
-        node.lives += 1;
+        node.starts += 1;
         (node.alarm, node.paused_until) = (0, 0);
         // It is told again what its state does not keep.
         let kept = node.kept.number();
         node.state.retain(|slot, _| *slot <= kept);
-        let seed = self.seed << 16 | node.lives << 8 | at as u64;
+        let seed = self.seed << 16 | node.starts << 8 | at as u64;
         let now = Instant::from_micros(self.now);
         let machine = Machine::restore(config, recovered, node.kept, 0, seed, now);
         node.machine = Some(Box::new(machine.expect("a sound configuration")));

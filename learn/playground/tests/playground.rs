@@ -18,7 +18,7 @@ fn open(link: &str) -> Play {
 const DEEDS: &str = "5.7~500r~800e2~1000w~3000x1~4000l2~4100p2~9000a1~9100o3~9200k4~9300t4~12000s1~13000d12~20000h~21000i3~23000j3~24000r";
 
 #[test]
-fn a_story_goes_the_same_way_however_it_is_reached() {
+fn a_scenario_runs_the_same_way_however_it_is_reached() {
     for letter in ["", "n", "p"] {
         let link = format!("{letter}{DEEDS}");
         let mut at_once = open(&link);

@@ -158,8 +158,8 @@ impl History {
         self.sightings
             .retain(|(node, it)| (*node, it.incarnation) != key);
         if self.sightings.len() >= SIGHTINGS_MAX {
-            let stranger = self.sightings.iter().position(|(it, _)| !is_member(*it));
-            self.sightings.remove(stranger.unwrap_or(0));
+            let non_member = self.sightings.iter().position(|(it, _)| !is_member(*it));
+            self.sightings.remove(non_member.unwrap_or(0));
         }
         self.sightings.push((node, sighting));
         true

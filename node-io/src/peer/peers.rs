@@ -190,7 +190,7 @@ impl Peers {
     }
 
     /// The refusal for bytes that are no handshake.
-    pub(super) fn stranger(&self) -> Refusal {
+    pub(super) fn no_handshake(&self) -> Refusal {
         match self.settings().legacy.is_some() && self.is_upgraded() {
             true => Refusal::LegacyEnded,
             false => Refusal::NotAPeer,

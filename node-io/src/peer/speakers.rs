@@ -11,7 +11,7 @@ use quorum::NodeId;
 use super::Refusal;
 
 /// The limit on connections of non-members: nodes that wait to join, or were removed.
-const STRANGERS_MAX: usize = 32;
+const NON_MEMBERS_MAX: usize = 32;
 /// The limit on processes that wait for one id.
 const CONTENDERS_MAX: usize = 8;
 
@@ -55,9 +55,9 @@ impl Speakers {
             contenders: Vec::new(),
         };
         self.speakers.insert(node, speaker);
-        let strangers = self.speakers.iter().filter(|(it, _)| !members.contains(it));
-        if strangers.clone().count() > STRANGERS_MAX
-            && let Some((&oldest, _)) = strangers.min_by_key(|(_, speaker)| speaker.ticket)
+        let non_members = self.speakers.iter().filter(|(it, _)| !members.contains(it));
+        if non_members.clone().count() > NON_MEMBERS_MAX
+            && let Some((&oldest, _)) = non_members.min_by_key(|(_, speaker)| speaker.ticket)
         {
             self.speakers.remove(&oldest);
         }

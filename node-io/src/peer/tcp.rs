@@ -28,7 +28,7 @@ const QUEUE_BYTES_MAX: usize = 4 << 20;
 /// A peer that has this much waiting is busy.
 const BUSY_BYTES: usize = QUEUE_BYTES_MAX / 2;
 /// The limit on non-members for which frames are queued.
-const STRANGERS_MAX: usize = 64;
+const NON_MEMBERS_MAX: usize = 64;
 
 /// A running transport. Dropping it closes all sockets and joins its thread.
 #[derive(Debug)]

@@ -233,7 +233,7 @@ fn a_wiped_founder_stops_when_its_old_cluster_dials_and_no_other_node_does() {
 }
 
 #[test]
-fn strangers_cannot_push_a_member_out() {
+fn non_members_cannot_evict_a_member() {
     let peer = node(1, 1);
     peer.set_members([1, 2].map(id));
     let mut pairs: Vec<_> = (2..100)
@@ -365,7 +365,7 @@ fn version_1_of_the_handshake_and_of_the_file_keeps_its_bytes() {
 }
 
 #[test]
-fn a_node_without_a_cluster_stopped_the_member_whose_id_a_stranger_had_taken() {
+fn a_node_without_a_cluster_stopped_the_member_whose_id_a_foreign_node_had_taken() {
     let (wiped, stranger, member) = (node(0, 1), node(2, 2), node(1, 2));
     let mut link = Pair::connect(&stranger, &wiped);
     Pair::connect(&member, &wiped);

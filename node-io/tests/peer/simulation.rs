@@ -5,7 +5,7 @@ use harness::peer_histories::{Counters, peer_handshakes, run};
 use crate::seeds::{each_seed, noise};
 
 #[test]
-fn crashes_rollbacks_copies_and_strangers_break_no_invariant() {
+fn crashes_rollbacks_copies_and_foreign_nodes_break_no_invariant() {
     let mut counters = Counters::new();
     each_seed(300, |seed| run(&noise(seed << 20, 600), &mut counters));
     for case in [

@@ -75,23 +75,23 @@ where
         }
         let (now, me) = (self.clock.now(), self.owner.identity.incarnation);
         let peer = member.and_then(|member| self.peers.get_mut(member.index()));
-        let mut is_friend = matches!(body, Body::Status(it) if it.seat == Some(me));
+        let mut knows_me = matches!(body, Body::Status(it) if it.seat == Some(me));
         if let Some(peer) = peer {
             let status = peer.status?;
             (peer.heard, peer.commit) = (now, header.commit);
             peer.contact = if status.hears_you { now } else { peer.contact };
-            is_friend |= status.seat == Some(me);
+            knows_me |= status.seat == Some(me);
             if let Body::Want(want) = body {
                 (peer.want, peer.is_answer_due) = (Some((want, now)), true);
             }
         }
         // A leader that has lost its disk returns under the same id, and must not reset the timer.
-        if is_friend && self.leader == Some(from) {
+        if knows_me && self.leader == Some(from) {
             self.leader_heard = now;
         }
         // The entries up to its commit index may still be in flight. Only servers reorder frames.
         let is_early = cfg!(feature = "std") && wire::may_overtake(frame);
-        if !is_early && (is_friend || self.is_source(from)) {
+        if !is_early && (knows_me || self.is_source(from)) {
             self.note_source(from, header);
         }
         if header.epoch > self.entered.epoch {
@@ -135,12 +135,12 @@ where
         header: Header,
         status: Status,
     ) -> Option<()> {
-        let is_seated = status.seat == Some(self.owner.identity.incarnation);
+        let is_listed = status.seat == Some(self.owner.identity.incarnation);
         let has_lost = |held| match header.epoch == self.entered.epoch {
             true => self.multi().is_some_and(|multi| multi.has_lost(held)),
             false => header.epoch > self.entered.epoch,
         };
-        if is_seated
+        if is_listed
             && (status.your_stored > self.storage.stored || status.held.is_some_and(has_lost))
         {
             self.has_amnesia = true;
@@ -152,7 +152,7 @@ where
         // After a rolled-back disk has voted, two logs can have different committed entries. The
         // node with the earlier term stops. The lookup is slow, so it runs only when contact
         // begins.
-        let is_new = member.is_some() && is_seated && !was_heard;
+        let is_new = member.is_some() && is_listed && !was_heard;
         let own = is_new.then(|| self.log.seek(header.commit)).flatten();
         let own_term = own.map_or(status.commit_term, |cursor| cursor.id.term);
         if own_term < status.commit_term {
@@ -167,11 +167,11 @@ where
                 (peer.status, peer.stored) = (Some(status), peer.stored.max(status.stored));
                 peer.is_status_due |= !(status.is_answer || was_heard && status.hears_you);
             }
-            None if status.is_answer || self.guests.contains(&from) => {}
+            None if status.is_answer || self.non_members.contains(&from) => {}
             // If the list is full, the sender retries.
-            None => drop(self.guests.push(from)),
+            None => drop(self.non_members.push(from)),
         }
-        if !is_seated {
+        if !is_listed {
             let is_over = header.epoch > self.entered.epoch && !status.is_joint;
             self.is_removed |= is_over && self.acceptor.is_some();
             return Some(());
@@ -272,7 +272,7 @@ where
             .find(|(node, it)| it.is_status_due && is_ready(*node));
         let (to, position) = match due.map(|(node, _)| node) {
             Some(node) => (node, self.entered.position(node)),
-            None => (self.guests.pop()?, None),
+            None => (self.non_members.pop()?, None),
         };
         if let Some(peer) = position.and_then(|position| self.peers.get_mut(position)) {
             peer.is_status_due = false;

@@ -34,7 +34,7 @@ where
             entered: Configuration::default(),
             acceptor: None,
             peers: [Peer::default(); N],
-            guests: heapless::Vec::new(),
+            non_members: heapless::Vec::new(),
             is_joint: false,
             is_removed: false,
             has_amnesia: false,

@@ -136,7 +136,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         }
         self.ballot.is_own = true;
         self.on_checkpoint(checkpoint, &self.sign(&Statement::Checkpoint(checkpoint)));
-        self.owed.mark(Tell::Checkpoint, self.peers);
+        self.unsent.mark(Tell::Checkpoint, self.peers);
         self.mark_deferred();
         self.arm_tick();
     }

@@ -74,10 +74,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
 
     /// Schedules for `to` the evidence against all members that are not in `known`.
     pub(super) fn mark_evidence(&mut self, known: Set, to: Set) {
-        for (evidence, owed) in self.evidence.iter().zip(&mut self.owed.evidence) {
+        for (evidence, unsent) in self.evidence.iter().zip(&mut self.unsent.evidence) {
             if evidence.as_ref().is_some_and(|it| !known.contains(it.liar)) {
-                owed.extend(to);
-                self.owed.has_news = true;
+                unsent.extend(to);
+                self.unsent.has_news = true;
             }
         }
     }

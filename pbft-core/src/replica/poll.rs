@@ -32,7 +32,7 @@ impl Tell {
 
 /// The pending recipients of each message. The flags make polling an idle replica cheap.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(super) struct Owed<const F: usize> {
+pub(super) struct Unsent<const F: usize> {
     tell: [Set; 5],
     /// For each member of the basis, the pending recipients of its view change.
     new_view: Table<Set, F>,
@@ -44,8 +44,8 @@ pub(super) struct Owed<const F: usize> {
     slots: u64,
 }
 
-impl<const F: usize> Owed<F> {
-    pub(super) const NOTHING: Self = Owed {
+impl<const F: usize> Unsent<F> {
+    pub(super) const NOTHING: Self = Unsent {
         tell: [Set::EMPTY; 5],
         new_view: Table::new(Set::EMPTY),
         evidence: [Set::EMPTY; F],
@@ -55,8 +55,8 @@ impl<const F: usize> Owed<F> {
     };
 
     pub(super) fn mark(&mut self, tell: Tell, to: Set) {
-        if let Some(owed) = self.tell.get_mut(tell as usize) {
-            owed.extend(to);
+        if let Some(unsent) = self.tell.get_mut(tell as usize) {
+            unsent.extend(to);
             self.has_news |= !to.is_empty();
         }
     }
@@ -64,8 +64,8 @@ impl<const F: usize> Owed<F> {
     /// Drops the pending view-change and new-view messages.
     pub(super) fn clear_view(&mut self) {
         self.new_view = Table::new(Set::EMPTY);
-        if let Some(owed) = self.tell.get_mut(Tell::ViewChange as usize) {
-            *owed = Set::EMPTY;
+        if let Some(unsent) = self.tell.get_mut(Tell::ViewChange as usize) {
+            *unsent = Set::EMPTY;
         }
     }
 }
@@ -128,32 +128,37 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     pub(super) fn mark(&mut self, sequence: Sequence, say: Say, to: Set) {
-        if let Some(owed) = self
+        if let Some(unsent) = self
             .slot_mut(sequence)
-            .and_then(|it| it.owed.get_mut(say as usize))
+            .and_then(|it| it.unsent.get_mut(say as usize))
         {
-            owed.extend(to);
-            self.owed.slots |= Self::bit(sequence);
+            unsent.extend(to);
+            self.unsent.slots |= Self::bit(sequence);
         }
     }
 
     pub(super) fn mark_new_view(&mut self, to: Set) {
         for member in self.basis.iter() {
-            let mut owed = self.owed.new_view.get(member).copied().unwrap_or_default();
-            owed.extend(to);
-            self.owed.new_view.set(member, owed);
+            let mut unsent = self
+                .unsent
+                .new_view
+                .get(member)
+                .copied()
+                .unwrap_or_default();
+            unsent.extend(to);
+            self.unsent.new_view.set(member, unsent);
         }
-        self.owed.has_news = true;
+        self.unsent.has_news = true;
     }
 
     fn next_news(&mut self) -> Option<(u8, Next)> {
-        let is_due = self.owed.has_news && self.storage.is_head_durable();
+        let is_due = self.unsent.has_news && self.storage.is_head_durable();
         is_due.then(|| self.take_news())?
     }
 
     #[inline(never)]
     fn take_news(&mut self) -> Option<(u8, Next)> {
-        for (tell, to) in Tell::ALL.into_iter().zip(&mut self.owed.tell) {
+        for (tell, to) in Tell::ALL.into_iter().zip(&mut self.unsent.tell) {
             if let Some(to) = to.pop() {
                 return Some((to, Next::Tell(tell)));
             }
@@ -161,31 +166,31 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if let Some((to, offset)) = self.next_fetch() {
             return Some((to, Next::Fetch(offset)));
         }
-        let owed = &mut self.owed;
+        let unsent = &mut self.unsent;
         for member in self.basis.iter() {
-            let mut rest = owed.new_view.get(member).copied().unwrap_or_default();
+            let mut rest = unsent.new_view.get(member).copied().unwrap_or_default();
             if let Some(to) = rest.pop() {
-                owed.new_view.set(member, rest);
+                unsent.new_view.set(member, rest);
                 return Some((to, Next::NewView(member)));
             }
         }
-        let mut evidence = owed.evidence.iter_mut().enumerate();
+        let mut evidence = unsent.evidence.iter_mut().enumerate();
         let next = evidence.find_map(|(index, to)| Some((to.pop()?, Next::Evidence(index))));
-        owed.has_news = next.is_some();
+        unsent.has_news = next.is_some();
         next
     }
 
     fn next_of_slots(&mut self) -> Option<(u8, Next)> {
         loop {
-            let ready = self.owed.slots & self.storage.durable_slots();
+            let ready = self.unsent.slots & self.storage.durable_slots();
             let place = core::num::NonZeroU64::new(ready)?.trailing_zeros();
             let slot = self.slots.get_mut(place as usize)?;
-            let mut owed = Say::ALL.into_iter().zip(&mut slot.owed);
-            let next = owed
+            let mut unsent = Say::ALL.into_iter().zip(&mut slot.unsent);
+            let next = unsent
                 .find(|(_, to)| !to.is_empty())
                 .and_then(|(say, to)| Some((to.pop()?, say)));
-            if slot.owed.iter().fold(0, |all, to| all | to.0) == 0 {
-                self.owed.slots &= !(1 << place);
+            if slot.unsent.iter().fold(0, |all, to| all | to.0) == 0 {
+                self.unsent.slots &= !(1 << place);
             }
             if let Some((to, say)) = next {
                 return Some((to, Next::Slot(self.sequence_at(place), say)));
@@ -194,11 +199,11 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     fn next_request(&mut self) -> Option<(u8, Next)> {
-        if !self.owed.has_requests {
+        if !self.unsent.has_requests {
             return None;
         }
         let next = self.queue.next_forward();
-        self.owed.has_requests = next.is_some();
+        self.unsent.has_requests = next.is_some();
         next.map(|(to, client)| (to, Next::Request(client)))
     }
 

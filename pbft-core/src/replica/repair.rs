@@ -40,12 +40,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     }
 
     pub(super) fn mark_question(&mut self, to: Set) {
-        self.owed.mark(Tell::Question, to);
+        self.unsent.mark(Tell::Question, to);
     }
 
     /// Prompts the senders of early messages to resend them.
     pub(super) fn mark_deferred(&mut self) {
-        self.owed
+        self.unsent
             .mark(Tell::Status, core::mem::take(&mut self.deferred));
     }
 
@@ -73,7 +73,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         {
             self.queue.forward_all(peers);
         }
-        self.owed.has_requests = true;
+        self.unsent.has_requests = true;
         self.tick = None;
         if !asked.is_empty() {
             self.arm_tick();
@@ -133,12 +133,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             self.pause.wait_for(from, self.now());
         }
         if status.is_question {
-            self.owed.mark(Tell::Status, to);
+            self.unsent.mark(Tell::Status, to);
         }
         if status.stable < self.low() {
-            self.owed.mark(Tell::Stable, to);
+            self.unsent.mark(Tell::Stable, to);
         } else if status.stable == self.low() && self.ballot.is_own {
-            self.owed.mark(Tell::Checkpoint, to);
+            self.unsent.mark(Tell::Checkpoint, to);
         }
         self.mark(status.decided + 1, Say::Decided, to);
         self.mark_evidence(Set(status.liars), to);
@@ -209,6 +209,6 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         slot.hold(request);
         slot.is_decided = true;
         self.advance_decided();
-        self.owed.mark(Tell::Status, self.peers);
+        self.unsent.mark(Tell::Status, self.peers);
     }
 }

@@ -61,7 +61,7 @@ pub(super) struct Slot<const F: usize, const B: usize> {
     pub(super) prepares: Tally<F>,
     pub(super) commits: Set,
     /// The pending recipients of each [`Say`].
-    pub(super) owed: [Set; 6],
+    pub(super) unsent: [Set; 6],
 }
 
 impl<const F: usize, const B: usize> Slot<F, B> {
@@ -73,7 +73,7 @@ impl<const F: usize, const B: usize> Slot<F, B> {
         digest: None,
         prepares: Tally::EMPTY,
         commits: Set::EMPTY,
-        owed: [Set::EMPTY; 6],
+        unsent: [Set::EMPTY; 6],
     };
 
     /// Stores a request, and drops the certificate if that is for another one.

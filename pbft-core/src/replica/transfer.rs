@@ -75,7 +75,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             self.advance(now);
             self.transfer.is_writing = false;
             self.transfer.in_flight_max = PARTS_IN_FLIGHT_MAX.min(self.transfer.in_flight_max + 1);
-            self.owed.has_news = true;
+            self.unsent.has_news = true;
         }
     }
 
@@ -207,7 +207,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     ) -> Option<Errand<'a>> {
         let checkpoint = self.stable().filter(|_| !self.lacks_state())?;
         if checkpoint.sequence != sequence {
-            self.owed.mark(Tell::Stable, Set::one(from));
+            self.unsent.mark(Tell::Stable, Set::one(from));
             return None;
         }
         (offset < checkpoint.size).then_some(Errand::Serve {
@@ -316,6 +316,6 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// Forgets the chunks in flight, and requests only the next one.
     fn mark_fetch(&mut self) {
         (self.transfer.in_flight, self.transfer.in_flight_max) = (0, 1);
-        self.owed.has_news = true;
+        self.unsent.has_news = true;
     }
 }

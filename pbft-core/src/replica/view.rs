@@ -186,10 +186,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         self.timer.back_off(&self.config);
         for slot in &mut self.slots {
             slot.clear_votes();
-            (slot.stance, slot.owed) = (Stance::Open, Default::default());
+            (slot.stance, slot.unsent) = (Stance::Open, Default::default());
         }
         self.queue.clear_ordered();
-        self.owed.clear_view();
+        self.unsent.clear_view();
         self.storage.mark_all();
         self.mark_question(self.peers);
         self.mark_moved();
@@ -224,7 +224,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// Schedules the view change and its certificates for the primary.
     pub(super) fn mark_change(&mut self) {
         let primary = Set::one(self.primary());
-        self.owed.mark(super::poll::Tell::ViewChange, primary);
+        self.unsent.mark(super::poll::Tell::ViewChange, primary);
         for sequence in self.window() {
             self.mark(sequence, Say::Certificate, primary);
         }
@@ -303,7 +303,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     fn become_established(&mut self) {
         self.is_established = true;
         self.restart_timer();
-        self.owed.clear_view();
+        self.unsent.clear_view();
         self.storage.mark_all();
         self.mark_deferred();
         self.mark_moved();

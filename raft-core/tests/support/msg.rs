@@ -7,7 +7,7 @@ use raft_core::{
 };
 
 use super::past::{
-    GROUP, Item, STICKINESS_MICROS, encode_entries, encode_entry, encode_seats, voters,
+    GROUP, Item, STICKINESS_MICROS, encode_entries, encode_entry, encode_members, voters,
 };
 
 /// A message body that owns its data.
@@ -148,7 +148,7 @@ pub fn chunk(last: (u64, u32), data: &[u8], round: u64) -> Msg {
         offset: 0,
         round,
         data: data.to_vec(),
-        configuration: encode_seats(&voters(&[1, 2, 3]), STICKINESS_MICROS),
+        configuration: encode_members(&voters(&[1, 2, 3]), STICKINESS_MICROS),
     }
 }
 
@@ -398,7 +398,7 @@ impl Msg {
 }
 
 /// The members of an encoded configuration.
-pub fn decode_seats(bytes: &[u8]) -> Vec<Seat> {
+pub fn decode_members(bytes: &[u8]) -> Vec<Seat> {
     let ((_, _, count), mut rest): ((u8, u64, u16), _) = postcard::take_from_bytes(bytes).unwrap();
     let mut seats = Vec::new();
     for _ in 0..count {
@@ -413,7 +413,7 @@ pub fn item(entry: Entry<'_>) -> Item {
     match entry.kind {
         EntryKind::Command => Item::Command(entry.payload.to_vec()),
         EntryKind::NoOp => Item::NoOp,
-        EntryKind::Configuration => Item::Seats(decode_seats(entry.payload)),
+        EntryKind::Configuration => Item::Seats(decode_members(entry.payload)),
         EntryKind::Hollow => Item::Hollow,
     }
 }
@@ -421,7 +421,7 @@ pub fn item(entry: Entry<'_>) -> Item {
 fn run(run: HollowRun<'_>) -> (u32, Run) {
     let what = match run {
         HollowRun::Entries { count, .. } => Run::Entries(count),
-        HollowRun::Configuration { payload, .. } => Run::Seats(decode_seats(payload)),
+        HollowRun::Configuration { payload, .. } => Run::Seats(decode_members(payload)),
     };
     (run.term().value(), what)
 }

@@ -45,7 +45,7 @@ pub fn voters(ids: &[u64]) -> Vec<Seat> {
     ids.iter().map(seat).collect()
 }
 
-pub fn encode_seats(seats: &[Seat], stickiness_micros: u64) -> Vec<u8> {
+pub fn encode_members(seats: &[Seat], stickiness_micros: u64) -> Vec<u8> {
     let prologue = (1_u8, stickiness_micros, seats.len() as u16);
     let mut bytes = postcard::to_slice(&prologue, &mut [0; 64])
         .unwrap()
@@ -60,7 +60,7 @@ pub fn encode_entry(term: u32, item: &Item) -> Vec<u8> {
     let (code, payload) = match item {
         Item::Command(bytes) => (0_u32, bytes.clone()),
         Item::NoOp => (1, Vec::new()),
-        Item::Seats(seats) => (2, encode_seats(seats, STICKINESS_MICROS)),
+        Item::Seats(seats) => (2, encode_members(seats, STICKINESS_MICROS)),
         Item::Hollow => (3, Vec::new()),
     };
     let mut bytes = term.to_le_bytes().to_vec();
@@ -260,7 +260,7 @@ impl Past {
         let configuration = if self.seats.is_empty() {
             Vec::new()
         } else {
-            encode_seats(&self.seats, self.stickiness_micros)
+            encode_members(&self.seats, self.stickiness_micros)
         };
         let entries = encode_entries(&self.log);
         let base = EntryId::new(LogIndex::new(self.base.0), Term::new(self.base.1));

@@ -6,35 +6,35 @@ use replication_core::reconcile::digest;
 
 use super::*;
 
-/// The office has given 30 of 100 to the kiosk, was restored from a backup, and has spent all 100.
-fn restored_office_and_kiosk() -> (Escrow<2>, Escrow<2>) {
-    let mut office = Escrow::new();
-    office.increment(A, 100).unwrap();
-    let mut kiosk = office.clone();
+/// The store has given 30 of 100 to the kiosk, was restored from a backup, and has spent all 100.
+fn restored_store_and_kiosk() -> (Escrow<2>, Escrow<2>) {
+    let mut store = Escrow::new();
+    store.increment(A, 100).unwrap();
+    let mut kiosk = store.clone();
     kiosk.transfer(A, B, 30).unwrap();
-    office.decrement(A, 100).unwrap();
-    (office, kiosk)
+    store.decrement(A, 100).unwrap();
+    (store, kiosk)
 }
 
 #[test]
 fn overdrawn_escrow_shows_no_stock_and_names_the_overdraft() {
-    let (mut office, mut kiosk) = restored_office_and_kiosk();
+    let (mut store, mut kiosk) = restored_store_and_kiosk();
     kiosk.decrement(B, 30).unwrap();
-    assert!(office.has_lost_changes(A, &kiosk) && !kiosk.has_lost_changes(B, &office));
-    office.join(&kiosk);
+    assert!(store.has_lost_changes(A, &kiosk) && !kiosk.has_lost_changes(B, &store));
+    store.join(&kiosk);
     assert_eq!(
-        (office.value(), [A, B, C].map(|it| office.overdraft(it))),
+        (store.value(), [A, B, C].map(|it| store.overdraft(it))),
         (0, [30, 0, 0])
     );
-    assert!(office.has_lost_changes(A, &kiosk));
-    office.increment(A, 31).unwrap();
-    assert_eq!((office.value(), office.overdraft(A)), (1, 0));
+    assert!(store.has_lost_changes(A, &kiosk));
+    store.increment(A, 31).unwrap();
+    assert_eq!((store.value(), store.overdraft(A)), (1, 0));
 }
 
 #[test]
 fn rights_that_an_overdraft_has_used_up_are_not_spent() {
-    let (office, mut kiosk) = restored_office_and_kiosk();
-    kiosk.join(&office);
+    let (store, mut kiosk) = restored_store_and_kiosk();
+    kiosk.join(&store);
     assert_eq!(kiosk.decrement(B, 1), Err(SpendError::Lacks { rights: 0 }));
     kiosk.transfer(B, A, 30).unwrap();
     assert_eq!(kiosk.overdraft(A), 0);
@@ -42,13 +42,13 @@ fn rights_that_an_overdraft_has_used_up_are_not_spent() {
 
 #[test]
 fn known_overdraft_does_not_refuse_later_deltas() {
-    let (mut office, mut kiosk) = restored_office_and_kiosk();
-    assert_eq!(office.apply(&kiosk.since(&office)), Err(Gap));
-    office.join(&kiosk);
-    kiosk.join(&office);
+    let (mut store, mut kiosk) = restored_store_and_kiosk();
+    assert_eq!(store.apply(&kiosk.since(&store)), Err(Gap));
+    store.join(&kiosk);
+    kiosk.join(&store);
     let acknowledged = kiosk.clone();
     kiosk.increment(B, 500).unwrap();
-    assert_eq!(office.apply(&kiosk.since(&acknowledged)), Ok(true));
+    assert_eq!(store.apply(&kiosk.since(&acknowledged)), Ok(true));
 }
 
 #[test]

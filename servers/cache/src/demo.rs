@@ -142,7 +142,7 @@ async fn tell(program: PathBuf, scale: Scale) -> anyhow::Result<bool> {
 }
 
 /// How often something is looked at again that has to come.
-const PATIENCE: usize = 60;
+const ATTEMPTS_MAX: usize = 60;
 
 /// The state before a change.
 struct Before {
@@ -177,11 +177,11 @@ impl Story {
     /// a busy machine, that time gets rows of its own.
     async fn watch(&mut self, name: &'static str) -> anyhow::Result<()> {
         self.load.direct(self.cluster.addresses(self.leaving));
-        for attempt in 1..=PATIENCE {
+        for attempt in 1..=ATTEMPTS_MAX {
             let before = self.begin().await?;
             sleep(self.scale.watching).await;
             let row = self.row(name, &before, None).await?;
-            if attempt == PATIENCE || table::has_recovered(&self.rows, &row.tally) {
+            if attempt == ATTEMPTS_MAX || table::has_recovered(&self.rows, &row.tally) {
                 return self.note(row);
             }
             let name = "the cache refills";
@@ -194,7 +194,7 @@ impl Story {
     async fn wait_for_loans(&self) -> anyhow::Result<()> {
         let before = self.begin().await?.facts;
         let lent = |facts: &Facts| facts.number("cache_lent_reads");
-        for _ in 0..PATIENCE {
+        for _ in 0..ATTEMPTS_MAX {
             sleep(self.scale.watching).await;
             let now = self.cluster.facts().await?;
             let lending = now.iter().filter(|(id, facts)| {

@@ -99,7 +99,7 @@ pub struct Node {
     /// The version up to which clients have flushed this node.
     flushed: Cell<Version>,
     /// When it begins to fetch everything that it has to hold, or has begun to.
-    anew_from: Cell<WallTime>,
+    refetch_from: Cell<WallTime>,
     /// Whether another node has told whom it knows.
     is_acquainted: Cell<bool>,
     changed_at: Cell<Instant>,
@@ -131,7 +131,7 @@ impl Node {
             parts_came: Notify::new(),
             loans: RefCell::default(),
             flushed: Cell::new(VERSION_ZERO),
-            anew_from: Cell::new(WallTime::from_micros(0)),
+            refetch_from: Cell::new(WallTime::from_micros(0)),
             is_acquainted: Cell::new(false),
             changed_at: Cell::new(Instant::now()),
             displacements: Displacements::default(),
@@ -139,7 +139,7 @@ impl Node {
         });
         node.look_around();
         // Whatever it held before it started is gone.
-        node.begin_anew();
+        node.refetch_all();
         node
     }
 

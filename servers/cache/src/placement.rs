@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_begins_anew_gains_all_that_it_holds() {
+    fn a_node_that_refetches_gains_all_that_it_holds() {
         let view = view(&[1, 2, 3], &[]);
         let gains = view.gains(&view.without(1), 1);
         let is_gained = |key| gains.values().any(|ranges| ranges.contains(key));

@@ -20,7 +20,7 @@ pub const VERSION_ZERO: Version = Version {
 };
 
 /// How long a tombstone is kept: far longer than a copy of the old value can be in flight.
-pub const TOMBSTONE_LIFE: Millis = 60_000;
+pub const TOMBSTONE_TTL: Millis = 60_000;
 
 /// The latest that a node knows of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ impl Record {
         Self {
             value: None,
             version,
-            expires_at: Some(now.saturating_add(TOMBSTONE_LIFE)),
+            expires_at: Some(now.saturating_add(TOMBSTONE_TTL)),
         }
     }
 

@@ -140,7 +140,7 @@ async fn join(node: &Rc<Node>, seed: SocketAddr) -> anyhow::Result<()> {
         match node.join(seed).await {
             Ok(()) => {
                 // Now that it knows who holds what.
-                node.begin_anew();
+                node.refetch_all();
                 return Ok(());
             }
             Err(error) if error.is::<Twin>() || error.is::<OtherCluster>() => return Err(error),

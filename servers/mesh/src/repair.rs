@@ -16,7 +16,7 @@ pub const FRAME_LEN: usize = 16 << 10;
 /// From one round to the next.
 const REST: Duration = Duration::from_secs(5);
 /// Until a question is asked again.
-const PATIENCE: Duration = Duration::from_millis(250);
+const RETRY_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The state of anti-entropy with one peer.
 #[derive(Debug)]
@@ -112,7 +112,11 @@ impl Repair {
                 }
             } else if let Some(segment) = pop(&mut self.differing) {
                 let seed = now.as_micros() << 6 | segment as u64;
-                self.session = Some(Box::new(Session::new(range_of(segment), seed, PATIENCE)));
+                self.session = Some(Box::new(Session::new(
+                    range_of(segment),
+                    seed,
+                    RETRY_TIMEOUT,
+                )));
             } else if self.phase == Phase::Walking {
                 (self.phase, self.asked) = (Phase::Resting, None);
                 self.rounds = self.rounds.saturating_add(1);
@@ -123,7 +127,7 @@ impl Repair {
                 if may_ask && now >= self.next {
                     self.phase = Phase::Comparing;
                     Message::Compare(store.summaries(self.peer).to_vec()).write(out);
-                    self.next = now.saturating_add(PATIENCE);
+                    self.next = now.saturating_add(RETRY_TIMEOUT);
                     self.asked.get_or_insert(now);
                 }
                 return;

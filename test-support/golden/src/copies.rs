@@ -12,7 +12,7 @@ const EXPECTED: [(u32, u32); 3] = [
     (135, 980_862_480),
     (341, 3_774_502_508),
 ];
-const PATIENCE: Duration = Duration::from_millis(4);
+const RETRY_TIMEOUT: Duration = Duration::from_millis(4);
 const ROUNDS: u32 = 200;
 
 /// Checks the three runs, and fails with the number of the first wrong one. `spoiled` corrupts the
@@ -62,7 +62,7 @@ fn register(world: &mut World) -> Option<()> {
     let quorums = Sizes { read: 2, write: 2 }
         .among(MemberSet::first(3))
         .ok()?;
-    let mut client = Client::new(Writer(1), quorums, PATIENCE);
+    let mut client = Client::new(Writer(1), quorums, RETRY_TIMEOUT);
     let mut replicas: [Replica<u32, 1>; 3] = Default::default();
     for round in 0..ROUNDS {
         let (now, until) = (at(round), at(round + 10));
@@ -93,7 +93,7 @@ fn register(world: &mut World) -> Option<()> {
 fn chain(world: &mut World) -> Option<()> {
     let members = [Member::FIRST, Member::new(1)?, Member::new(2)?];
     let mut view = View::new(&members).ok()?;
-    let (lease, drift, life) = (PATIENCE.saturating_mul(4), 200, 1);
+    let (lease, drift, life) = (RETRY_TIMEOUT.saturating_mul(4), 200, 1);
     let found = |me| {
         Node::<u32, 3, 4>::found(
             Config {
@@ -139,7 +139,7 @@ fn chain(world: &mut World) -> Option<()> {
 #[inline(never)]
 fn causal(world: &mut World) -> Option<()> {
     let members = [Member::FIRST, Member::new(1)?];
-    let new = |me| Broadcast::<u32, 2, 2>::new(me, PATIENCE).ok();
+    let new = |me| Broadcast::<u32, 2, 2>::new(me, RETRY_TIMEOUT).ok();
     let mut nodes = [new(members[0])?, new(members[1])?];
     for round in 0..ROUNDS {
         for (me, from) in members.into_iter().enumerate() {

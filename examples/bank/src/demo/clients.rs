@@ -18,7 +18,7 @@ use crate::process::{MEMBERS, now};
 const CLIENTS: usize = 8;
 
 /// After so long without an answer an order is repeated.
-const PATIENCE: Duration = Duration::from_millis(250);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(250);
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -77,7 +77,7 @@ async fn order(way: Way, mut link: Link, is_over: Arc<AtomicBool>) -> anyhow::Re
             for _ in 0..2 {
                 link.send(0, &Frame::Packet(0, Packet::Order(order)));
             }
-            if let Ok(is_done) = timeout(PATIENCE, answer(&mut link, order.id)).await {
+            if let Ok(is_done) = timeout(REQUEST_TIMEOUT, answer(&mut link, order.id)).await {
                 break is_done?;
             }
         };
@@ -93,7 +93,7 @@ async fn order(way: Way, mut link: Link, is_over: Arc<AtomicBool>) -> anyhow::Re
 /// Waits for the answer to this order; there may be late ones to others.
 async fn answer(link: &mut Link, wanted: u32) -> anyhow::Result<bool> {
     loop {
-        for (_, frame) in link.receive(PATIENCE).await? {
+        for (_, frame) in link.receive(REQUEST_TIMEOUT).await? {
             if let Frame::Packet(_, Packet::Answer { order, is_done }) = frame
                 && order == wanted
             {

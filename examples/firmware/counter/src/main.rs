@@ -29,8 +29,8 @@ impl State for Sum {
 
 fn tell(line: &mut Line, output: Output<'_, Sum, &[u8]>) {
     if let Output::Send { to, bytes } = output {
-        let letter = encode::<300>(&[&[to.value() as u8, 1], bytes]);
-        letter.iter().flatten().for_each(|byte| line.write(*byte));
+        let message = encode::<300>(&[&[to.value() as u8, 1], bytes]);
+        message.iter().flatten().for_each(|byte| line.write(*byte));
     } else if let Output::Answer { outcome, .. } = output {
         println!("{:?}", outcome);
     }
@@ -46,9 +46,9 @@ fn main() -> ! {
     let mut node: Node<Sum, _> = node.unwrap();
     loop {
         while let Some(byte) = line.read() {
-            if let Some([_, from, letter @ ..]) = receiver.accept(byte) {
+            if let Some([_, from, message @ ..]) = receiver.accept(byte) {
                 let (now, from) = (line.now(), NodeId::new((*from).into()));
-                let handled = node.handle(now, from, letter, &mut |it| tell(&mut line, it));
+                let handled = node.handle(now, from, message, &mut |it| tell(&mut line, it));
                 handled.unwrap();
             }
         }

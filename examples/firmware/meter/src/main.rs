@@ -45,10 +45,10 @@ fn main() -> ! {
     let mut next_second = line.now();
     loop {
         while let Some(byte) = line.read() {
-            if let Some([_, from, letter @ ..]) = receiver.accept(byte) {
+            if let Some([_, from, message @ ..]) = receiver.accept(byte) {
                 let now = line.now();
                 member
-                    .handle_letter(now, *from, letter)
+                    .handle_letter(now, *from, message)
                     .unwrap_or_else(stop);
             }
         }

@@ -72,11 +72,11 @@ async fn agree(address: u8, mut member: Member<&'static mut [u8], Flash>, mut li
         };
         match happened {
             Either3::First(byte) => {
-                let Some([_, from, letter @ ..]) = receiver.accept(byte) else {
+                let Some([_, from, message @ ..]) = receiver.accept(byte) else {
                     continue;
                 };
                 member
-                    .handle_letter(now, *from, letter)
+                    .handle_letter(now, *from, message)
                     .unwrap_or_else(stop);
             }
             Either3::Second(()) => {

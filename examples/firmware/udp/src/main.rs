@@ -79,20 +79,20 @@ fn main() -> ! {
         interface.poll(time, &mut port, &mut sockets);
         let socket = sockets.get_mut::<Socket<'_>>(handle);
         while let Ok((datagram, _)) = socket.recv() {
-            if let [to, from, letter @ ..] = datagram
+            if let [to, from, message @ ..] = datagram
                 && [address, ALL].contains(to)
                 && *from != address
             {
                 member
-                    .handle_letter(now, *from, letter)
+                    .handle_letter(now, *from, message)
                     .unwrap_or_else(stop);
             }
         }
         let mut send = |to: u8, [kind, rest]: [&[u8]; 2]| {
             // One without room is lost, as on any network.
             if let Ok(place) = socket.send(2 + kind.len() + rest.len(), EVERYBODY) {
-                let letter = [to, address];
-                let bytes = letter.iter().chain(kind).chain(rest);
+                let message = [to, address];
+                let bytes = message.iter().chain(kind).chain(rest);
                 place
                     .iter_mut()
                     .zip(bytes)

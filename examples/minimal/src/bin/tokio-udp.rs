@@ -57,9 +57,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
         let wake = node.poll_timeout().map(|at| at.saturating_since(now()));
         tokio::select! {
             Ok(len) = socket.recv(&mut datagram) => {
-                if let Some((from, letter)) = datagram[..len].split_first_chunk::<8>() {
+                if let Some((from, frame)) = datagram[..len].split_first_chunk::<8>() {
                     let from = NodeId::new(u64::from_le_bytes(*from));
-                    node.handle(now(), from, letter, &mut out)?;
+                    node.handle(now(), from, frame, &mut out)?;
                 }
             }
             line = lines.next_line(), if is_typing => match line? {

@@ -57,10 +57,10 @@ impl<S: State> Disk<S> for Counted {
         )
     }
 
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored> {
+    fn append(&mut self, record: &[&[u8]], snapshot: Option<&Snapshot>) -> Result<Stored> {
         let number = (self.records + 1).to_le_bytes();
         let record = [&[&[NUMBERED][..], &number], record].concat();
-        let stored = Disk::<S>::append(&mut self.files, &record, anew)?;
+        let stored = Disk::<S>::append(&mut self.files, &record, snapshot)?;
         self.records += u64::from(stored == Stored::Done(()));
         Ok(stored)
     }

@@ -35,12 +35,14 @@ pub(crate) struct Member {
 }
 
 const PAUSE: Duration = Duration::from_millis(20);
-const PATIENCE: Duration = Duration::from_millis(100);
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(100);
 
 impl Member {
     /// Waits so long that two seldom ask at once.
     fn wait(&mut self, now: Instant) {
-        let patience = self.chance.duration(PATIENCE, PATIENCE.saturating_mul(2));
+        let patience = self
+            .chance
+            .duration(ELECTION_TIMEOUT, ELECTION_TIMEOUT.saturating_mul(2));
         self.next = now.saturating_add(patience);
     }
 

@@ -14,7 +14,7 @@ use super::{LATENCY, STEP};
 const TIMEOUT: Duration = Duration::from_millis(150);
 
 /// How long a client waits.
-const PATIENCE: Duration = Duration::from_millis(600);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// A request in the log of a leader.
 struct Pending {
@@ -130,7 +130,7 @@ impl Service {
                 (Operation::Read { key }, Some(place)) => {
                     End::Read(self.value(&applied[..place], key))
                 }
-                (_, None) if now.saturating_sub(request.began) > PATIENCE => End::NoAnswer,
+                (_, None) if now.saturating_sub(request.began) > REQUEST_TIMEOUT => End::NoAnswer,
                 (_, None) => {
                     self.pending.push(request);
                     continue;

@@ -10,7 +10,7 @@ use simulator::world::random::{Random, Stream};
 const PAYMENT: Transaction = Transaction(1);
 const BANKS: usize = 2;
 /// How long a member waits before it asks again, or takes another one for dead.
-const PATIENCE: Duration = Duration::from_millis(50);
+const RETRY_TIMEOUT: Duration = Duration::from_millis(50);
 /// Trouble begins before.
 const BEGIN: Duration = Duration::from_millis(15);
 /// Nobody waits for longer.
@@ -154,7 +154,8 @@ impl Group {
         let until = now.saturating_add(Duration::from_secs(1));
         if protocol == Protocol::ThreePhase {
             let all = MemberSet::first(members);
-            let site = |me| Machine::Site(Site::new(now, member(me), all, Vote::Yes, PATIENCE));
+            let site =
+                |me| Machine::Site(Site::new(now, member(me), all, Vote::Yes, RETRY_TIMEOUT));
             let machines = (0..members).map(site).collect();
             return Self { machines };
         }
@@ -162,7 +163,8 @@ impl Group {
         let machine = |me: usize| {
             if me < chairs {
                 let seed = seed.wrapping_mul(8).wrapping_add(me as u64);
-                let chair = Coordinator::new(member(me), MemberSet::first(chairs), PATIENCE, seed);
+                let chair =
+                    Coordinator::new(member(me), MemberSet::first(chairs), RETRY_TIMEOUT, seed);
                 let mut chair = chair.expect("it is one of them");
                 if me == 0 {
                     let begun = chair.begin(now, PAYMENT, banks, until);
@@ -170,7 +172,7 @@ impl Group {
                 }
                 return Machine::Chair(Box::new(chair));
             }
-            let mut bank = Participant::new(PATIENCE);
+            let mut bank = Participant::new(RETRY_TIMEOUT);
             let parties = Parties {
                 coordinators: MemberSet::first(chairs),
                 participants: banks.difference(MemberSet::single(member(me))),

@@ -205,7 +205,7 @@ mod tests {
 
     /// What the remarks say.
     #[test]
-    fn the_story_is_told_as_it_happens() {
+    fn the_walkthrough_describes_what_happens() {
         let mut lists = Lists::new();
         let mut now = Duration::ZERO;
         let ends = SCENES.map(|scene| {

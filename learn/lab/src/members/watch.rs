@@ -13,7 +13,7 @@ const TOLERANCE: Duration = Duration::from_millis(20);
 
 /// What happens to heartbeats.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(super) enum Weather {
+pub(super) enum Conditions {
     /// They take 1 to 20 ms.
     Calm,
     /// One in ten is lost besides.
@@ -24,7 +24,7 @@ pub(super) enum Weather {
     OwnPauses,
 }
 
-impl Weather {
+impl Conditions {
     pub(super) const ALL: [Self; 4] = [Self::Calm, Self::Lossy, Self::Bad, Self::OwnPauses];
 
     pub(super) const fn name(self) -> &'static str {
@@ -111,7 +111,12 @@ pub(super) struct Figures {
 }
 
 impl Figures {
-    pub(super) fn of(mut detector: Detector, weather: Weather, hours: u32, seed: u64) -> Self {
+    pub(super) fn of(
+        mut detector: Detector,
+        conditions: Conditions,
+        hours: u32,
+        seed: u64,
+    ) -> Self {
         let mut chance = Jitter::new(seed);
         let beats = hours * 36_000;
         let mut mistakes = 0_u32;
@@ -119,18 +124,19 @@ impl Figures {
         let (mut heard, mut waits, mut latest) = (0_u32, 0.0, Instant::ZERO);
         for number in 1..=beats {
             let planned = Instant::ZERO.saturating_add(INTERVAL.saturating_mul(number.into()));
-            if weather == Weather::Bad && chance.below(300) == 0 {
+            if conditions == Conditions::Bad && chance.below(300) == 0 {
                 pause = chance.between(INTERVAL, INTERVAL.saturating_mul(5));
             }
             // What was to be sent in a pause is sent at its end.
             let sent = planned.saturating_add(pause);
             pause = pause.saturating_sub(INTERVAL);
-            if weather == Weather::OwnPauses && number % 600 == 0 {
+            if conditions == Conditions::OwnPauses && number % 600 == 0 {
                 wakes =
                     planned.saturating_add(chance.between(INTERVAL, INTERVAL.saturating_mul(30)));
             }
             let delay = chance.between(Duration::from_millis(1), Duration::from_millis(20));
-            let is_lost = matches!(weather, Weather::Lossy | Weather::Bad) && chance.below(10) == 0;
+            let is_lost =
+                matches!(conditions, Conditions::Lossy | Conditions::Bad) && chance.below(10) == 0;
             if is_lost {
                 continue;
             }

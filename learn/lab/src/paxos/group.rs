@@ -29,7 +29,7 @@ struct Node {
     /// The persisted records, and the record being written.
     journal: Vec<Vec<u8>>,
     writing: Vec<u8>,
-    lives: u64,
+    starts: u64,
     /// What the application keeps ends here.
     kept: Slot,
     /// When its timer rings.
@@ -50,7 +50,7 @@ impl Group {
             machine: None,
             journal: Vec::new(),
             writing: Vec::new(),
-            lives: 0,
+            starts: 0,
             kept: Slot::ZERO,
             alarm: 0,
         };
@@ -82,8 +82,8 @@ impl Group {
             learners: MemberSet::EMPTY,
             patience: Duration::from_micros(self.setting.patience),
         };
-        node.lives += 1;
-        let seed = self.seed << 16 | node.lives << 8 | at as u64;
+        node.starts += 1;
+        let seed = self.seed << 16 | node.starts << 8 | at as u64;
         // It is given again what it does not keep.
         let machine = Machine::restore(config, recovered, node.kept, 0, seed, now);
         node.machine = Some(Box::new(machine.expect("a sound configuration")));

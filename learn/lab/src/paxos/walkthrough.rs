@@ -121,7 +121,7 @@ mod tests {
 
     /// What the remarks say.
     #[test]
-    fn the_story_is_told_as_it_happens() {
+    fn the_walkthrough_describes_what_happens() {
         let (endless, end) = fight(Wait::Fixed);
         assert_eq!(end, None);
         assert!(endless.attempts > 300);

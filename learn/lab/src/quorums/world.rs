@@ -14,7 +14,7 @@ use simulator::world::random::{Random, Stream};
 const RESEND: u64 = 50_000;
 
 /// How long a client waits in all.
-pub(super) const PATIENCE: u64 = 4 * RESEND;
+pub(super) const REQUEST_TIMEOUT: u64 = 4 * RESEND;
 
 /// How many answers a client waits for.
 #[derive(Clone, Copy, Debug)]
@@ -197,7 +197,7 @@ impl World {
 
     fn ask(&mut self, request: usize) {
         let asked = &mut self.requests[request];
-        if self.now >= asked.operation.call + PATIENCE {
+        if self.now >= asked.operation.call + REQUEST_TIMEOUT {
             asked.job = None;
         }
         if asked.job.is_some() {

@@ -54,7 +54,7 @@ fn a_saved_situation_ends_as_it_did_on_the_page() {
 }
 
 #[test]
-fn every_story_of_the_simulator_can_be_watched() {
+fn every_scenario_of_the_simulator_can_be_played_back() {
     let stories = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../simulator/tests/scenarios");
     let mut seen = 0;
     for entry in fs::read_dir(stories).unwrap() {
@@ -73,7 +73,7 @@ fn every_story_of_the_simulator_can_be_watched() {
 }
 
 #[test]
-fn what_is_no_story_says_why() {
+fn an_invalid_scenario_is_refused_with_a_reason() {
     let mut film = Play::new(Story::parse("thosts%203%0Ajump%20n1"));
     film.go_to(100);
     let (_, words) = film.news.last().unwrap();

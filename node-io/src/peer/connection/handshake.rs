@@ -50,7 +50,7 @@ impl Connection {
         }
         let is_flooded = self.channel.input.front().len() > HANDSHAKE_BYTES_MAX;
         match self.phase == Phase::Handshake && is_flooded {
-            true => Err(self.peers.stranger().into()),
+            true => Err(self.peers.no_handshake().into()),
             false => Ok(()),
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorum::NodeId;
 
-use super::{BUSY_BYTES, QUEUE_BYTES_MAX, STRANGERS_MAX};
+use super::{BUSY_BYTES, NON_MEMBERS_MAX, QUEUE_BYTES_MAX};
 use crate::peer::push_frame;
 
 #[derive(Debug, Default)]
@@ -19,7 +19,7 @@ pub(super) struct Queues {
 impl Queues {
     /// Queues a frame if there is room. Says whether the caller has to wake the thread.
     pub(super) fn push(&mut self, to: NodeId, frame: &[u8]) -> bool {
-        let has_room = self.frames.len() < self.members + STRANGERS_MAX;
+        let has_room = self.frames.len() < self.members + NON_MEMBERS_MAX;
         if self.is_over || !(has_room || self.frames.contains_key(&to)) {
             return false;
         }
@@ -97,7 +97,7 @@ mod tests {
         }
         assert_eq!(
             (queues.frames.len(), queues.busy()),
-            (STRANGERS_MAX, vec![NodeId::new(0)])
+            (NON_MEMBERS_MAX, vec![NodeId::new(0)])
         );
         assert!(queues.frames[&NodeId::new(0)].len() < QUEUE_BYTES_MAX + (1 << 17));
     }

@@ -12,7 +12,7 @@ use quorum::NodeId;
 
 use super::outgoing::Outgoing;
 use super::socket::Socket;
-use super::{STRANGERS_MAX, Waker};
+use super::{NON_MEMBERS_MAX, Waker};
 use crate::peer::handler::{HANDSHAKES_MAX, UNUSED_TIMEOUTS};
 use crate::peer::{Connection, Greeting, Handler, Peers, Phase, frames};
 
@@ -188,7 +188,7 @@ impl Reactor {
     fn outgoing(&mut self, to: NodeId) -> Option<&mut Outgoing> {
         if !self.outgoing.contains_key(&to) {
             let state = self.context.peers.state();
-            let has_room = self.outgoing.len() < state.members.len() + STRANGERS_MAX;
+            let has_room = self.outgoing.len() < state.members.len() + NON_MEMBERS_MAX;
             if to == state.identity.node || !(has_room || state.members.contains(&to)) {
                 return None;
             }

@@ -376,13 +376,13 @@ impl Sessions {
         from: NodeId,
         frame: &'a [u8],
     ) -> Arrived<'a> {
-        let (is_spoken, stranger) = (self.peers.legacy().is_some(), self.peers.stranger());
+        let (is_spoken, no_handshake) = (self.peers.legacy().is_some(), self.peers.no_handshake());
         let mut state = self.peers.state();
         if !is_spoken {
             state.refusals += 1;
             self.peers
                 .complaints()
-                .warn(now, remote.ip(), &stranger.to_string());
+                .warn(now, remote.ip(), &no_handshake.to_string());
             return Arrived::Nothing;
         }
         let mut peer = Greeting::new(&state.identity.program, None, from, 0);

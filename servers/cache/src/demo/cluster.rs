@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::client::Client;
 
 /// After so long something must be wrong.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIME_MAX: Duration = Duration::from_secs(60);
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running node.
@@ -78,7 +78,7 @@ impl Cluster {
         if let Some(node) = self.nodes.values().next() {
             command.args(["--join", &node.address.to_string()]);
         }
-        let started = timeout(PATIENCE, spawn_and_read_line(&mut command)).await;
+        let started = timeout(WAIT_TIME_MAX, spawn_and_read_line(&mut command)).await;
         let (mut child, line) = started.context("a node does not start")??;
         let address = line.as_deref().and_then(|line| line.rsplit(' ').next());
         let Some(address) = address else {
@@ -142,7 +142,7 @@ impl Cluster {
                 sleep(LOOK_INTERVAL).await;
             }
         };
-        let settled = timeout(PATIENCE, settling).await;
+        let settled = timeout(WAIT_TIME_MAX, settling).await;
         settled.with_context(|| format!("the nodes do not agree that {up} are up"))?
     }
 

@@ -56,19 +56,19 @@ impl Node {
     }
 
     /// Fetches all of this node's ranges again, because it may have missed a write.
-    pub fn begin_anew(&self) {
+    pub fn refetch_all(&self) {
         let (view, id) = (self.view(), self.settings.id);
         let gains = view.gains(&view.without(id), id);
         self.parts.borrow_mut().clear();
-        let anew_from = wall().as_micros().saturating_add(AGREED_AFTER_MICROS);
-        self.anew_from.set(WallTime::from_micros(anew_from));
+        let refetch_from = wall().as_micros().saturating_add(AGREED_AFTER_MICROS);
+        self.refetch_from.set(WallTime::from_micros(refetch_from));
         self.fetch_later(gains);
     }
 
     /// The same, unless it is about to do so anyway.
     pub(super) fn catch_up(&self) {
-        if wall() >= self.anew_from.get() {
-            self.begin_anew();
+        if wall() >= self.refetch_from.get() {
+            self.refetch_all();
         }
     }
 

@@ -11,7 +11,7 @@ use crate::chunk::{ChunkId, ServerId};
 
 /// The slots are divided among the lanes. A copy of more than a MiB takes several.
 const SLOTS: usize = 128;
-const LANE_SLOTS_MAX: usize = 32;
+const TARGET_SLOTS_MAX: usize = 32;
 const LARGE_COPY_SLOTS: usize = 4;
 
 #[derive(Default)]
@@ -46,12 +46,12 @@ impl Queue {
     }
 
     /// Whether a server's queue has started all its steps, so that a new plan may have more for it.
-    pub fn has_dry_lane(&self) -> bool {
+    pub fn has_drained_queue(&self) -> bool {
         self.lanes.values().any(VecDeque::is_empty)
     }
 
     pub fn start(&mut self) -> Option<Step> {
-        let share = (SLOTS / self.lanes.len().max(1)).clamp(LARGE_COPY_SLOTS, LANE_SLOTS_MAX);
+        let share = (SLOTS / self.lanes.len().max(1)).clamp(LARGE_COPY_SLOTS, TARGET_SLOTS_MAX);
         let used = |step: Step| self.used_slots.get(&step.target()).unwrap_or(&0);
         let heads = self.lanes.values().filter_map(VecDeque::front);
         let fitting = heads.filter(|it| used(it.1) + slots(it.1) <= share);

@@ -206,7 +206,7 @@ async fn replan(
     loop {
         let view = node.agent.view();
         let is_stale = view.index >= index && situation(&view) != planned;
-        let wants_more = *lock(&repairs.has_advanced) && lock(&repairs.queue).has_dry_lane();
+        let wants_more = *lock(&repairs.has_advanced) && lock(&repairs.queue).has_drained_queue();
         if is_stale || wants_more || began.elapsed() >= pause {
             return Ok(());
         }

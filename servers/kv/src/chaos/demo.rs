@@ -36,7 +36,7 @@ use tokio::task::JoinSet;
 use tokio::time::{interval, sleep};
 
 use crate::base::protocol::Protocol;
-use group::{Group, NODES, PATIENCE};
+use group::{Group, NODES, WAIT_TIME_MAX};
 use input::Input;
 use ledger::Kill;
 use screen::Screen;
@@ -219,12 +219,12 @@ impl Run<'_> {
         self.load.ledger().kill(Kill { begun, done });
         self.killed.insert(index);
         self.failovers.push((id, circumstance));
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + WAIT_TIME_MAX;
         while self.load.ledger().is_waiting() {
             if Instant::now() > end {
                 bail!(
                     "no write was acknowledged for {} s after a kill",
-                    PATIENCE.as_secs()
+                    WAIT_TIME_MAX.as_secs()
                 );
             }
             sleep(ACKNOWLEDGED_INTERVAL).await;

@@ -9,7 +9,7 @@ use anyhow::bail;
 use hashring::interop::redis::slot;
 use tokio::time::sleep;
 
-use crate::chaos::demo::group::PATIENCE;
+use crate::chaos::demo::group::WAIT_TIME_MAX;
 use crate::io::client::Connection;
 
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -58,7 +58,7 @@ impl Router {
             if reply.starts_with("-UNCERTAIN") {
                 return Ok(None);
             }
-            if start.elapsed() > PATIENCE {
+            if start.elapsed() > WAIT_TIME_MAX {
                 bail!("no node serves slot {slot}; the last reply, from {address}, is {reply}");
             }
             if !core::mem::take(&mut is_first) {
@@ -76,7 +76,7 @@ impl Router {
             Vec::from_iter(words.iter().map(AsRef::as_ref)),
             Instant::now(),
         );
-        while start.elapsed() < PATIENCE {
+        while start.elapsed() < WAIT_TIME_MAX {
             if let Some(reply) = self.call(&words).await? {
                 return Ok(reply);
             }

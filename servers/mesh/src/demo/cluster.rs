@@ -27,7 +27,7 @@ use tokio::time::{sleep, timeout};
 use crate::frame;
 
 /// How long something may take that takes a moment, before it is taken to have failed.
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// By index, which is the id less one: where each node listens for nodes, and which ones are cut off from the others.
 #[derive(Debug, Default)]
@@ -131,7 +131,7 @@ impl Cluster {
         command.args(&self.options);
         command.stderr(File::create(&log)?);
         let (child, line) = select! {
-            spawned = timeout(PATIENCE, spawn_and_read_line(&mut command)) => spawned??,
+            spawned = timeout(WAIT_TIME_MAX, spawn_and_read_line(&mut command)) => spawned??,
             never = self.wire_early(index, &log) => match never {},
         };
         let line = line.unwrap_or_default();
@@ -181,7 +181,7 @@ impl Cluster {
             .context("it does not run")?;
         // Waiting would close its standard input, which ends it too.
         let _input = child.stdin.take();
-        timeout(PATIENCE, child.wait()).await??;
+        timeout(WAIT_TIME_MAX, child.wait()).await??;
         Ok(fs::read_to_string(
             self.directory(index).with_extension("log"),
         )?)
@@ -220,7 +220,7 @@ impl Cluster {
         loop {
             match self.ask(index, words).await {
                 Ok(answer) if is_met(&answer) => return Ok(()),
-                answer if start.elapsed() > PATIENCE => {
+                answer if start.elapsed() > WAIT_TIME_MAX => {
                     bail!("node {} answers {answer:?} to {words:?}", index + 1)
                 }
                 _ => sleep(Duration::from_millis(20)).await,

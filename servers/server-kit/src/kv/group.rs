@@ -25,7 +25,7 @@ use crate::process;
 pub const NODES: usize = 3;
 
 /// The timeout for bootstrapping, joining and electing a leader.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub const WAIT_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// How long to wait between looks at something that should happen soon.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
@@ -165,7 +165,7 @@ impl Group {
             .stdin(Stdio::null())
             .process_group(0)
             .kill_on_drop(true);
-        let ended = timeout(PATIENCE, command.output()).await;
+        let ended = timeout(WAIT_TIME_MAX, command.output()).await;
         let output = ended.with_context(|| format!("`kv {word}` does not end"))??;
         if !output.status.success() {
             let said = String::from_utf8_lossy(&output.stderr);
@@ -327,11 +327,11 @@ impl Group {
         &mut self,
         is_met: impl FnMut(&[Option<View>]) -> bool,
     ) -> anyhow::Result<Vec<Option<View>>> {
-        match self.wait_for(PATIENCE, is_met).await? {
+        match self.wait_for(WAIT_TIME_MAX, is_met).await? {
             Ok(views) => Ok(views),
             Err(views) => {
                 let logs: Vec<String> = self.nodes.iter().map(|node| tail(&node.log)).collect();
-                let (seconds, logs) = (PATIENCE.as_secs(), logs.join("\n--\n"));
+                let (seconds, logs) = (WAIT_TIME_MAX.as_secs(), logs.join("\n--\n"));
                 bail!(
                     "not within {seconds} s; the nodes say {views:?}; their logs end with:\n{logs}"
                 );

@@ -30,8 +30,8 @@ impl State for Sum {
 
 fn tell(line: &mut Line, output: Output<'_, Sum, &[u8]>) {
     if let Output::Send { to, bytes } = output {
-        let letter = encode::<300>(&[&[to.value() as u8, 1], bytes]);
-        letter.iter().flatten().for_each(|byte| line.write(*byte));
+        let message = encode::<300>(&[&[to.value() as u8, 1], bytes]);
+        message.iter().flatten().for_each(|byte| line.write(*byte));
     } else if let Output::Answer { outcome, .. } = output {
         println!("{:?}", outcome);
     }
@@ -60,9 +60,9 @@ async fn count(mut line: Line) {
         let wake = wake.map_or(Instant::MAX, |at| Instant::from_micros(at.as_micros()));
         match select3(line.receive(), seconds.next(), Timer::at(wake)).await {
             Either3::First(byte) => {
-                if let Some([_, from, letter @ ..]) = receiver.accept(byte) {
+                if let Some([_, from, message @ ..]) = receiver.accept(byte) {
                     let (now, from) = (line.now(), NodeId::new((*from).into()));
-                    let handled = node.handle(now, from, letter, &mut |it| tell(&mut line, it));
+                    let handled = node.handle(now, from, message, &mut |it| tell(&mut line, it));
                     handled.unwrap();
                 }
             }

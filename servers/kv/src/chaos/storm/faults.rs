@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::clients::Clients;
 use super::network::{Network, OTHER_SHARDS, Passage};
 use crate::base::watch::wall_clock;
-use crate::chaos::demo::group::{Group, PATIENCE};
+use crate::chaos::demo::group::{Group, WAIT_TIME_MAX};
 use crate::chaos::demo::screen::Screen;
 use crate::chaos::demo::{are_level, commit_of};
 use crate::io::client::Connection;
@@ -327,7 +327,7 @@ impl<'a> Faults<'a> {
 
     /// Once a write is done all older ones are, or never will be.
     async fn decide(&mut self) -> anyhow::Result<()> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + WAIT_TIME_MAX;
         while Instant::now() < end {
             let leading = self.group.leader().await?;
             if self
@@ -346,7 +346,7 @@ impl<'a> Faults<'a> {
     /// Makes sure that a node was removed, and lets it join anew.
     async fn replace(&mut self, victim: usize) -> anyhow::Result<()> {
         let node = self.group.nodes()[victim].id;
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + WAIT_TIME_MAX;
         while Instant::now() < end {
             if let Some(leading) = self.group.leading().await
                 && self.remove(leading, node).await
