@@ -44,7 +44,7 @@ pub enum Torn {
     Nothing,
     /// The first bytes.
     Prefix(usize),
-    /// All of it, though nobody reported so.
+    /// All of it, although the write was never acknowledged.
     Everything,
 }
 

@@ -3,33 +3,33 @@
 //!
 //! Each target is an ordinary function of bytes, so a fuzzer's findings can be replayed anywhere:
 //!
-//! | target | what the bytes are | what must hold |
+//! | target | input | invariants |
 //! |---|---|---|
 //! | [`raft_messages`] | operations on a running group | per-node invariants; group invariants until a frame is forged |
 //! | [`driver_messages`] | driver messages, clients and time for nodes of `raft-driver` | no node stops, and each client has one outcome |
 //! | [`server_frames`] | frames, forwarded commands and snapshot files for a cluster of `raft_driver::server` | no node panics, spins or floods its peers |
 //! | [`wire_decode`] | a frame | decoding is total, and accepts one encoding of each message |
-//! | [`raft_restore`] | a journal | it is refused or taken, and what is taken works |
-//! | [`raft_window`] | operations on a log | the ring is a list |
-//! | [`raft_values`] | a value, or settings | it comes back; what is accepted works |
-//! | [`service_calls`] | rules, then what becomes of calls to a service | nothing is sent too late, no timer runs for ever, what is shared says the same |
-//! | [`coordination_calls`] | what happens to locks, transactions, elections, sagas and deadlocks | what is refused changes nothing; no decision is taken back, no timer runs for ever |
-//! | [`replica_exchanges`] | changes, states and deltas of CRDTs; frames of a reconciliation | joins are commutative, associative and idempotent; what is refused changes nothing; honest frames give exactly the difference |
-//! | [`replication_calls`] | what happens to quorum registers, a chain and a causal broadcast | what is refused changes nothing; no timer runs for ever, no machine says more than its bound |
+//! | [`raft_restore`] | a journal | it is refused, or restores a working node |
+//! | [`raft_window`] | operations on a log | the ring buffer matches a list |
+//! | [`raft_values`] | a value, or settings | values survive a round trip; accepted settings work |
+//! | [`service_calls`] | policies, then outcomes of calls to a service | nothing is sent too late, no timer runs for ever, the shared variants agree |
+//! | [`coordination_calls`] | inputs for locks, transactions, elections, sagas and deadlocks | a refused input changes nothing; no decision is revoked, no timer runs for ever |
+//! | [`replica_exchanges`] | changes, states and deltas of CRDTs; frames of a reconciliation | joins are commutative, associative and idempotent; a refused input changes nothing; honest frames give exactly the difference |
+//! | [`replication_calls`] | inputs for quorum registers, a chain and a causal broadcast | a refused input changes nothing; no timer runs for ever, no machine sends more than its bound |
 //! | [`session_table`] | a table, and commands of sessions | nothing is executed twice, or for another's nonce; a snapshot changes nothing, an enlarged table no answer |
-//! | [`paxos_frames`] | operations on a group that agrees on a log | nobody panics or talks without end; an honest group decides the same |
-//! | [`paxos_messages`] | messages to a synod and a register | the same, and each message has one form |
-//! | [`paxos_journal`] | a journal, then operations | it is refused or taken, and what is taken works |
-//! | [`egalitarian_calls`] | operations on a group of Egalitarian Paxos, with forged frames and records | no member panics or talks without end; a refused frame changes nothing; an honest group agrees and catches up |
+//! | [`paxos_frames`] | operations on a group that agrees on a log | no member panics or sends without end; an honest group decides the same |
+//! | [`paxos_messages`] | messages to a synod and a register | the same, and each message has one encoding |
+//! | [`paxos_journal`] | a journal, then operations | it is refused, or restores a working node |
+//! | [`egalitarian_calls`] | operations on a group of Egalitarian Paxos, with forged frames and records | no member panics or sends without end; a refused frame changes nothing; an honest group agrees and catches up |
 //! | [`paxos_nodes`] | calls, restarts, and damaged frames and records for nodes of `paxos-driver` | no node panics or floods its peers; before any damage none stops, and all agree |
-//! | [`pbft_frames`] | operations on a group of four in which one member lies, and damaged journals | the honest members agree all the same; what is refused changes nothing |
+//! | [`pbft_frames`] | operations on a group of four in which one member is Byzantine, and damaged journals | the honest members still agree; a refused input changes nothing |
 //! | [`chain_calls`] | forks, votes and damaged messages for proof of work and Casper FFG | a refusal changes nothing; events lead to the head; no final checkpoint is left; a voter signs no evidence |
 //! | [`slot_handoffs`] | steps of moves between shards | a refused step changes nothing; no claim goes back; a snapshot restores the same state |
 //! | [`quorum_sets`] | voters, votes, indexes | a naive count agrees |
-//! | [`clock_stamps`] | stamps and versions | they are read or refused, have one form, and spoil no clock |
+//! | [`clock_stamps`] | stamps and versions | they are parsed or refused, have one encoding, and corrupt no clock |
 //! | [`clock_values`] | operations on clocks | a model without overflow agrees |
-//! | [`swim_frames`] | operations on a group whose members watch each other | no frame changes what refuses it; an honest group finds itself again |
-//! | [`time_servers`] | operations on an NTP client, and answers | what it refuses changes nothing; it believes no more than it may |
+//! | [`swim_frames`] | operations on a SWIM group | a refused frame changes nothing; an honest group converges |
+//! | [`time_servers`] | operations on an NTP client, and answers | a refused answer changes nothing; none is trusted further than it may be |
 //! | [`journal_files`] | calls of node-io's journal and faults of its disk, then damage or a forged field | no acknowledged batch is missing without an error; what is refused is unchanged |
 //! | [`flash_journal`] | calls of flashlog on a modelled chip, with torn words and cancellations, then a flipped bit or forged fields | no acknowledged record is missing without an error; no panic, and no access outside the range |
 //! | [`snapshot_files`] | chunks of a snapshot, damage, then reads | a read gives the written bytes or an error |
@@ -39,7 +39,7 @@
 //! | [`runner_boards`] | calls of three async runners, lost messages and power cuts, then forged messages and records | no panic; before a forgery no runner stops, and no acknowledged command is lost |
 //! | [`settings_sync`] | writes of replication-driver, lost and forged messages, forged records, and rolled-back flash | a replica is what its flash holds; a refused call changes nothing; all converge to the latest writes |
 //! | [`files_frames`] | frames for a server of files: commands, queries and chunk files | no panic; each chunk has one owner; a refused command changes no object; a changed file is noticed |
-//! | [`kv_resp`] | what a client sends to the servers in `examples` | pieces mean what the whole means, in bounded memory |
+//! | [`kv_resp`] | what a client sends to the servers in `examples` | split input parses like the whole, in bounded memory |
 //! | `kv_entries`, `kv_snapshots`, `kv_backups`, `kv_scripts`, `kv_shards`, with `--features kv` | log entries, files and Lua for kv; see `kv::chaos::fuzz` | they are refused, or leave replicas equal and a map that can be saved and loaded |
 //!
 //! [`raft_messages`] reads its input as a list of operations on a running group of three: deliver a

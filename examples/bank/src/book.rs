@@ -22,11 +22,11 @@ pub const fn is_saga(number: u64) -> bool {
 /// The status of a bank's part in a transfer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Stage {
-    /// Promised: money that goes out is set aside, money that comes in is not there yet.
+    /// Prepared: a debit is set aside, and a credit is not applied yet.
     Reserved,
-    /// It counts.
+    /// Committed.
     Done,
-    /// It has left no trace, and must not be done any more.
+    /// Aborted or compensated. It has no effect, and must not be executed later.
     Undone,
 }
 

@@ -28,7 +28,7 @@ const INBOX_FRAMES_MAX: usize = 1024;
 pub enum Frame {
     /// A packet, and the version that its sender had stored. A client has version 0.
     Packet(u64, Packet),
-    /// From a process that starts: which of my versions have you seen?
+    /// A starting process asks for the latest of its versions that the receiver has seen.
     Ask,
     /// The answer.
     Seen(u64),

@@ -62,20 +62,20 @@ pub struct Work {
 /// A datagram.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Packet {
-    /// From a client, again and again until it is answered.
+    /// From a client, which repeats it until it is answered.
     Order(Order),
-    /// To the client: this order is carried out, or has left no trace.
+    /// To the client: the order was executed, or has had no effect.
     Answer {
         /// The order.
         order: u32,
         /// Whether the money has moved.
         is_done: bool,
     },
-    /// Between those that commit. The question for a vote brings the work along.
+    /// A message of two-phase commit. The prepare message carries the work.
     Commit(Transaction, Message, Option<Work>),
     /// To a bank: a step of the saga of an order, or its compensation.
     Do(Task, Work),
-    /// To the coordinator: what came of it.
+    /// To the coordinator: the outcome of that step.
     Did(Task, u32, Outcome),
 }
 
@@ -99,10 +99,10 @@ pub trait Role {
     /// Time has passed. Too early is a no-op.
     fn handle_timeout(&mut self, now: Instant);
 
-    /// When [`handle_timeout`](Self::handle_timeout) is wanted next.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
     fn poll_timeout(&self) -> Option<Instant>;
 
-    /// All that has to be known after a crash.
+    /// The state that has to survive a crash.
     fn state(&self) -> Vec<u8>;
 
     /// The next packet.

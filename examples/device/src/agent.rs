@@ -39,29 +39,29 @@ pub const LINE_BYTES: usize = line_bytes_max(AIR_BYTES + 24);
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Order<'a> {
-    /// It is so late, in microseconds, and stays so until the next order of this kind.
+    /// Sets the time, in microseconds. It stays fixed until the next order of this kind.
     Time(u64),
-    /// It gets to know who it is, and begins or goes on.
+    /// Gives the device its identity, and starts or resumes it.
     Start {
-        /// Its name.
+        /// Its node id.
         node: u64,
-        /// The group that it waits to be let into; one that founds a group has none.
+        /// The group to join, or `None` to bootstrap one.
         group: Option<u64>,
         /// Differs at every start.
         seed: u64,
     },
     /// Bytes arrive over the air, perhaps damaged.
     Hear {
-        /// Who sent them.
+        /// The sender.
         from: u64,
-        /// What is left of a frame.
+        /// The frame as it was received.
         air: &'a [u8],
     },
-    /// A user wants this command.
+    /// Proposes this command.
     Propose(&'a [u8]),
-    /// An operator lets a member in.
+    /// Adds a member.
     Admit {
-        /// Its name.
+        /// Its node id.
         node: u64,
         /// The node's incarnation.
         incarnation: u32,
@@ -74,25 +74,25 @@ pub enum Order<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Report<'a> {
-    /// It has power, and does not know who it is.
+    /// It is powered on, and has no identity yet.
     Up,
-    /// It began, or goes on.
+    /// It has started or resumed.
     Started {
         /// Its group.
         group: u64,
         /// The node's incarnation.
         incarnation: u32,
     },
-    /// It sends.
+    /// It sends a frame.
     Say {
-        /// To whom.
+        /// The receiver.
         to: u64,
-        /// A frame as it travels.
+        /// The encoded frame.
         air: &'a [u8],
     },
-    /// It took a command, whose place in the log this is.
+    /// It has appended a proposed command to its log.
     Took {
-        /// The place.
+        /// The entry's index.
         index: u64,
         /// The term.
         term: u32,
@@ -101,23 +101,23 @@ pub enum Report<'a> {
     Refused,
     /// It applied a command.
     Applied {
-        /// The place of the command.
+        /// The entry's index.
         index: u64,
         /// Its term.
         term: u32,
-        /// Of all commands up to it.
+        /// The digest of all commands up to it.
         digest: u64,
     },
-    /// It leads, or does not any more.
+    /// It has become leader, or has stepped down.
     Leads {
-        /// Whether it does.
+        /// Whether it is leader.
         is_leader: bool,
         /// In this term.
         term: u32,
     },
     /// It stopped: its power failed, or something is wrong with it.
     Stopped,
-    /// The order is carried out. It wants to be woken at this time, in microseconds.
+    /// The order is complete. This is the device's next deadline, in microseconds.
     Done(Option<u64>),
 }
 

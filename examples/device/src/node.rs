@@ -36,9 +36,9 @@ pub enum Origin {
     /// It bootstraps a new cluster.
     #[doc(alias = "Bootstrap")]
     Found,
-    /// It waits to be let into this one.
+    /// It waits to be added to this cluster.
     Join(GroupId),
-    /// It had a beginning: without one on its flash it has lost its memory, and must not start.
+    /// It has run before. Empty flash then means that it has lost its state, and must not start.
     Before,
 }
 
@@ -58,10 +58,10 @@ pub enum Output<'a, S> {
     Applied {
         /// The command.
         command: Entry<'a>,
-        /// The state with its effect.
+        /// The state after the command.
         state: &'a S,
     },
-    /// Something happened that the device may want to know.
+    /// An event of the Raft node.
     Event(Event),
 }
 
@@ -76,11 +76,11 @@ pub enum Failure<E> {
     FramesTooLong,
     /// The journal could not be read or written.
     Journal(flashlog::Error<E>),
-    /// What the journal holds does not fit together, or not to these settings.
+    /// The journal is inconsistent, or does not match these settings.
     Restore(RestoreError),
-    /// The snapshot in the journal is none.
+    /// The snapshot in the journal is malformed.
     Snapshot,
-    /// The machine has stopped.
+    /// The Raft state machine has stopped.
     Machine(HandleError),
 }
 

@@ -6,12 +6,13 @@ use raft_core::{Entry, EntryId};
 /// command.
 #[doc(alias("StateMachine", "FSM"))]
 pub trait State: Default {
-    /// A command is committed.
+    /// Applies a committed command.
     fn apply(&mut self, command: &Entry<'_>);
 
-    /// Writes itself into `snapshot`, which holds the longest one; `last` is the entry that it stands for. Returns how many bytes.
+    /// Serializes the state into `snapshot`, which has room for the longest one, and returns its
+    /// length. `last` is the last entry that it covers.
     fn save(&self, last: EntryId, snapshot: &mut [u8]) -> usize;
 
-    /// What [`save`](State::save) wrote; none if these bytes are something else.
+    /// Parses the output of [`save`](State::save). Returns `None` for any other bytes.
     fn load(snapshot: &[u8]) -> Option<Self>;
 }

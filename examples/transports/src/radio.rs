@@ -47,7 +47,7 @@ pub struct Settings {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Happened {
-    /// The frame is on the air no more, and the radio listens again.
+    /// The transmission has ended, and the radio listens again.
     Sent,
     /// A frame was heard.
     Received(Reception),

@@ -37,7 +37,8 @@ pub const fn line_bytes_max(frame_bytes: usize) -> usize {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Error<E> {
-    /// It has no room on the line: make `LINE` at least [`line_bytes_max`] of the longest frame. Nothing was sent.
+    /// The encoded frame is too long: make `LINE` at least [`line_bytes_max`] of the longest frame.
+    /// Nothing was sent.
     TooLong,
     /// The port failed. The receiver drops what it got of the frame.
     Port(E),

@@ -12,10 +12,10 @@ pub trait Cache {
     /// An empty cache with room for `capacity` values.
     fn new(capacity: usize) -> Self;
 
-    /// Stores a value. If there is no room, the value that nobody used for longest goes.
+    /// Stores a value. If there is no room, the least recently used value is evicted.
     fn put(&mut self, key: u64, value: u64);
 
-    /// The latest value, if it is still there. That uses it.
+    /// The latest value, if it is still cached. This counts as a use.
     fn get(&mut self, key: u64) -> Option<u64>;
 }
 

@@ -12,7 +12,7 @@ use crate::{Verdict, shortest};
 
 /// The clock of one process.
 pub trait Clock {
-    /// What an event is marked with, and what a message carries.
+    /// The timestamp of an event, which messages also carry.
     type Stamp: Clone + Debug;
 
     /// The clock of process `me`, counted from 0, in a system of `processes`.
@@ -21,7 +21,7 @@ pub trait Clock {
     /// An event of this process.
     fn tick(&mut self) -> Self::Stamp;
 
-    /// A message arrives, which was sent at another event. That is an event as well.
+    /// Receives a message with the timestamp of its sending. Receiving is an event too.
     fn receive(&mut self, sent: &Self::Stamp) -> Self::Stamp;
 
     /// Whether the event with the first stamp came before the one with the second.

@@ -6,7 +6,7 @@ use crate::Verdict;
 
 /// Assigns keys to nodes.
 pub trait Ring {
-    /// Of these nodes, which are numbers in any order.
+    /// A ring of these nodes, whose ids are in any order.
     fn new(nodes: &[u64]) -> Self;
 
     /// The node that has this key.

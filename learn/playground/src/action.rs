@@ -37,21 +37,21 @@ pub(crate) const NODES_MAX: usize = 7;
 pub enum Deed {
     /// `x`: a node loses power.
     Crash(usize),
-    /// `s`: it comes back.
+    /// `s`: it restarts.
     Start(usize),
-    /// `c`: two nodes lose each other.
+    /// `c`: the link between two nodes is cut.
     Cut(usize, usize),
-    /// `m`: they find each other again.
+    /// `m`: that link is restored.
     Mend(usize, usize),
-    /// `d`: these nodes, a bit each, and the others lose each other.
+    /// `d`: the nodes in this bit mask are partitioned from the others.
     Split(u8),
-    /// `h`: everybody finds everybody again.
+    /// `h`: all links are restored.
     Heal,
-    /// `i`: a node loses all others.
+    /// `i`: a node is isolated.
     Isolate(usize),
-    /// `j`: it finds them again.
+    /// `j`: it is reconnected.
     Rejoin(usize),
-    /// `p`: a node stands still for half a second.
+    /// `p`: a node is paused for half a second.
     Pause(usize),
     /// `o`: the clock of a node jumps an hour ahead.
     Clock(usize),
@@ -59,17 +59,17 @@ pub enum Deed {
     Write(Option<usize>),
     /// `r`: a client reads at a node, or at the leader.
     Read(Option<usize>),
-    /// `k`: a node keeps a snapshot instead of its log.
+    /// `k`: a node takes a snapshot and compacts its log.
     Snapshot(usize),
     /// `e`: a node is removed from the group.
     Remove(usize),
     /// `l`: the node is added to the cluster again.
     Admit(usize),
-    /// `t`: the leader hands over to this node.
+    /// `t`: leadership is transferred to this node.
     Lead(usize),
-    /// `a`: clients write all the time, or stop.
+    /// `a`: starts or stops continuous client writes.
     Steady(bool),
-    /// `b`: from now on the promise with this number is broken; 0 mends it.
+    /// `b`: from now on the guarantee with this number is broken; 0 restores it.
     Break(usize),
 }
 

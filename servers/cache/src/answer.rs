@@ -13,7 +13,7 @@ use crate::operation::Outcome;
 
 /// The answer to one task.
 pub enum Answer {
-    /// It is there.
+    /// The outcome is known.
     Now(Outcome),
     /// Other nodes have been asked.
     Later(Pin<Box<dyn Future<Output = Outcome>>>),
@@ -55,7 +55,7 @@ pub enum Answers {
     One(Answer),
     /// To several tasks.
     Many(Gather, Vec<Answer>),
-    /// Written already.
+    /// A reply that is already encoded.
     Written(Vec<u8>),
 }
 

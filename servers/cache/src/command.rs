@@ -96,9 +96,9 @@ pub enum Session<'a> {
     Ping(Option<&'a [u8]>),
     /// Answer this.
     Echo(&'a [u8]),
-    /// Speak this version from now on, and say who you are.
+    /// Switch to this protocol version, and describe the server.
     Hello(Option<Protocol>),
-    /// What the number of the connection is.
+    /// Return the connection's id.
     Id,
     /// Answer `OK`.
     Ignored,
@@ -111,9 +111,9 @@ pub enum Session<'a> {
 /// A question about commands.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Describe<'a> {
-    /// Tell these, or all if there is none.
+    /// Return the table rows of these commands, or of all if none is named.
     Rows(Args<'a>),
-    /// Explain these, or all if there is none.
+    /// Return the documentation of these commands, or of all if none is named.
     Docs(Args<'a>),
     /// How many there are.
     Count,
@@ -130,9 +130,9 @@ pub enum Server {
     FlushAll,
     /// Which nodes there are.
     Nodes,
-    /// Get to know the nodes that the one at this address knows.
+    /// Join the cluster of the node at this address.
     Join(SocketAddr),
-    /// Let this node go, or the one that was asked.
+    /// Remove the given node from the cluster, or by default this one.
     Leave(Option<u16>),
 }
 

@@ -34,16 +34,16 @@ const BUFFER_BYTES: usize = 64 * 1024;
 pub enum Lost {
     /// The request was not sent.
     Unsent,
-    /// The request may have been done.
+    /// The request may have been executed.
     Unanswered,
 }
 
 /// The first exchange on each connection. No request is sent before it has succeeded.
 pub trait Handshake {
-    /// The request, which is whole RESP.
+    /// The request, encoded as RESP.
     fn request(&self) -> Vec<u8>;
 
-    /// Judges the reply of the node at `address`.
+    /// Checks the reply of the node at `address`.
     ///
     /// # Errors
     /// Why that node must not be used.

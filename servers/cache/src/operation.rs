@@ -11,26 +11,26 @@ pub enum Operation<'a> {
     Get,
     /// Say whether there is a value.
     Exists,
-    /// Say how long the value stays.
+    /// Return the value's time to live.
     Lifetime(Unit),
     /// Write a value.
     Set {
-        /// Which.
+        /// The value.
         value: &'a [u8],
-        /// For how long.
+        /// Its expiry.
         stay: Stay,
-        /// When at all.
+        /// The condition for writing it.
         only: Only,
     },
     /// Remove the value.
     Delete,
-    /// Let the value go away at this time.
+    /// Set the value's expiry to this time.
     ExpireAt(Millis),
     /// The same on a condition.
     ExpireAtIf(Millis, ExpireOnly),
-    /// Let the value stay.
+    /// Remove the value's expiry.
     Persist,
-    /// Add to the number that the value is.
+    /// Add to the value, which must be an integer.
     Add(i64),
 }
 
@@ -46,18 +46,18 @@ pub enum Unit {
 /// When a value expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stay {
-    /// As long as there is room.
+    /// No expiry: it stays until it is evicted.
     Forever,
-    /// Until then at most.
+    /// It expires at this time.
     Until(Millis),
-    /// As long as the one before.
+    /// It keeps the expiry of the previous value.
     AsBefore,
 }
 
 /// On what condition a value is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Only {
-    /// On none.
+    /// Unconditionally.
     Always,
     /// If there is no value.
     IfAbsent,
@@ -103,7 +103,7 @@ pub enum Outcome {
     Value(Bytes),
     /// A number.
     Integer(i64),
-    /// It cannot be done: the code and a sentence.
+    /// An error: its code and message.
     Error(Box<str>),
     /// Several of them; only between nodes.
     Array(Vec<Outcome>),
@@ -112,9 +112,9 @@ pub enum Outcome {
 /// The effect of an operation on its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// It has this value, until then.
+    /// It gets this value and expiry.
     Value(Bytes, Option<Millis>),
-    /// It has none.
+    /// It is deleted.
     Deleted,
 }
 

@@ -3,8 +3,8 @@
 //! A backup is a snapshot file of `node-io`, so each block has a checksum. It holds a line with its
 //! version, and then the live records of the mesh as frames, each joined from all its copies.
 //!
-//! A restored mesh has other nodes, so every value is written anew, into the slot of its first
-//! node. Siblings and large sets need more slots. They take the highest ids, which no node can have
+//! A restored mesh has other nodes, so every value is rewritten into the slot of its first node.
+//! Siblings and large sets need more slots. They take the highest ids, which no node can have
 //! afterwards.
 
 use std::collections::BTreeMap;

@@ -26,7 +26,7 @@ const UNKEYED: &str = "PING ECHO SELECT READONLY READWRITE DBSIZE MESH.NODES MES
 /// How the answers to the operations of a command make its reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Shape {
-    /// There is one.
+    /// A single answer.
     One,
     /// The sum of this many numbers.
     Sum(usize),
@@ -38,9 +38,9 @@ pub enum Shape {
     Keys(usize),
     /// The same for a scan of records.
     Records(usize),
-    /// There are none; the connection speaks this version from here on.
+    /// No operations. The connection uses this protocol version from now on.
     Hello(Option<Protocol>),
-    /// There are none; the connection ends.
+    /// No operations. The connection is closed.
     Quit,
 }
 

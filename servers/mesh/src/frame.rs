@@ -50,7 +50,7 @@ impl Serialize for Bytes<'_> {
 /// Any frame between nodes other than the state of a key.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Message<'a> {
-    /// The first frame of a connection, in both directions. In a journal it says whose that is.
+    /// The first frame of a connection, in both directions. In a journal it identifies the owner.
     Hello {
         /// [`VERSION`].
         version: u8,

@@ -46,7 +46,7 @@ pub enum Operation<'a> {
 pub enum Answer {
     /// `OK`.
     Ok,
-    /// A word.
+    /// A simple string.
     Status(String),
     /// A code in capitals, and a sentence. Nothing changed, unless the code is `UNCERTAIN`.
     Error(String),

@@ -8,11 +8,11 @@ use core::fmt;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Error<E> {
-    /// The bus failed, and what the chip does is unknown: reset it.
+    /// The bus failed, and the chip's state is unknown: reset it.
     Spi(E),
-    /// Nothing answers, or another chip.
+    /// No chip answers, or one of another type.
     WrongChip {
-        /// What stands in the place of its version.
+        /// The contents of the version register.
         version: u8,
     },
     /// The frequency is not in a band of the chip, or the power is not within 2 to 17 dBm.
@@ -24,12 +24,12 @@ pub enum Error<E> {
     },
     /// A frame was heard whose checksum is wrong or missing: count it and go on.
     Damaged,
-    /// The chip says that a frame has no bytes, or more than the buffer takes: it is lost.
+    /// The chip reported an empty frame, or one longer than the buffer. The frame is lost.
     Length {
-        /// Bytes that it says.
+        /// The reported length.
         len: u8,
     },
-    /// The chip did not end its look at the channel.
+    /// The chip did not finish its channel activity detection.
     Unresponsive,
 }
 

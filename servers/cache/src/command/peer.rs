@@ -14,49 +14,49 @@ use crate::wire;
 /// except for [`Peer::Do`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum Peer<'a> {
-    /// Do this for a client of mine.
+    /// Execute a forwarded task.
     Do(Task<'a>),
-    /// What is known of a key?
+    /// Return the record of a key.
     Read(&'a [u8]),
-    /// Take this record unless you know better.
+    /// Store this record unless a later one is known.
     Put {
-        /// Of which key.
+        /// The key.
         key: &'a [u8],
-        /// What is known.
+        /// The record.
         record: Record,
-        /// For how many milliseconds nobody has wanted it.
+        /// The time since its last use, in milliseconds.
         idle: u64,
     },
-    /// Somebody wanted this key: do not be the first to drop it.
+    /// Mark this key as recently used.
     Touch(&'a [u8]),
-    /// Let me answer reads of this key for a time.
+    /// Request a read lease on this key.
     Borrow {
-        /// Which key.
+        /// The key.
         key: &'a [u8],
-        /// Who asks.
+        /// The requesting node.
         by: u16,
     },
-    /// This is what a key holds now that I have lent you.
+    /// Update a leased key with its new record.
     Lend {
-        /// Which key.
+        /// The key.
         key: &'a [u8],
-        /// What it holds.
+        /// The new record.
         record: Record,
     },
-    /// Send what you have in these ranges.
+    /// Return the records in these ranges.
     Pull {
         /// Where the call before ended, 0 at first.
         cursor: u32,
         /// Which keys, by their positions.
         ranges: Ranges,
     },
-    /// I am here.
+    /// A heartbeat.
     Beat {
-        /// Who.
+        /// The sender.
         from: u16,
-        /// Whether the sender had heard the receiver of late.
+        /// Whether the sender has recently heard from the receiver.
         is_heard: bool,
-        /// Who there is.
+        /// The sender's member list.
         members: Members,
     },
 }

@@ -38,9 +38,9 @@ pub const OTHER_SHARDS: u64 = 0;
 /// How a link treats messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Passage {
-    /// They take long.
+    /// They are delayed.
     Slow,
-    /// They wait until the way is open again.
+    /// They are held back until the link reopens.
     Closed,
 }
 
