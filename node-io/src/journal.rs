@@ -50,8 +50,7 @@ pub const BLOCK_BYTES: u64 = 4096;
 /// Segments grow with the journal from this size, so that a small journal starts quickly.
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 
-/// The position of a batch. Later batches have greater positions. A position is not valid across a
-/// restart.
+/// The position of a batch, valid until a restart. Later batches have greater positions.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Position {
     sequence: u64,
@@ -202,8 +201,7 @@ impl<D: Directory> Journal<D> {
         (self.segments, self.end) = (scan.segments, scan.end);
         self.name = segments::name(self.end.generation);
         if self.manifest.revision == 0 {
-            // Its creation was interrupted, perhaps by a failed sync, which a later sync does not
-            // repair.
+            // Creation was interrupted, perhaps by a failed sync, which no later one repairs.
             self.manifest.publish(&mut self.directory)?;
         }
         // File names that a killed process created may exist only in the page cache.
