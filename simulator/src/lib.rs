@@ -56,6 +56,7 @@ pub mod museum;
 pub mod oracle;
 pub mod paxos;
 pub mod protocols;
+pub mod raft_trace;
 mod run;
 pub mod scenario;
 pub mod search;

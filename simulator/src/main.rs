@@ -58,6 +58,8 @@ enum Word {
     Shrink(command::shrink::Arguments),
     /// Runs groups on every link graph of three, four and five nodes.
     Topologies(command::topologies::Arguments),
+    /// Writes the steps of simulated Raft nodes, for the checker of the proved model.
+    TraceRaft(command::trace_raft::Arguments),
     /// Measures how many of a bounded model's states the simulations visit.
     Coverage(command::coverage::Arguments),
     /// Bounded model checking of raft-core's production code.
@@ -85,6 +87,7 @@ fn main() -> ExitCode {
         Word::TracePaxos(arguments) => command::trace_paxos::main(&arguments),
         Word::Shrink(arguments) => command::shrink::main(&arguments),
         Word::Topologies(arguments) => command::topologies::main(&arguments),
+        Word::TraceRaft(arguments) => command::trace_raft::main(&arguments),
         Word::Coverage(arguments) => command::coverage::main(&arguments),
         Word::Search(arguments) => command::search::main(&arguments),
     }

@@ -14,6 +14,7 @@ mod linear;
 mod museum;
 mod paxos_histories;
 mod raft_hazards;
+mod raft_trace;
 mod reductions;
 mod reference;
 mod restarts;

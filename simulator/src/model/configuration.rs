@@ -22,11 +22,7 @@ impl Configuration {
     /// The same, but shares the storage of `other` if they are equal.
     pub fn of_like<I: Iterator<Item = Seat>>(seats: impl Fn() -> I, other: &Configuration) -> Self {
         let now = seats().map(|seat| (seat.identity, seat.standing));
-        let before = other
-            .0
-            .iter()
-            .map(|(identity, standing)| (*identity, *standing));
-        if now.eq(before) {
+        if now.eq(other.seats()) {
             other.clone()
         } else {
             Configuration::of(seats())
@@ -62,6 +58,12 @@ impl Configuration {
     /// All members.
     pub fn members(&self) -> impl Iterator<Item = Identity> {
         self.0.keys().copied()
+    }
+
+    /// All members with their roles.
+    pub(crate) fn seats(&self) -> impl Iterator<Item = (Identity, Standing)> {
+        let seats = self.0.iter();
+        seats.map(|(identity, standing)| (*identity, *standing))
     }
 
     /// The member with this name.

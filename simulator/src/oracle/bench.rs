@@ -14,9 +14,18 @@ impl Bench {
     /// All oracles.
     pub const ALL: Bench = Bench(u64::MAX);
 
+    /// No oracle.
+    pub const NONE: Bench = Bench(0);
+
     /// Only this oracle.
     pub const fn only(oracle: Oracle) -> Self {
         Bench(1 << oracle as u32)
+    }
+
+    /// This set and `oracle`.
+    #[must_use]
+    pub const fn with(self, oracle: Oracle) -> Self {
+        Bench(self.0 | 1 << oracle as u32)
     }
 
     /// This set without `oracle`.

@@ -21,6 +21,9 @@ impl Oracles {
         let Some(raft) = &hosts[host].raft else {
             return Ok(());
         };
+        if let Some(tracer) = &mut self.tracer {
+            tracer.on_start(host, raft);
+        }
         let shadow = &mut self.shadows[host];
         rebuild(&mut shadow.log, raft, &durable.log);
         shadow.view = View::of(raft);
@@ -214,6 +217,9 @@ impl Oracles {
     ) -> Result<(), Violation> {
         let sender = &hosts[from];
         let durable = sender.disk.durable();
+        if let Some(tracer) = &mut self.tracer {
+            tracer.on_frame(sender, to, message);
+        }
         self.sent_by_reference(from, to, message)?;
         let found = witness::check_frame(self.witnesses, from, to, message);
         self.court.judge(Oracle::Witness, found)?;

@@ -50,6 +50,7 @@ pub(crate) mod words;
 
 use raft_core::{EntryId, LogIndex};
 
+use crate::raft_trace::Tracer;
 use crate::world::chain::Chain;
 use crate::world::clients::Clients;
 use crate::world::host::Host;
@@ -124,6 +125,8 @@ pub struct Oracles {
     patience: patience::Patience,
     /// What clients asked for and were told.
     pub(crate) clients: Clients,
+    /// Writes the steps for an external checker. A reset keeps it.
+    pub(crate) tracer: Option<Box<Tracer>>,
 }
 
 copies_in_place!(Oracles {
@@ -149,6 +152,7 @@ copies_in_place!(Oracles {
     hung_disk,
     patience,
     clients,
+    tracer,
 });
 
 impl Oracles {
@@ -177,6 +181,7 @@ impl Oracles {
             hung_disk: Default::default(),
             patience: Default::default(),
             clients: Clients::default(),
+            tracer: None,
         }
     }
 

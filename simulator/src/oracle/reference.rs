@@ -42,7 +42,7 @@ impl Oracles {
     }
 
     /// Checks a host's step against the model, before the other oracles do. Does nothing unless the
-    /// model is enabled.
+    /// model or the tracer is enabled.
     #[inline]
     pub fn on_step<'i>(
         &mut self,
@@ -50,7 +50,7 @@ impl Oracles {
         input: impl FnOnce() -> Input<'i>,
         hosts: &[Host],
     ) -> Result<(), Violation> {
-        if self.reference.is_none() {
+        if self.reference.is_none() && self.tracer.is_none() {
             return Ok(());
         }
         self.hold(host, &input(), hosts)
@@ -58,6 +58,9 @@ impl Oracles {
 
     #[cold]
     fn hold(&mut self, host: usize, input: &Input<'_>, hosts: &[Host]) -> Result<(), Violation> {
+        if let (Some(tracer), Some(raft)) = (&mut self.tracer, &hosts[host].raft) {
+            tracer.on_step(host, input, raft);
+        }
         let (Some(reference), Some(raft)) = (&mut self.reference, &hosts[host].raft) else {
             return Ok(());
         };

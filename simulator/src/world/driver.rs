@@ -53,6 +53,9 @@ impl World {
         };
         let now = self.now;
         self.trace.note(now, number, || What::Writes(write.last()));
+        if let (Some(tracer), Some(me)) = (&mut self.oracles.tracer, host.identity) {
+            tracer.on_write(me, &write);
+        }
         let log = self.oracles.log(number);
         let time = write_time(
             &mut self.disk_random,

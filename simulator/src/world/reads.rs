@@ -73,6 +73,9 @@ impl World {
                         since,
                     };
                     clients.on_reading(number, reading);
+                    if let Some(tracer) = &mut self.oracles.tracer {
+                        tracer.on_read(raft.identity(), asked);
+                    }
                 }
                 Err(_) => clients.on_refused(asked),
             }
@@ -113,6 +116,11 @@ impl World {
                 clients.on_refused(asked);
                 self.stats.add(Count::ReadFailed);
                 continue;
+            }
+            if let (Some(tracer), ReadOutcome::Ready { index, .. }) =
+                (&mut self.oracles.tracer, outcome)
+            {
+                tracer.on_ready(raft.identity(), asked, index);
             }
             let floor = clients
                 .asked(asked)
