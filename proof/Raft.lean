@@ -1,0 +1,2 @@
+import Raft.Runs
+import Raft.Theorems
