@@ -265,13 +265,13 @@ def main (arguments : List String) : IO UInt32 := do
       With --partial, the trace need not take every action of the model."
     return 2
   match ← (checkAll (← IO.getStdin) {}).run with
-  | .error what => IO.println s!"FAILED: {what}"; return 1
+  | .error what => IO.eprintln s!"FAILED: {what}"; return 1
   | .ok c =>
     let counts := (actionNames.zip c.counts).toList
     for (name, count) in counts do IO.println s!"{name}: {count}"
     let missing := (counts.filter (·.2 == 0)).map (·.1)
     if arguments == [] && missing != [] then
-      IO.println s!"FAILED: the trace never took {", ".intercalate missing}"
+      IO.eprintln s!"FAILED: the trace never took {", ".intercalate missing}"
       return 1
     IO.println s!"The model allows all {c.steps} steps."
     return 0
