@@ -55,6 +55,7 @@ mod starts;
 mod state;
 mod storage;
 mod superseded;
+mod versions;
 
 use core::cell::RefCell;
 
@@ -62,7 +63,7 @@ use links::{Link, Timer};
 use quorum::NodeId;
 use raft_core::{Config, ConfigBuilder};
 
-use calls::{CALLS, Call, Shared};
+use calls::{CALLS, Call, Maybe, Shared};
 #[cfg(feature = "std")]
 pub use directory::InDirectory;
 pub use error::{CallError, Error, Event};
@@ -100,6 +101,7 @@ pub struct Settings<'a> {
     seeds: &'a [NodeId],
     key: &'a [u8; 32],
     entropy: u64,
+    trial: Maybe<u8>,
     raft: ConfigBuilder,
 }
 
@@ -119,6 +121,7 @@ impl<'a> Settings<'a> {
             seeds,
             key,
             entropy,
+            trial: Maybe::None,
             raft: Config::builder(node),
         }
     }
@@ -127,6 +130,13 @@ impl<'a> Settings<'a> {
     /// `frame_bytes_max` and `hold_compaction` itself.
     pub fn raft(mut self, change: impl FnOnce(ConfigBuilder) -> ConfigBuilder) -> Self {
         self.raft = change(self.raft);
+        self
+    }
+
+    /// Says that the bootloader can still revert to firmware of this [`StateMachine::VERSION`]. The
+    /// group counts this node as of that version until [`Handle::confirm_update`].
+    pub const fn on_trial(mut self, previous_version: u8) -> Self {
+        self.trial = Maybe::Some(previous_version);
         self
     }
 }
@@ -236,6 +246,9 @@ pub fn new<
     Runner<'a, S, D, L, T, WINDOW, SNAPSHOT, FRAME, MEMBERS>,
 ) {
     resources.shared.snapshot_bytes_max.set(SNAPSHOT);
+    if S::VERSION > 0 {
+        resources.shared.trial.set(settings.trial);
+    }
     let [first, second] = &resources.calls;
     let handle = Handle {
         shared: &resources.shared,

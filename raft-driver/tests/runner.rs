@@ -14,4 +14,5 @@ mod sim;
 mod starts;
 mod states;
 mod storage;
+mod versions;
 mod wear;

@@ -162,6 +162,13 @@ impl<const PEERS: usize> Sessions<PEERS> {
         peers.any(|it| u64::from(it.id) == peer.value() && it.is_connected)
     }
 
+    /// The latest start number of `peer`, or 0 if it was not heard. It changes when `peer` restarts.
+    pub fn peer_start(&self, peer: NodeId) -> u32 {
+        let mut peers = self.peers.iter().flatten();
+        let found = peers.find(|it| u64::from(it.id) == peer.value());
+        found.map_or(0, |it| it.start)
+    }
+
     /// Seals a message into the front of `frame`, and returns the length.
     ///
     /// # Errors

@@ -42,6 +42,9 @@ pub(super) struct Shared<S> {
     pub(super) is_voter: Cell<bool>,
     /// A read or a command has succeeded in this start.
     pub(super) is_current: Cell<bool>,
+    pub(super) is_group_updated: Cell<bool>,
+    /// The version to which the bootloader can revert.
+    pub(super) trial: Cell<Maybe<u8>>,
     pub(super) wear: Cell<Maybe<Wear>>,
     /// `SNAPSHOT`, once there is a runner.
     pub(super) snapshot_bytes_max: Cell<usize>,
@@ -66,6 +69,8 @@ impl<S: StateMachine> Shared<S> {
             status: Cell::new(Maybe::None),
             is_voter: Cell::new(false),
             is_current: Cell::new(false),
+            is_group_updated: Cell::new(false),
+            trial: Cell::new(Maybe::None),
             wear: Cell::new(Maybe::None),
             snapshot_bytes_max: Cell::new(0),
             skipped: Cell::new(LogIndex::ZERO),

@@ -17,6 +17,7 @@ use super::calls::{Client, Kind, Maybe, Stage};
 use super::reports::Reports;
 use super::staging::Staging;
 use super::state::{Lent, is_too_large};
+use super::versions::Versions;
 use super::{CallError, Error, Event, Handle, Settings, StateMachine, membership, superseded};
 use crate::node::earlier;
 use crate::{Failure, Outcome, Output, Place, Why};
@@ -254,6 +255,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         let timeout = settings.raft.election_timeout_min();
         let mut reports = Reports::new(shared, timeout, self.timer.now());
         let (mut has_receive_failed, mut restart_at, mut held) = (false, None, 0);
+        let mut versions = None::<Versions<MEMBERS>>;
         let assumed = match settings.raft.are_members_alike() {
             true => MEMBERS,
             false => settings.seeds.len(),
@@ -285,6 +287,8 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                     earlier(self.retry_at, restart_at),
                 ),
             };
+            let tell_at = versions.as_ref().filter(|_| S::VERSION > 0);
+            let deadline = earlier(deadline, tell_at.and_then(|it| it.tell_at));
             let received = self.wait(link.receive(inbox), deadline).await;
             let now = self.timer.now();
             let has_failed_before = has_receive_failed;
@@ -308,6 +312,12 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             {
                 reports.note_admission(it.0, Err(reason), now);
                 message = None;
+            }
+            if S::VERSION > 0
+                && let Some(raft) = self.node.raft()
+            {
+                let (group, versions) = ((raft, link.sessions()), versions.get_or_insert_default());
+                versions.turn(shared, group, message, &mut self.outbox, (now, timeout));
             }
             self.turn(message)?;
             if let Some((node, result)) = self.node.poll_admission() {

@@ -321,6 +321,9 @@ impl<S: StateMachine> Drop for Running<'_, S> {
         shared.status.set(Maybe::None);
         shared.is_voter.set(false);
         shared.is_current.set(false);
+        if S::VERSION > 0 {
+            shared.is_group_updated.set(false);
+        }
         shared.skipped.take();
         shared.wake_callers();
     }

@@ -14,7 +14,7 @@ use raft_core::{EntryId, Snapshot};
 use super::StateMachine;
 use super::calls::{Maybe, Shared};
 use super::starts::StartRecord;
-use super::state::{Lent, encode, install, is_readable};
+use super::state::{Lent, downgrade, encode, install, is_readable};
 use super::storage::Records;
 use crate::disk::low_half;
 use crate::flash::{RECORD, SNAPSHOT};
@@ -39,6 +39,11 @@ impl<const CAPACITY: usize> Bytes<[u8; CAPACITY]> {
 impl Bytes {
     pub(super) fn as_slice(&self) -> &[u8] {
         self.room.get(..self.len).unwrap_or_default()
+    }
+
+    /// Replaces everything with a value in postcard's format.
+    pub(super) fn encode(&mut self, value: &impl serde::Serialize) -> postcard::Result<()> {
+        encode(value, &mut self.room).map(|len| self.len = len)
     }
 
     /// Replaces everything from `offset` on. Nothing changes unless `bytes` fit.
@@ -219,12 +224,19 @@ impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
         let (Ok(Maybe::Some(state)), None) = (state.as_deref(), self.shared.skipped()) else {
             return Ok(Stored::Full);
         };
-        self.fresh.len = match encode(&(S::VERSION, state), &mut self.fresh.room) {
-            Ok(len) => len,
+        match self.fresh.encode(&(S::VERSION, state)) {
+            Ok(()) => {}
             Err(postcard::Error::SerializeBufferFull) => return Ok(Stored::Full),
             // This name has no bytes, so reading it back fails.
             Err(_) => return Ok(Stored::Done(name(last, &[S::VERSION]))),
-        };
+        }
+        // A node that has stored the new format keeps to it.
+        if S::VERSION > 0
+            && !self.shared.is_group_updated.get()
+            && self.with(&self.named, |bytes| bytes.first().copied()) != Some(S::VERSION)
+        {
+            downgrade(state, self.fresh);
+        }
         let of = name(last, self.fresh.as_slice());
         self.complete(of);
         Ok(Stored::Done(of))

@@ -6,6 +6,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::calls::{Maybe, Shared};
+use super::staging::Bytes;
+use crate::state::fnv1a;
 use crate::{Sink, Source, State};
 
 /// A replicated state, stored and sent in postcard's format. `heapless` collections work with that
@@ -14,9 +16,11 @@ use crate::{Sink, Source, State};
 /// # Firmware updates
 ///
 /// Postcard stores no field names. When the fields of the state change, raise
-/// [`VERSION`](Self::VERSION) and implement [`upgrade`](Self::upgrade). Change commands only by
-/// adding variants at the end of an enum, and execute those only once all members are updated. A
-/// node stops at a command that it cannot read, and goes on after its update.
+/// [`VERSION`](Self::VERSION), and implement [`upgrade`](Self::upgrade) and
+/// [`downgrade`](Self::downgrade). Change commands only by adding variants at the end of an enum.
+/// Raise the version for those too, and execute them only once
+/// [all members are updated](super::Handle::is_group_updated). A node stops at a command that it
+/// cannot read, and goes on after its update.
 ///
 /// Each node upgrades its own last snapshot, and applies the later commands again. So old commands
 /// must keep their effect: upgrading before or after one must give the same state. Let only new
@@ -40,6 +44,15 @@ pub trait StateMachine: Default + Serialize + DeserializeOwned {
         None
     }
 
+    /// The version of the firmware that this one replaces, and the state as that version's type.
+    ///
+    /// Snapshots keep that format until [all members are updated](super::Handle::is_group_updated),
+    /// so that old members can read them and a bootloader can revert. The new format is written
+    /// earlier only if this returns `None`, or `upgrade` would not give the same state back.
+    fn downgrade(&self) -> Option<(u8, impl Serialize)> {
+        None::<(u8, ())>
+    }
+
     /// Reads a value in postcard's format, which must fill `bytes`.
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
         let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
@@ -50,6 +63,22 @@ pub trait StateMachine: Default + Serialize + DeserializeOwned {
 /// Writes a value to the front of `buffer`, and returns its length.
 pub(super) fn encode(value: &impl Serialize, buffer: &mut [u8]) -> postcard::Result<usize> {
     postcard::serialize_with_flavor(value, Slice::new(buffer)).map(|used| used.len())
+}
+
+/// Replaces the snapshot of `state` in `snapshot` with one of the previous version, unless that
+/// would lose something. Not inlined, like [`is_readable`].
+#[inline(never)]
+pub(super) fn downgrade<S: StateMachine>(state: &S, snapshot: &mut Bytes) -> Option<()> {
+    let previous = state.downgrade()?;
+    let hash = fnv1a(None, snapshot.as_slice());
+    let is_lossless = snapshot.encode(&previous).is_ok()
+        && decode_snapshot::<S>(snapshot.as_slice())
+            .is_some_and(|again| snapshot.encode(&(S::VERSION, &again)).is_ok())
+        && fnv1a(None, snapshot.as_slice()) == hash;
+    match is_lossless {
+        true => snapshot.encode(&previous).ok(),
+        false => snapshot.encode(&(S::VERSION, state)).ok(),
+    }
 }
 
 /// Whether a snapshot of the state would not fit `SNAPSHOT`. It is measured, because a follower

@@ -1,0 +1,144 @@
+//! Updates that change the format of the state, and bootloaders that revert them.
+
+use raft_driver::runner::{self, AsyncFlash, Error, Handle, StateMachine};
+use serde::{Deserialize, Serialize};
+
+use super::hardware::id;
+use super::sim::{RANGE, Sim, Small, each_seed};
+use super::states::{Command, Ledger, Old, command};
+
+/// The state of `Old` after a new field, which only the command `NEW_COMMAND` changes.
+#[derive(Default, Serialize, Deserialize)]
+struct Revertible {
+    is_set: bool,
+    old: Old,
+}
+
+const NEW_COMMAND: u32 = 1_000_000;
+
+impl StateMachine for Revertible {
+    type Command = Command;
+    type Answer = u32;
+    const VERSION: u8 = 1;
+
+    fn apply(&mut self, command: Command) -> u32 {
+        self.is_set |= command.0 == NEW_COMMAND;
+        self.old.apply(command)
+    }
+
+    fn upgrade(_: u8, bytes: &[u8]) -> Option<Self> {
+        let old = Self::decode(bytes)?;
+        Some(Self { is_set: false, old })
+    }
+
+    fn downgrade(&self) -> Option<(u8, impl Serialize)> {
+        Some((0, &self.old))
+    }
+}
+
+impl Ledger for Revertible {
+    fn count(&self) -> u32 {
+        self.old.count()
+    }
+}
+
+type Node = Handle<'static, Revertible>;
+
+fn start_on_trial(sim: &mut Sim, board: usize) -> Node {
+    sim.cut_power(board);
+    let (settings, hardware) = (sim.settings(board).on_trial(0), sim.hardware(board));
+    let (flash, resources) = (AsyncFlash(hardware.clone(), RANGE), Box::new(Small::new()));
+    let resources = Box::leak(resources);
+    let (node, mut runner) = runner::new(settings, flash, hardware.clone(), hardware, resources);
+    sim.spawn(board, async move { panic!("{}", runner.run().await) });
+    node
+}
+
+#[track_caller]
+fn wait_until_updated(sim: &mut Sim, nodes: &[Node]) {
+    for &node in nodes {
+        let is_updated = move |_: &_| node.is_group_updated().then_some(());
+        sim.finish(async move { node.wait_for(is_updated).await });
+    }
+}
+
+#[test]
+fn old_format_is_written_until_every_board_has_confirmed_its_update() {
+    each_seed(3, |seed| {
+        let mut sim = Sim::new(seed);
+        let old = sim.start_all::<Old>();
+        sim.commit(old[0], 8);
+        sim.ether.loss_percent.set(5 * (seed % 3));
+
+        // An old board that was away catches up from the snapshot of a new one.
+        sim.cut_power(2);
+        let new = [0, 1].map(|board| sim.start::<Revertible>(board));
+        sim.commit(new[0], 15);
+        let behind = sim.start::<Old>(2);
+        sim.catch_up(behind);
+
+        // The last board takes snapshots on trial, and is reverted.
+        let last = start_on_trial(&mut sim, 2);
+        sim.commit(last, 15);
+        assert!(![new[0], new[1], last].iter().any(Node::is_group_updated));
+        let reverted = sim.start::<Old>(2);
+        sim.commit(reverted, 1);
+
+        let last = start_on_trial(&mut sim, 2);
+        sim.commit(last, 1);
+        last.confirm_update();
+        wait_until_updated(&mut sim, &[new[0], new[1], last]);
+        sim.commit(last, 15);
+        sim.start::<Old>(2);
+        sim.run(1000);
+        assert_eq!(sim.stops[2].take(), Some(Error::UnreadableState));
+    });
+}
+
+#[test]
+fn board_that_returns_with_old_firmware_or_is_dead_does_not_count_as_updated() {
+    let mut sim = Sim::new(1);
+    let nodes = sim.start_all::<Revertible>();
+    wait_until_updated(&mut sim, &nodes);
+    let reverted = sim.start::<Old>(2);
+    sim.commit(reverted, 1);
+    assert!(!nodes.iter().any(Node::is_group_updated));
+
+    sim.cut_power(2);
+    sim.commit(nodes[0], 1);
+    let removed = sim.finish(async move { nodes[0].remove_member(id(2)).await });
+    assert_eq!(removed, Ok(()));
+    wait_until_updated(&mut sim, &nodes[..2]);
+}
+
+/// A board may apply a new command before it has heard that the group is updated.
+#[test]
+fn old_format_is_not_written_if_it_would_lose_a_field() {
+    let mut sim = Sim::new(1);
+    let nodes = [0, 1, 2].map(|board| start_on_trial(&mut sim, board));
+    sim.commit(nodes[0], 1);
+    let answer = sim.finish(async move { nodes[0].execute(&command(NEW_COMMAND, 1)).await });
+    assert_eq!(answer, Ok(2));
+    sim.commit(nodes[0], 15);
+    for node in sim.start_all::<Revertible>() {
+        let is_set = sim.finish(async move { node.read(|state| state.is_set).await });
+        assert_eq!(is_set, Ok(true));
+    }
+}
+
+#[test]
+fn quiescent_group_stops_telling_an_old_board_its_version() {
+    let mut sim = Sim::new(1);
+    sim.quiet_after = Some(sim.election_timeout.saturating_mul(6));
+    let old = sim.start_all::<Old>();
+    sim.commit(old[0], 1);
+    let new = sim.start::<Revertible>(0);
+    sim.commit(new, 1);
+    sim.run(200_000);
+    let sent = sim.ether.sent.borrow().len();
+    sim.run(1_000_000);
+    assert_eq!(sim.ether.sent.borrow().len(), sent);
+
+    let [second, third] = [1, 2].map(|board| sim.start::<Revertible>(board));
+    wait_until_updated(&mut sim, &[new, second, third]);
+}
