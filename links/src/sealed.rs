@@ -25,6 +25,7 @@
 //! XChaCha20-Poly1305. `WIRE.md` has the format and the rules.
 
 mod cipher;
+mod rotation;
 mod sessions;
 mod window;
 
@@ -34,6 +35,7 @@ use crate::link::deliver;
 pub use crate::start::Start;
 use crate::{Error, Link};
 pub use cipher::OVERHEAD_BYTES;
+pub use rotation::Rotation;
 pub use sessions::{Counters, Sessions};
 
 /// A [`Link`] that encrypts and authenticates, and delivers each message at most once.

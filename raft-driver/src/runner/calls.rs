@@ -10,6 +10,7 @@ use flashlog::Wear;
 use heapless::Deque;
 use raft_core::{LogIndex, Status};
 
+use super::keys::OldKey;
 use super::membership::Request;
 use super::{CallError, Event, StateMachine};
 
@@ -45,6 +46,7 @@ pub(super) struct Shared<S> {
     pub(super) is_group_updated: Cell<bool>,
     /// The version to which the bootloader can revert.
     pub(super) trial: Cell<Maybe<u8>>,
+    pub(super) old_key: Cell<OldKey>,
     pub(super) wear: Cell<Maybe<Wear>>,
     /// `SNAPSHOT`, once there is a runner.
     pub(super) snapshot_bytes_max: Cell<usize>,
@@ -71,6 +73,7 @@ impl<S: StateMachine> Shared<S> {
             is_current: Cell::new(false),
             is_group_updated: Cell::new(false),
             trial: Cell::new(Maybe::None),
+            old_key: Cell::new(OldKey::Retired),
             wear: Cell::new(Maybe::None),
             snapshot_bytes_max: Cell::new(0),
             skipped: Cell::new(LogIndex::ZERO),

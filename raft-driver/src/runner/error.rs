@@ -62,7 +62,8 @@ pub enum Error<D, L> {
     /// it has lasted for about 32 election timeouts. If the fault was a passing one, run again.
     Storage(D),
     /// The journal is another program's, such as that of `replication-driver`. Choose another
-    /// range, or call [`forget`](super::Runner::forget) if its content is not needed.
+    /// range, or call [`forget`](super::Runner::forget) if its content is not needed. That of a
+    /// `Node` or a `device` needs [`migrate`](super::Runner::migrate).
     ForeignJournal,
     /// A peer remembers more of this node than its storage holds: that is an older copy, or two
     /// nodes have this id. The storage is marked, so every start ends so until
@@ -117,7 +118,7 @@ impl<D: fmt::Display, L: fmt::Debug> fmt::Display for Error<D, L> {
         match self {
             Self::Storage(error) => write!(f, "the storage: {error}"),
             Self::ForeignJournal => {
-                f.write_str("the range holds another program's journal; choose another range")
+                f.write_str("the range holds another program's journal; choose another range, or call `migrate`")
             }
             Self::RolledBack => f.write_str(
                 "the storage is an older copy, or two nodes have this id; check the id, and call \

@@ -18,7 +18,8 @@ use super::reports::Reports;
 use super::staging::Staging;
 use super::state::{Lent, is_too_large};
 use super::versions::Versions;
-use super::{CallError, Error, Event, Handle, Settings, StateMachine, membership, superseded};
+use super::{CallError, Error, Event, Handle, Settings, StateMachine, Storage};
+use super::{keys, membership, superseded};
 use crate::node::earlier;
 use crate::{Failure, Outcome, Output, Place, Why};
 
@@ -244,13 +245,13 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
     }
 
     /// Returns only when the node or the link has failed, or the link needs a higher start number.
-    pub(super) async fn run<D, L: Link>(
+    pub(super) async fn run<D: Storage, L: Link>(
         &mut self,
         link: &mut Sealed<L, MEMBERS, FRAME>,
         settings: &Settings<'_>,
         inbox: &mut [u8],
         was_blank: bool,
-    ) -> Result<Infallible, Error<D, L::DriverError>> {
+    ) -> Result<Infallible, Error<D::Error, L::DriverError>> {
         let shared = self.handle.shared;
         let timeout = settings.raft.election_timeout_min();
         let mut reports = Reports::new(shared, timeout, self.timer.now());
@@ -318,6 +319,11 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             {
                 let (group, versions) = ((raft, link.sessions()), versions.get_or_insert_default());
                 versions.turn(shared, group, message, &mut self.outbox, (now, timeout));
+            }
+            if D::HAS_OLD_KEY
+                && let Some(raft) = self.node.raft_mut()
+            {
+                keys::request_mark(shared, raft, now);
             }
             self.turn(message)?;
             if let Some((node, result)) = self.node.poll_admission() {

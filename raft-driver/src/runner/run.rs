@@ -23,7 +23,7 @@ use crate::node::record_bytes_max;
 use crate::{Failure, Stored};
 
 /// What the tag and a journal add to a record at most, or the whole record of the start number.
-const OVERHEAD_BYTES_MAX: usize = 128;
+pub(super) const OVERHEAD_BYTES_MAX: usize = 128;
 /// In election timeouts. Two running boards with one id end each other's starts sooner.
 const STABLE_START: u64 = 20;
 /// How often in a row a start is repeated after an error of the flash driver. The pauses double
@@ -143,7 +143,7 @@ where
     }
 
     /// It comes before the journal is opened, which would fix the range.
-    fn check_sizes(&self) -> Result<(), Error<D::Error, L::DriverError>> {
+    pub(super) fn check_sizes(&self) -> Result<(), Error<D::Error, L::DriverError>> {
         let bytes_max = self.link.message_bytes_max();
         if bytes_max < FRAME {
             return Err(Error::LinkTooShort { bytes_max });
@@ -261,7 +261,7 @@ where
             let mut sealed = None;
             let link = seal::<_, MEMBERS, FRAME>(&mut sealed, &mut self.link, settings, start);
             let (link, inbox) = (link.map_err(Error::Link)?, &mut buffers.inbox);
-            let result = network.run(link, settings, inbox, *was_blank).await;
+            let result = network.run::<D, _>(link, settings, inbox, *was_blank).await;
             self.starts.is_outnumbered = link.sessions().outnumbered().is_some();
             result
         });

@@ -28,6 +28,9 @@ mod sealed {
         where
             Self: 'a;
 
+        /// Whether it has to remember the retirement of an old key.
+        const HAS_OLD_KEY: bool = false;
+
         /// The length of a range with so many bytes free, if this storage is smaller.
         fn larger_range_needed(&self, _free: usize) -> Option<usize> {
             None

@@ -1,0 +1,268 @@
+//! Key rotation: a link that still uses the old key, and a storage that remembers its retirement.
+//!
+//! [`Rotation`] has the protocol. Both parts wrap what the runner was given, so firmware without
+//! [`Runner::with_old_key`] links none of this.
+//!
+//! Once the old key is retired, every rewrite begins with a mark: a [`StartRecord`] whose number is
+//! a fingerprint of the new key. The real one follows and overrides it, so all other firmware skips
+//! the mark, and so does the next rotation.
+
+use flashlog::Wear;
+use links::sealed::Rotation;
+use links::{Link, Timer};
+use quorum::NodeId;
+
+use super::calls::Shared;
+use super::membership::Raft;
+use super::run::OVERHEAD_BYTES_MAX;
+use super::starts::StartRecord;
+use super::storage::{Open, Records};
+use super::{Handle, Runner, StateMachine, Storage};
+use crate::Stored;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub(super) enum OldKey {
+    /// The mark is stored, or there is no old key.
+    Retired,
+    InUse,
+    /// It is refused already, and the node has yet to be asked for a rewrite.
+    Refused,
+    Storing,
+}
+
+impl<S: StateMachine> Handle<'_, S> {
+    /// Stops using and accepting [the old key](Runner::with_old_key), for good. Every node that hears
+    /// this one follows. A node that lacks the new key is shut out until it gets it.
+    pub fn retire_old_key(&self) {
+        retire(self.shared);
+    }
+
+    /// Whether this node refuses [the old key](Runner::with_old_key), and will after a reset. It is
+    /// true without an old key. [`wait_for`](Self::wait_for) looks again when it changes.
+    #[must_use]
+    pub fn is_old_key_retired(&self) -> bool {
+        self.shared.old_key.get() == OldKey::Retired
+    }
+}
+
+fn retire<S: StateMachine>(shared: &Shared<S>) {
+    if shared.old_key.get() == OldKey::InUse {
+        shared.old_key.set(OldKey::Refused);
+        shared.wake_runner();
+    }
+}
+
+/// Has the mark stored once it is due, and wakes a quiescent group so that all members hear of it.
+pub(super) fn request_mark<S, const MEMBERS: usize>(
+    shared: &Shared<S>,
+    raft: &mut Raft<'_, MEMBERS>,
+    now: clocks::Instant,
+) {
+    if shared.old_key.get() == OldKey::Refused {
+        shared.old_key.set(OldKey::Storing);
+        raft.rewrite();
+        if cfg!(feature = "quiet") {
+            let _ = raft.wake(now);
+        }
+    }
+}
+
+impl<
+    'a,
+    S: StateMachine,
+    D: Storage,
+    L: Link,
+    T: Timer,
+    const WINDOW: usize,
+    const SNAPSHOT: usize,
+    const FRAME: usize,
+    const MEMBERS: usize,
+> Runner<'a, S, D, L, T, WINDOW, SNAPSHOT, FRAME, MEMBERS>
+{
+    /// Rotates the group's key from `old_key` to that of the [`Settings`](super::Settings), which
+    /// must have reached this node out of band. If both are equal, there is nothing to retire.
+    ///
+    /// The node uses only the old key until [`Handle::retire_old_key`] is called here, or it hears
+    /// a frame with the new one. From then on it refuses the old key, and its storage remembers
+    /// that. **Until then, any holder of the old key can pose as any member.**
+    ///
+    /// It takes `FRAME` more bytes of RAM, and 128 more in each half of the flash's range.
+    pub fn with_old_key(
+        self,
+        old_key: &'a [u8; 32],
+    ) -> Runner<
+        'a,
+        S,
+        impl Storage<Error = D::Error>,
+        impl Link<DriverError = L::DriverError>,
+        T,
+        WINDOW,
+        SNAPSHOT,
+        FRAME,
+        MEMBERS,
+    > {
+        let (shared, node, key) = (self.handle.shared, self.settings.node, self.settings.key);
+        let rotation = Rotation::new(node, key, old_key);
+        // The end of an authentication tag tells nothing about the key.
+        let [.., a, b, c, d] = rotation.notice(node).unwrap_or_default();
+        let mark = StartRecord {
+            number: u32::from_le_bytes([a, b, c, d]),
+            is_rolled_back: false,
+        };
+        let rotation = (key != old_key).then_some(rotation);
+        shared.old_key.set(match rotation {
+            Some(_) => OldKey::InUse,
+            None => OldKey::Retired,
+        });
+        Runner {
+            settings: self.settings,
+            starts: self.starts,
+            storage: Marked {
+                inner: self.storage,
+                shared,
+                mark: mark.encode(),
+            },
+            link: Rotating::<_, _, FRAME> {
+                inner: self.link,
+                shared,
+                rotation,
+                frame: [0; FRAME],
+            },
+            timer: self.timer,
+            handle: self.handle,
+            buffers: self.buffers,
+        }
+    }
+}
+
+struct Rotating<'a, L, S, const FRAME: usize> {
+    inner: L,
+    shared: &'a Shared<S>,
+    rotation: Option<Rotation>,
+    frame: [u8; FRAME],
+}
+
+impl<L: Link, S: StateMachine, const FRAME: usize> Link for Rotating<'_, L, S, FRAME> {
+    type DriverError = L::DriverError;
+
+    fn message_bytes_max(&self) -> usize {
+        self.inner.message_bytes_max()
+    }
+
+    async fn send(&mut self, to: NodeId, frame: &[u8]) -> Result<(), links::Error<L::DriverError>> {
+        let mut frame = frame;
+        if let (Some(rotation), OldKey::InUse) = (&self.rotation, self.shared.old_key.get()) {
+            let too_long = links::Error::TooLong { bytes_max: FRAME };
+            let copy = self.frame.get_mut(..frame.len()).ok_or(too_long)?;
+            copy.iter_mut()
+                .zip(frame)
+                .for_each(|(to, from)| *to = *from);
+            // Sent as it is, it would retire the old key.
+            if !rotation.translate_outgoing(to, copy) {
+                return Err(links::Error::NotConnected);
+            }
+            frame = copy;
+        }
+        self.inner.send(to, frame).await
+    }
+
+    async fn receive(
+        &mut self,
+        buffer: &mut [u8],
+    ) -> Result<(NodeId, usize), links::Error<L::DriverError>> {
+        let (from, len) = self.inner.receive(buffer).await?;
+        let (Some(rotation), Some(frame)) = (&self.rotation, buffer.get_mut(..len)) else {
+            return Ok((from, len));
+        };
+        let is_in_use = self.shared.old_key.get() == OldKey::InUse;
+        if !rotation.translate_incoming(from, frame) {
+            if is_in_use && rotation.has_new_key(from, frame) {
+                retire(self.shared);
+            }
+        } else if !is_in_use {
+            // The sender may be a member that was away. Any id can be claimed, so errors say nothing.
+            if let Some(notice) = rotation.notice(from) {
+                let _ = self.inner.send(from, &notice).await;
+            }
+            // The sessions refuse an empty frame as unauthentic, which is then reported.
+            return Ok((from, 0));
+        }
+        Ok((from, len))
+    }
+}
+
+/// A storage, or its open journal.
+struct Marked<'a, D, S> {
+    inner: D,
+    shared: &'a Shared<S>,
+    mark: [u8; 5],
+}
+
+impl<D: Storage, S: StateMachine> Storage for Marked<'_, D, S> {
+    type Error = D::Error;
+}
+
+impl<'s, D: Storage, S: StateMachine> Open<D::Error> for Marked<'s, D, S> {
+    type Journal<'a>
+        = Marked<'s, D::Journal<'a>, S>
+    where
+        Self: 'a;
+
+    const HAS_OLD_KEY: bool = true;
+
+    fn larger_range_needed(&self, free: usize) -> Option<usize> {
+        self.inner.larger_range_needed(free + OVERHEAD_BYTES_MAX)
+    }
+
+    fn is_transient(error: &D::Error) -> bool {
+        D::is_transient(error)
+    }
+
+    async fn open(
+        &mut self,
+        buffer: &mut [u8],
+        each: &mut dyn FnMut(&[u8]),
+    ) -> Result<Self::Journal<'_>, D::Error> {
+        let (shared, mark) = (self.shared, self.mark);
+        let each = &mut |record: &[u8]| {
+            if record == mark {
+                shared.old_key.set(OldKey::Retired);
+            }
+            each(record);
+        };
+        let inner = self.inner.open(buffer, each).await?;
+        Ok(Marked {
+            inner,
+            shared,
+            mark,
+        })
+    }
+}
+
+impl<E, J: Records<E>, S: StateMachine> Records<E> for Marked<'_, J, S> {
+    fn append(&mut self, parts: &[&[u8]]) -> impl Future<Output = Result<Stored, E>> {
+        self.inner.append(parts)
+    }
+
+    async fn rewrite(&mut self, records: &[&[&[u8]]]) -> Result<Stored, E> {
+        let is_marked = self.shared.old_key.get() != OldKey::InUse;
+        let mark = [self.mark.as_slice()];
+        let mut all = heapless::Vec::<&[&[u8]], 4>::from_array([&mark]);
+        let stored = match is_marked {
+            false => records,
+            true if all.extend_from_slice(records).is_ok() => &all,
+            true => return Ok(Stored::Full),
+        };
+        let stored = self.inner.rewrite(stored).await?;
+        if is_marked && stored == Stored::Done(()) {
+            self.shared.old_key.set(OldKey::Retired);
+            self.shared.wake_callers();
+        }
+        Ok(stored)
+    }
+
+    fn wear(&self) -> Option<Wear> {
+        self.inner.wear()
+    }
+}
