@@ -248,6 +248,7 @@ pub fn new<
     Runner<'a, S, D, L, T, WINDOW, SNAPSHOT, FRAME, MEMBERS>,
 ) {
     resources.shared.snapshot_bytes_max.set(SNAPSHOT);
+    resources.shared.old_key.set(keys::OldKey::Retired);
     if S::VERSION > 0 {
         resources.shared.trial.set(settings.trial);
     }

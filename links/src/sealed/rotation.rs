@@ -31,8 +31,8 @@ impl Rotation {
         Self { node, new, old }
     }
 
-    /// Seals an outgoing frame with the old key in place of the new one. Returns `false`, and leaves
-    /// the frame, if it is not authentic.
+    /// Seals an outgoing frame with the old key in place of the new one. Returns `false`, and
+    /// leaves the frame, if it is not authentic.
     pub fn translate_outgoing(&self, to: NodeId, frame: &mut [u8]) -> bool {
         reseal([self.node, to], [&self.new, &self.old], frame).is_some()
     }

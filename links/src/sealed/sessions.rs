@@ -162,7 +162,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
         peers.any(|it| u64::from(it.id) == peer.value() && it.is_connected)
     }
 
-    /// The latest start number of `peer`, or 0 if it was not heard. It changes when `peer` restarts.
+    /// The latest start number of `peer`, or 0 if it was not heard. A restart changes it.
     pub fn peer_start(&self, peer: NodeId) -> u32 {
         let mut peers = self.peers.iter().flatten();
         let found = peers.find(|it| u64::from(it.id) == peer.value());

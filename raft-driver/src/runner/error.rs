@@ -117,9 +117,10 @@ impl<D: fmt::Display, L: fmt::Debug> fmt::Display for Error<D, L> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Storage(error) => write!(f, "the storage: {error}"),
-            Self::ForeignJournal => {
-                f.write_str("the range holds another program's journal; choose another range, or call `migrate`")
-            }
+            Self::ForeignJournal => f.write_str(
+                "the range holds another program's journal; choose another range, or call \
+                 `migrate`",
+            ),
             Self::RolledBack => f.write_str(
                 "the storage is an older copy, or two nodes have this id; check the id, and call \
                  `forget`",

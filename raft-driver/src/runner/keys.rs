@@ -32,8 +32,8 @@ pub(super) enum OldKey {
 }
 
 impl<S: StateMachine> Handle<'_, S> {
-    /// Stops using and accepting [the old key](Runner::with_old_key), for good. Every node that hears
-    /// this one follows. A node that lacks the new key is shut out until it gets it.
+    /// Stops using and accepting [the old key](Runner::with_old_key), for good. Every node that
+    /// hears this one follows. A node that lacks the new key is shut out until it gets it.
     pub fn retire_old_key(&self) {
         retire(self.shared);
     }
@@ -181,7 +181,8 @@ impl<L: Link, S: StateMachine, const FRAME: usize> Link for Rotating<'_, L, S, F
                 retire(self.shared);
             }
         } else if !is_in_use {
-            // The sender may be a member that was away. Any id can be claimed, so errors say nothing.
+            // The sender may be a member that was away. A thief can claim any id, so a failure
+            // to send is not reported.
             if let Some(notice) = rotation.notice(from) {
                 let _ = self.inner.send(from, &notice).await;
             }

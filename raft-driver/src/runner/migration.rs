@@ -138,8 +138,8 @@ fn convert_state<S: StateMachine>(
 /// Writes an old command's new bytes to the front of a buffer, and returns their length.
 type Convert<'c> = &'c mut dyn FnMut(&[u8], &mut [u8]) -> Option<usize>;
 
-/// Writes the full record of a replayed log. Not inlined, so that the Raft node is on the stack only
-/// meanwhile.
+/// Writes the full record of a replayed log. Not inlined, so that the Raft node is on the stack
+/// only meanwhile.
 #[inline(never)]
 fn convert_log<D, L, const MEMBERS: usize>(
     node: NodeId,

@@ -73,6 +73,7 @@ impl<const MEMBERS: usize> Versions<MEMBERS> {
         (now, election_timeout): (Instant, Duration),
     ) {
         let own = shared.trial.get().into_option().unwrap_or(S::VERSION);
+        let own = own.min(S::VERSION);
         if core::mem::replace(&mut self.own, own) != own {
             (self.doublings, self.tell_at) = (0, None);
         }

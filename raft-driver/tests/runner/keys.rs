@@ -42,12 +42,12 @@ fn start(
     let (node, mut runner) = runner::new(settings, flash, hardware.clone(), hardware, resources);
     match old {
         None => sim.spawn(board, async move {
-            drop(stop.replace(Some(runner.run().await)))
+            stop.replace(Some(runner.run().await));
         }),
         Some(old) => {
             let mut runner = runner.with_old_key(old);
             sim.spawn(board, async move {
-                drop(stop.replace(Some(runner.run().await)))
+                stop.replace(Some(runner.run().await));
             });
         }
     }
@@ -81,9 +81,9 @@ fn rotation_keeps_the_leader_and_shuts_a_stolen_board_out() {
     each_seed(3, |seed| {
         let mut sim = simulation(seed);
         let mut nodes = sim.start_all::<Old>();
-        for board in 0..3 {
-            sim.commit(nodes[board], 2);
-            nodes[board] = start_rotating(&mut sim, board);
+        for (board, node) in nodes.iter_mut().enumerate() {
+            sim.commit(*node, 2);
+            *node = start_rotating(&mut sim, board);
         }
         let leader = sim.leader(&nodes);
         assert_eq!(
@@ -119,6 +119,11 @@ fn rotation_keeps_the_leader_and_shuts_a_stolen_board_out() {
         assert!(node.is_old_key_retired());
         assert_eq!(node.status().unwrap().leader, None);
         assert_eq!(overheard(&sim, &[leader, other], first).0, 0);
+
+        // A board that gets the new key late is a member again.
+        let late = start_rotating(&mut sim, stolen);
+        sim.commit(late, 1);
+        assert!(late.is_old_key_retired());
     });
 }
 
@@ -159,10 +164,10 @@ fn later_firmware_skips_the_mark_and_can_rotate_again() {
         sim.commit(node, 1);
         assert!(node.is_old_key_retired());
     }
-    for board in 0..3 {
-        nodes[board] = start(&mut sim, board, &NEWER, Some(&NEW));
-        sim.commit(nodes[board], 1);
-        assert!(!nodes[board].is_old_key_retired());
+    for (board, node) in nodes.iter_mut().enumerate() {
+        *node = start(&mut sim, board, &NEWER, Some(&NEW));
+        sim.commit(*node, 1);
+        assert!(!node.is_old_key_retired());
     }
     // A spare that has only the newest key retires the other.
     sim.chips[2] = Memory::new(Kind::Ecc, 6);
