@@ -31,6 +31,8 @@ use crate::protocol::Protocol;
 use crate::state::fnv1a;
 pub(crate) use founders::Founders;
 pub(crate) use machine::{Holder, Machine};
+#[cfg(feature = "runner")]
+pub(crate) use pace::Backoff;
 use pace::Pace;
 
 #[derive(Clone, Debug)]
@@ -149,10 +151,9 @@ impl<const N: usize> Admission<N> {
         self
     }
 
-    /// Asks less and less often on a slow link.
     #[cfg(feature = "runner")]
-    pub(crate) const fn back_off(&mut self) {
-        self.pace.backs_off = true;
+    pub(crate) fn back_off(&mut self, backoff: Option<Backoff>) {
+        self.pace.back_off(backoff);
     }
 
     /// Takes the initial members that a founder has stored, if any, in place of the seeds.
@@ -427,7 +428,7 @@ impl<const N: usize> Admission<N> {
         if self.deadline(raft).is_none() {
             return Ok(());
         }
-        self.pace.note_asked();
+        let is_direct = self.pace.note_asked() && self.leader != self.id;
         let letter = match raft {
             None => Letter::Blank {
                 stamp: stamp(self.seed, self.pace.period(now)),
@@ -435,11 +436,12 @@ impl<const N: usize> Admission<N> {
             Some(_) if !self.is_stored => return Ok(()),
             Some(raft) => newcomer(raft, 0),
         };
-        let id = self.id;
         let seeds = self.seeds.iter().copied();
         let leader = Some(self.leader).filter(|it| !self.seeds.contains(it));
-        for to in seeds.chain(leader).filter(|other| *other != id) {
-            send(to, letter);
+        for to in seeds.chain(leader) {
+            if to != self.id && (!is_direct || to == self.leader) {
+                send(to, letter);
+            }
         }
         Ok(())
     }

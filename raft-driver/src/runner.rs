@@ -49,6 +49,8 @@ mod keys;
 mod membership;
 mod migration;
 mod network;
+mod preset;
+mod repeats;
 mod replay;
 mod reports;
 mod run;
@@ -65,11 +67,13 @@ use links::{Link, Timer};
 use quorum::NodeId;
 use raft_core::{Config, ConfigBuilder};
 
+use crate::admission::Backoff;
 use calls::{CALLS, Call, Maybe, Shared};
 #[cfg(feature = "std")]
 pub use directory::InDirectory;
 pub use error::{CallError, Error, Event};
 pub use handle::Handle;
+pub use preset::Preset;
 pub use run::Runner;
 use staging::Bytes;
 use starts::Starts;
@@ -105,12 +109,14 @@ pub struct Settings<'a> {
     entropy: u64,
     trial: Maybe<u8>,
     raft: ConfigBuilder,
+    /// Without a preset, it follows from the election timeout.
+    backoff: Option<Backoff>,
 }
 
 opaque!([] Settings<'_>, "Settings");
 
 impl<'a> Settings<'a> {
-    /// The settings of `node`, with an election timeout of 500 to 1,000 ms.
+    /// The settings of `node`, with timers for Ethernet. Other links need a [`preset`](Self::preset).
     ///
     /// `seeds` are the initial members, the same on all nodes, as in
     /// [`Origin::Seeds`](crate::Origin::Seeds). A node that is not among them joins their group.
@@ -125,7 +131,16 @@ impl<'a> Settings<'a> {
             entropy,
             trial: Maybe::None,
             raft: Config::builder(node),
+            backoff: None,
         }
+    }
+
+    /// Sets all timers to fit a link. An update may change them one board at a time: the group
+    /// takes the new ones when an updated board leads.
+    pub const fn preset(mut self, preset: Preset) -> Self {
+        self.raft = preset.apply(self.raft);
+        self.backoff = Some(preset.backoff);
+        self
     }
 
     /// Changes Raft's settings. The runner's own timers derive from the election timeout. It sets

@@ -2,12 +2,14 @@
 
 mod aging;
 mod calls;
+mod channel;
 mod devices;
 mod faults;
 mod hardware;
 mod keys;
 mod membership;
 mod migration;
+mod presets;
 mod radio;
 mod replacement;
 mod reports;

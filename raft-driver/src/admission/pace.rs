@@ -1,22 +1,34 @@
 //! The waits of admission, derived from the shortest election timeout.
 //!
 //! Up to the default timeout of 500 ms, a node asks every 300 ms. A longer timeout means a slow link,
-//! where airtime is scarce too. There all waits grow in proportion. In the async runner the pause
-//! between requests also quadruples while nothing new is heard, up to 38 election timeouts. With a
-//! timeout of 20 times the airtime of a frame, two requests and an answer in each such pause take
-//! 0.4 % of the time.
+//! where airtime is scarce too. There all waits grow in proportion.
+//!
+//! The async runner also backs off, because its newcomers share one channel with the heartbeats. The
+//! pause between requests quadruples while nothing new is heard, and a newcomer that the leader has
+//! just answered asks no other seed.
 
 use clocks::{Duration, Instant};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_millis(500);
 /// So many pauses have the first length, so that a lost message costs little.
 const QUICK_PAUSES: u8 = 2;
-const STEPS_MAX: u8 = 3;
+
+/// How often the pause between requests quadruples.
+#[cfg(feature = "runner")]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub(crate) enum Backoff {
+    /// Up to 2.4 election timeouts, so that a board whose link returns joins soon.
+    Short = 1,
+    /// Up to 38 election timeouts, where airtime or energy is scarce.
+    Long = 3,
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct Pace {
     timeout: Duration,
-    pub(super) backs_off: bool,
+    /// How often the pause may quadruple.
+    steps_max: u8,
     /// The requests since the last news. It stays zero without backoff.
     requests: u8,
     /// The positions of the seeds that were heard in this start, modulo 32.
@@ -26,7 +38,7 @@ pub(super) struct Pace {
 impl Pace {
     pub(super) const DEFAULT: Self = Self {
         timeout: DEFAULT_TIMEOUT,
-        backs_off: false,
+        steps_max: 0,
         requests: 0,
         heard: 0,
     };
@@ -38,6 +50,15 @@ impl Pace {
         }
     }
 
+    /// Unless the caller knows better, a long timeout means scarce airtime.
+    #[cfg(feature = "runner")]
+    pub(super) fn back_off(&mut self, backoff: Option<Backoff>) {
+        self.steps_max = backoff.unwrap_or(match self.timeout > DEFAULT_TIMEOUT {
+            true => Backoff::Long,
+            false => Backoff::Short,
+        }) as u8;
+    }
+
     /// Three fifths of the timeout.
     fn first_interval(&self) -> Duration {
         self.timeout.saturating_div(5).saturating_mul(3)
@@ -46,7 +67,8 @@ impl Pace {
     /// The pause after the next request.
     pub(super) fn interval(&self) -> Duration {
         let steps = self.requests.saturating_sub(QUICK_PAUSES - 1);
-        self.first_interval().saturating_mul(1 << (2 * steps))
+        self.first_interval()
+            .saturating_mul(1 << (2 * steps.min(self.steps_max)))
     }
 
     /// For so long a seed counts as blank after it said so.
@@ -65,10 +87,12 @@ impl Pace {
         (now.as_micros() >> (self.timeout.as_micros() | 1).ilog2()) >> 2
     }
 
-    pub(super) fn note_asked(&mut self) {
-        if self.backs_off && self.timeout > DEFAULT_TIMEOUT {
-            self.requests = (self.requests + 1).min(QUICK_PAUSES - 1 + STEPS_MAX);
+    /// Returns whether this request goes only to the leader, if that is known.
+    pub(super) const fn note_asked(&mut self) -> bool {
+        if self.steps_max > 0 {
+            self.requests = self.requests.saturating_add(1);
         }
+        self.requests == 1
     }
 
     /// The seed at this position has spoken. Returns whether that ends a long pause. Only its first
@@ -95,7 +119,7 @@ mod tests {
     #[test]
     fn backoff_for_radios_delayed_every_node_with_a_long_timeout() {
         let mut pace = Pace::new(Duration::from_secs(5));
-        (0..20).for_each(|_| pace.note_asked());
+        assert!((0..20).all(|_| !pace.note_asked()));
         assert_eq!(pace.interval(), Duration::from_secs(3));
     }
 

@@ -9,7 +9,7 @@ use raft_core::{ConfigBuilder, Raft, Ready, Recovered, Snapshot};
 use super::forward::send;
 use super::serve::Frames;
 use super::{Buffer, Forward, Forwarding, Loaded, Node, Origin, Out, Shelf, complete, sizes};
-use crate::admission::{Admission, Blanks, Machine, newcomer};
+use crate::admission::{Admission, Backoff, Blanks, Machine, newcomer};
 use crate::clients::Clients;
 use crate::disk::low_half;
 use crate::{Disk, Failure, Place, State};
@@ -48,7 +48,7 @@ where
     #[inline(never)]
     pub(crate) fn start_in(
         &mut self,
-        (settings, frame_bytes): (ConfigBuilder, usize),
+        (settings, frame_bytes, backoff): (ConfigBuilder, usize, Option<Backoff>),
         (seeds, founders): (&[NodeId], &[NodeId]),
         (recovered, is_blank): (Recovered<&'w mut [u8], N>, bool),
         seed: u64,
@@ -74,7 +74,7 @@ where
         let admission = Admission::new(id, seed, Origin::Seeds(seeds), &self.machine);
         self.admission = admission.with_election_timeout(timeout);
         self.admission.resume_founding(founders);
-        self.admission.back_off();
+        self.admission.back_off(backoff);
         self.forward = Forward::new(low_half(seed));
         self.set_forwarding(Forwarding::RequireGroup);
         self.latest = Latest::new(now);

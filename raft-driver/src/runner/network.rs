@@ -14,6 +14,7 @@ use links::{Link, Timer};
 use quorum::NodeId;
 
 use super::calls::{Client, Kind, Maybe, Stage};
+use super::repeats::{self, Peer};
 use super::reports::Reports;
 use super::staging::Staging;
 use super::state::{Lent, is_too_large};
@@ -91,7 +92,7 @@ impl<'a> Outbox<'a> {
         self.len <= self.room.len() / 2
     }
 
-    fn drain(&mut self) -> impl Iterator<Item = (NodeId, &[u8])> {
+    pub(super) fn drain(&mut self) -> impl Iterator<Item = (NodeId, &[u8])> {
         let len = core::mem::take(&mut self.len);
         let mut rest = self.room.get(..len).unwrap_or_default();
         core::iter::from_fn(move || {
@@ -109,6 +110,9 @@ pub(super) struct Network<'n, 'a, S: StateMachine, T, const FRAME: usize, const 
     pub(super) handle: Handle<'a, S>,
     pub(super) timer: &'n mut T,
     pub(super) outbox: Outbox<'n>,
+    pub(super) election_timeout: Duration,
+    /// The leader in the previous turn.
+    pub(super) leader: Option<NodeId>,
     /// The pause before a refused call is submitted again, and its end.
     pub(super) retry_interval: Duration,
     pub(super) retry_at: Option<Instant>,
@@ -138,7 +142,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         // A superseded incarnation hears the leader but accepts none of its entries. It is told
         // within a round trip, and must not forward commands meanwhile.
         let is_in_doubt = node.raft().is_some_and(|raft| {
-            let end = now.saturating_add(self.retry_interval.saturating_mul(4));
+            let end = now.saturating_add(self.election_timeout);
             raft.leader().is_some()
                 && now < *self.doubt_until.get_or_insert(end)
                 && raft.last().term != raft.term()
@@ -183,6 +187,13 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             call.stage.set(Stage::Abandoned);
             node.read(now, client, &mut sink(handle, timer, outbox));
         }
+        // The group's stickiness period caps the heartbeat interval, and is the least election
+        // timeout of every member. Raft refuses the change unless this node leads and may make one.
+        if let Some(raft) = node.raft_mut()
+            && raft.stickiness() != self.election_timeout
+        {
+            let _ = raft.change_stickiness(self.election_timeout);
+        }
         node.serve_silently(now, Staging::load, &mut sink(handle, timer, outbox))?;
         if outbox.has_room_for_frame() {
             node.transmit_one(
@@ -194,6 +205,11 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         if needs_read || (handle.calls.iter()).any(|call| call.stage.get() == Stage::Refused) {
             let at = now.saturating_add(self.retry_interval);
             self.retry_at.get_or_insert(at);
+        }
+        // Calls that were refused during an election need not wait out their pause.
+        let leader = node.raft().and_then(|raft| raft.leader());
+        if core::mem::replace(&mut self.leader, leader) != leader && leader.is_some() {
+            self.retry_at = self.retry_at.and(Some(now));
         }
         if let Some(notice) = node.poll_notice() {
             handle.shared.report(Event::Notice(notice));
@@ -217,7 +233,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
 
     /// Keeps the timer running only while a member lacks entries.
     fn remind_lagging(&mut self, now: Instant) {
-        let next = now.saturating_add(self.retry_interval.saturating_mul(4 * REMINDER_PAUSE));
+        let next = now.saturating_add(self.election_timeout.saturating_mul(REMINDER_PAUSE));
         let at = self.remind_at.take().unwrap_or(next);
         let out = &mut sink(self.handle, &*self.timer, &mut self.outbox);
         for member in self.node.lagging_while_quiet() {
@@ -257,6 +273,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         let mut reports = Reports::new(shared, timeout, self.timer.now());
         let (mut has_receive_failed, mut restart_at, mut held) = (false, None, 0);
         let mut versions = None::<Versions<MEMBERS>>;
+        let (mut peers, mut short) = ([Peer::VACANT; MEMBERS], repeats::Short::default());
         let assumed = match settings.raft.are_members_alike() {
             true => MEMBERS,
             false => settings.seeds.len(),
@@ -277,6 +294,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             }
             let is_busy = self.outbox.len > 0;
             for (to, message) in self.outbox.drain() {
+                let message = repeats::shorten(&mut peers, (to, message), &mut short);
                 if let Err(error) = link.send(to, message).await {
                     (reports.tolerate(error, self.timer.now())).map_err(Error::Link)?;
                 }
@@ -298,7 +316,8 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 Some(Err(_)) => true,
             };
             let mut message = match received {
-                Some(Ok((from, len))) => inbox.get(..len).map(|bytes| (from, bytes)),
+                Some(Ok(arrived)) => repeats::restore(&mut peers, arrived, inbox, &mut self.outbox)
+                    .map(|bytes| (arrived.0, bytes)),
                 Some(Err(error)) => {
                     reports.tolerate(error, now).map_err(Error::Link)?;
                     None

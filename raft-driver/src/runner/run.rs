@@ -208,7 +208,11 @@ where
         let places = Places::new_in(&mut places);
         let node = Node::<S, FRAME, MEMBERS>::vacant_in(&mut slot, state, disk, places);
         node.start_in(
-            (settings.raft.clone(), FRAME - OVERHEAD_BYTES),
+            (
+                settings.raft.clone(),
+                FRAME - OVERHEAD_BYTES,
+                settings.backoff,
+            ),
             (settings.seeds, &founders.0),
             (recovered, is_blank),
             self.starts.draw(record.number.into()),
@@ -219,6 +223,8 @@ where
             handle,
             timer: &mut self.timer,
             outbox: Outbox::new(buffers.outbox.as_flattened_mut()),
+            election_timeout: settings.raft.election_timeout_min(),
+            leader: None,
             retry_interval: settings.raft.election_timeout_min().saturating_div(4),
             retry_at: None,
             doubt_until: None,

@@ -1,0 +1,257 @@
+//! Shortens the heartbeats and acknowledgements of an idle group from 40 and 36 bytes to 7.
+//!
+//! While nothing happens, such an *idle frame* differs from the one before it only in its round. A
+//! node keeps each peer's latest one. Once it has received the same one three times, it sends an
+//! *offer* with its hash, and the peer then sends only that hash and the end of the round:
+//!
+//! ```text
+//! 13  hash 4             an offer; the hash 0 withdraws it
+//! 13  hash 4  round 2    a short frame
+//! ```
+//!
+//! The hash is the low half of the frame's 64-bit FNV-1a, with zeros for the low 16 bits of the
+//! round. The receiver restores the whole frame, so Raft sees what was sent. If it holds another
+//! frame, as after a restart, the short one is lost and it withdraws its offer.
+//!
+//! Commit 14c6d6c0 drops offers and makes none, so it gets whole frames. A board that was reverted
+//! to it ends its earlier offer with its first other message, at the latest with a pre-vote.
+
+use quorum::NodeId;
+
+use super::network::Outbox;
+use crate::disk::low_half;
+use crate::state::fnv1a;
+
+const REPEAT: u8 = 13;
+/// The first byte and the length of an append without entries, and of a plain acknowledgement.
+/// Both end with the low 32 bits of their round.
+const HEARTBEAT: (u8, usize) = (0x15, 40);
+const ACK: (u8, usize) = (0x16, 36);
+
+pub(super) type Short = [u8; 7];
+
+/// An idle frame without the low 16 bits of its round.
+#[derive(Clone, Copy)]
+struct Idle {
+    bytes: [u8; HEARTBEAT.1],
+    len: u8,
+    hash: u32,
+}
+
+impl Idle {
+    const NONE: Self = Self {
+        bytes: [0; HEARTBEAT.1],
+        len: 0,
+        hash: 0,
+    };
+
+    /// Splits a message into an idle frame and its round.
+    #[inline(never)]
+    fn split(message: &[u8]) -> Option<(Self, [u8; 2])> {
+        let (HEARTBEAT | ACK) = (*message.first()?, message.len()) else {
+            return None;
+        };
+        let mut idle = Self::NONE;
+        let frame = idle.bytes.get_mut(..message.len())?;
+        copy(message, frame);
+        let round = core::mem::take(round_of(frame)?);
+        idle.hash = low_half(fnv1a(None, frame));
+        idle.len = u8::try_from(message.len()).ok()?;
+        Some((idle, round))
+    }
+}
+
+fn round_of(frame: &mut [u8]) -> Option<&mut [u8; 2]> {
+    frame.last_chunk_mut::<4>()?.first_chunk_mut()
+}
+
+fn copy(from: &[u8], to: &mut [u8]) {
+    to.iter_mut().zip(from).for_each(|(to, from)| *to = *from);
+}
+
+/// What a node remembers of one peer.
+#[derive(Clone, Copy)]
+pub(super) struct Peer {
+    /// A sealed link has ids of 32 bits.
+    id: Option<u32>,
+    heard: Idle,
+    /// How often in a row `heard` has arrived again in full, modulo 256.
+    repeats: u8,
+    /// The hash of the frame of this node that the peer holds, or zero.
+    offered: u32,
+}
+
+impl Peer {
+    pub(super) const VACANT: Self = Self {
+        id: None,
+        heard: Idle::NONE,
+        repeats: 0,
+        offered: 0,
+    };
+}
+
+/// Peers fill the table from its front, and stay for this start as they do in the sealed link.
+#[inline(never)]
+fn find(peers: &mut [Peer], node: NodeId) -> Option<&mut Peer> {
+    let id = low_half(node.value());
+    (peers.iter_mut()).find_map(|peer| (*peer.id.get_or_insert(id) == id).then_some(peer))
+}
+
+/// The message as it is to be sent.
+#[inline(never)]
+pub(super) fn shorten<'m>(
+    peers: &mut [Peer],
+    (to, message): (NodeId, &'m [u8]),
+    short: &'m mut Short,
+) -> &'m [u8] {
+    if let Some((idle, [low, high])) = Idle::split(message)
+        && let Some(peer) = find(peers, to)
+    {
+        if peer.offered != 0 && peer.offered == idle.hash {
+            let [a, b, c, d] = idle.hash.to_le_bytes();
+            *short = [REPEAT, a, b, c, d, low, high];
+            return short;
+        }
+        peer.offered = 0;
+    }
+    message
+}
+
+/// The message for the node, given the `len` bytes that have arrived in `inbox`.
+#[inline(never)]
+pub(super) fn restore<'m>(
+    peers: &mut [Peer],
+    (from, len): (NodeId, usize),
+    inbox: &'m mut [u8],
+    outbox: &mut Outbox<'_>,
+) -> Option<&'m [u8]> {
+    let Some(peer) = find(peers, from) else {
+        return inbox.get(..len);
+    };
+    let mut offer = |hash: u32| {
+        let [a, b, c, d] = hash.to_le_bytes();
+        let _ = outbox.push(from, &[REPEAT, a, b, c, d]);
+    };
+    match *inbox.get(..len)? {
+        [REPEAT, a, b, c, d] => {
+            peer.offered = u32::from_le_bytes([a, b, c, d]);
+            return None;
+        }
+        [REPEAT, a, b, c, d, low, high] => {
+            if peer.heard.hash != u32::from_le_bytes([a, b, c, d]) {
+                offer(0);
+                return None;
+            }
+            peer.repeats = 0;
+            let frame = inbox.get_mut(..peer.heard.len.into())?;
+            copy(&peer.heard.bytes, frame);
+            *round_of(frame)? = [low, high];
+            return Some(frame);
+        }
+        ref message => match Idle::split(message) {
+            Some((idle, _)) => {
+                let is_repeat = idle.hash == peer.heard.hash;
+                peer.repeats = peer.repeats.wrapping_add(1) * u8::from(is_repeat);
+                peer.heard = idle;
+                // An offer may be lost, but a peer that ignores them gets only 7 in 256 rounds.
+                if peer.repeats > 1 && peer.repeats.is_power_of_two() {
+                    offer(idle.hash);
+                }
+            }
+            None => peer.offered = 0,
+        },
+    }
+    inbox.get(..len)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::vec::Vec;
+
+    use super::*;
+    use crate::letter::Letter;
+
+    const PEER: NodeId = NodeId::new(2);
+
+    /// The heartbeat of docs/WIRE.md, in another round.
+    fn heartbeat(round: u32) -> Vec<u8> {
+        let header = b"\x15\0\x01\0\xd4\xc3\xb2\xa1\xef\xcd\xab\x89\x67\x45\x23\x01\x06\0\0\0";
+        let body = b"\x05\0\0\0\xe8\x03\0\0\0\0\0\0\xfe\xff\xff\xff";
+        [&header[..], body, &round.to_le_bytes()].concat()
+    }
+
+    fn send(peers: &mut [Peer], message: &[u8]) -> Vec<u8> {
+        shorten(peers, (PEER, message), &mut [0; 7]).to_vec()
+    }
+
+    /// What the node gets, and the answer.
+    fn receive(peers: &mut [Peer], bytes: &[u8]) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
+        let (mut inbox, mut room) = ([0; 128], [0; 128]);
+        let mut outbox = Outbox::new(&mut room);
+        copy(bytes, &mut inbox);
+        let message = restore(peers, (PEER, bytes.len()), &mut inbox, &mut outbox);
+        let answer = outbox.drain().next().map(|it| it.1.to_vec());
+        (message.map(<[u8]>::to_vec), answer)
+    }
+
+    /// Returns the length on the link, and whether the frame has arrived.
+    fn pass(sender: &mut [Peer], receiver: &mut [Peer], frame: &[u8]) -> (usize, bool) {
+        let sent = send(sender, frame);
+        let (message, answer) = receive(receiver, &sent);
+        assert!(message.as_ref().is_none_or(|it| it == frame));
+        if let Some(answer) = answer {
+            assert_eq!(receive(sender, &answer), (None, None));
+        }
+        (sent.len(), message.is_some())
+    }
+
+    fn idle_pair() -> ([Peer; 1], [Peer; 1]) {
+        let (mut sender, mut receiver) = ([Peer::VACANT], [Peer::VACANT]);
+        let passed = [1, 2, 3, 4].map(|it| pass(&mut sender, &mut receiver, &heartbeat(it)));
+        assert_eq!(passed, [40, 40, 40, 7].map(|len| (len, true)));
+        (sender, receiver)
+    }
+
+    #[test]
+    fn short_frame_keeps_its_bytes_and_is_no_message_of_the_node() {
+        let short = send(&mut idle_pair().0, &heartbeat(0x0107));
+        assert_eq!(short, *b"\x0d\xda\x22\x24\x91\x07\x01");
+        assert_eq!(
+            (Letter::read(&short), Letter::read(&short[..5])),
+            (None, None)
+        );
+    }
+
+    #[test]
+    fn frame_that_differs_in_any_other_bit_is_sent_whole() {
+        for bit in (0..36 * 8).chain(38 * 8..40 * 8) {
+            let ((mut sender, mut receiver), mut frame) = (idle_pair(), heartbeat(5));
+            frame[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(pass(&mut sender, &mut receiver, &frame), (40, true));
+        }
+    }
+
+    #[test]
+    fn receiver_that_holds_no_frame_or_another_loses_one_short_frame() {
+        for held in [None, Some(heartbeat(1 << 16))] {
+            let (mut sender, mut receiver) = (idle_pair().0, [Peer::VACANT]);
+            held.inspect(|frame| drop(receive(&mut receiver, frame)));
+            let passed = [5, 6].map(|it| pass(&mut sender, &mut receiver, &heartbeat(it)));
+            assert_eq!(passed, [(7, false), (40, true)]);
+        }
+    }
+
+    #[test]
+    fn reverted_board_gets_whole_frames_after_its_pre_vote() {
+        let mut sender = idle_pair().0;
+        receive(&mut sender, &[0x11; 36]);
+        assert_eq!(send(&mut sender, &heartbeat(5)), heartbeat(5));
+    }
+
+    #[test]
+    fn peer_that_ignores_offers_gets_few() {
+        let mut receiver = [Peer::VACANT];
+        let offers = (0..512).filter_map(|it| receive(&mut receiver, &heartbeat(it)).1);
+        assert_eq!(offers.count(), 14);
+    }
+}
