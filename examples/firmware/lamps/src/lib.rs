@@ -4,7 +4,7 @@
 use embassy_futures::select::{Either3, select3};
 use links::can::{self, Can, Controller};
 use links::{EmbassyTimer, Link, NodeId};
-use raft_driver::runner::{self, Resources, Settings, StateMachine, Storage};
+use raft_driver::runner::{self, Preset, Resources, Settings, StateMachine, Storage};
 
 /// The replicated state.
 #[derive(Default, serde::Serialize, serde::Deserialize)]
@@ -21,6 +21,8 @@ impl StateMachine for Lamp {
 }
 
 const BOARDS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
+/// Timers that fit a bus of 500 kbit/s.
+const PRESET: Preset = Preset::can(500_000, BOARDS.len()).unwrap();
 
 /// Classic CAN, with four slots for messages of 256 bytes. Keep it in a `StaticCell`.
 pub fn link<C: Controller>(node: NodeId, bus: C) -> Can<C, EmbassyTimer, 8, 260, 4> {
@@ -34,7 +36,7 @@ pub async fn board(
     resources: &mut Resources<Lamp>,
     (mut pressed, mut show): (impl AsyncFnMut(), impl FnMut(u8)),
 ) {
-    let settings = Settings::new(node, &BOARDS, key, entropy);
+    let settings = Settings::new(node, &BOARDS, key, entropy).preset(PRESET);
     let (lamp, mut runner) = runner::new(settings, flash, link, EmbassyTimer, resources);
     let button = async {
         loop {

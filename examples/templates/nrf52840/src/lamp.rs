@@ -7,7 +7,7 @@ use embassy_futures::select::{Either3, select3};
 use embassy_time::{Duration, with_timeout};
 use embedded_hal_async::digital::Wait;
 use links::{EmbassyTimer, Link};
-use raft_driver::runner::{self, Handle, Resources, Settings, StateMachine, Storage};
+use raft_driver::runner::{self, Handle, Preset, Resources, Settings, StateMachine, Storage};
 use serde::{Deserialize, Serialize};
 use static_cell::ConstStaticCell;
 
@@ -42,28 +42,29 @@ impl StateMachine for Lamp {
 /// the cause and halts: a reset loop would wear out the flash, because each start erases a page.
 pub async fn run(
     storage: impl Storage,
-    link: &mut impl Link,
+    (link, preset): (&mut impl Link, Preset),
     entropy: u64,
     button: impl Wait,
     set_led: impl FnMut(bool),
 ) -> ! {
     static RESOURCES: ConstStaticCell<Resources<Lamp>> = ConstStaticCell::new(Resources::new());
     info!("node {} starts", board::ID);
-    let settings = Settings::new(NODE, &SEEDS, KEY, entropy);
+    let settings = Settings::new(NODE, &SEEDS, KEY, entropy).preset(preset);
     let (lamp, mut runner) = runner::new(settings, storage, link, EmbassyTimer, RESOURCES.take());
-    let Either3::First(error) =
-        select3(runner.run(), switch(lamp, button), show(lamp, set_led)).await;
+    let timeout = Duration::from_micros(preset.call_timeout().as_micros());
+    let switching = switch(lamp, button, timeout);
+    let Either3::First(error) = select3(runner.run(), switching, show(lamp, set_led)).await;
     defmt::panic!("the node has stopped: {}", Display2Format(&error));
 }
 
-async fn switch(lamp: Handle<'_, Lamp>, mut button: impl Wait) -> Infallible {
+async fn switch(lamp: Handle<'_, Lamp>, mut button: impl Wait, timeout: Duration) -> Infallible {
     loop {
         board::click(&mut button).await;
         let command = match lamp.peek(|lamp| lamp.is_on) {
             Some(true) => Command::SwitchOff,
             Some(false) | None => Command::SwitchOn,
         };
-        match with_timeout(Duration::from_secs(5), lamp.execute(&command)).await {
+        match with_timeout(timeout, lamp.execute(&command)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => warn!("{}", Display2Format(&error)),
             Err(_) => warn!("no answer; check the other boards' power, link, ids and key"),

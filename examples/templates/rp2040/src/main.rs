@@ -16,10 +16,11 @@ use embassy_rp::spi::{self, Spi};
 use embassy_rp::{bind_interrupts, dma};
 use embassy_time::{Duration, block_for};
 use panic_probe as _;
-use raft_driver::runner::BlockingFlash;
+use raft_driver::runner::{BlockingFlash, Preset};
 
 /// The size of the board's flash chip, at whose end `memory.x` puts the journal.
 const FLASH_BYTES: usize = 2 << 20;
+const PRESET: Preset = Preset::ethernet();
 
 bind_interrupts!(struct Irqs {
     DMA_IRQ_0 => dma::InterruptHandler<DMA_CH0>, dma::InterruptHandler<DMA_CH1>;
@@ -50,7 +51,7 @@ async fn main(spawner: Spawner) {
     let button = Input::new(chip.PIN_15, Pull::Up);
     let mut led = Output::new(chip.PIN_25, Level::Low);
     let set_led = |is_on: bool| led.set_level(is_on.into());
-    lamp::run(storage, link, entropy(), button, set_led).await
+    lamp::run(storage, (link, PRESET), entropy(), button, set_led).await
 }
 
 /// The RP2040 has no true random number generator, only the jitter of its ring oscillator, and

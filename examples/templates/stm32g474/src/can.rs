@@ -14,9 +14,14 @@ use embassy_stm32::can::{
 };
 use links::EmbassyTimer;
 use links::can::{Can, Controller, Settings};
+use raft_driver::runner::Preset;
 use static_cell::{ConstStaticCell, StaticCell};
 
-use crate::board::{ID, NODE};
+use crate::board::{ID, NODE, SEEDS};
+
+const BIT_RATE: u32 = 500_000;
+/// The timers that fit this bus.
+pub const PRESET: Preset = Preset::can(BIT_RATE, SEEDS.len()).unwrap();
 
 /// Frames of 64 bytes, and eight slots for messages of 256 bytes and their checksums.
 type Link = Can<Queues, EmbassyTimer, 64, 260, 8>;
@@ -42,7 +47,7 @@ pub fn start(mut controller: CanConfigurator<'static>) -> &'static mut Link {
     let config = config.set_global_filter(GlobalFilter::reject_all());
     // Fragments leave in order. In the default mode, `write` can destroy a queued frame.
     controller.set_config(config.set_tx_buffer_mode(TxBufferMode::Fifo));
-    controller.set_bitrate(500_000);
+    controller.set_bitrate(BIT_RATE);
     controller.set_fd_data_bitrate(1_000_000, false);
 
     let can = controller.into_normal_mode();

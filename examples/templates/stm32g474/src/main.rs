@@ -41,7 +41,7 @@ async fn main(_spawner: Spawner) {
     let button = ExtiInput::new(chip.PC13, chip.EXTI13, Pull::None, Irqs);
     let mut led = Output::new(chip.PA5, Level::Low, Speed::Low);
     let set_led = |is_on: bool| led.set_level(is_on.into());
-    lamp::run(storage, link, entropy, button, set_led).await
+    lamp::run(storage, (link, can::PRESET), entropy, button, set_led).await
 }
 
 /// The board's crystal of 24 MHz clocks CAN, for which the internal oscillator is too inexact, and

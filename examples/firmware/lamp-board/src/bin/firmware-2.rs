@@ -8,10 +8,11 @@ use embassy_executor::Spawner;
 use embassy_futures::select::{Either4, select4};
 use lamp_board::{PAINT, WHITE, pressed};
 use links::{EmbassyTimer, NodeId};
-use raft_driver::runner::{self, Resources, Settings, StateMachine};
+use raft_driver::runner::{self, Preset, Resources, Settings, StateMachine};
 use serde::{Deserialize, Serialize};
 
 const BOARDS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
+const PRESET: Preset = Preset::can(500_000, BOARDS.len()).unwrap();
 const RED: u32 = 0xff_0000;
 
 #[derive(Serialize, Deserialize)]
@@ -65,7 +66,7 @@ async fn application(spawner: Spawner, line: Line) {
     static RESOURCES: ConstStaticCell<Resources<Lamp>> = ConstStaticCell::new(Resources::new());
     let (node, key, entropy) = lamp_board::identity();
     let (flash, link) = lamp_board::start(spawner, line, node);
-    let settings = Settings::new(node, &BOARDS, key, entropy);
+    let settings = Settings::new(node, &BOARDS, key, entropy).preset(PRESET);
     let (lamp, mut runner) = runner::new(settings, flash, link, EmbassyTimer, RESOURCES.take());
     let button = async {
         loop {
