@@ -45,8 +45,12 @@ mod calls;
 mod directory;
 mod error;
 mod handle;
+mod keys;
 mod membership;
+mod migration;
 mod network;
+mod preset;
+mod repeats;
 mod replay;
 mod reports;
 mod run;
@@ -55,6 +59,7 @@ mod starts;
 mod state;
 mod storage;
 mod superseded;
+mod versions;
 
 use core::cell::RefCell;
 
@@ -62,11 +67,13 @@ use links::{Link, Timer};
 use quorum::NodeId;
 use raft_core::{Config, ConfigBuilder};
 
-use calls::{CALLS, Call, Shared};
+use crate::admission::Backoff;
+use calls::{CALLS, Call, Maybe, Shared};
 #[cfg(feature = "std")]
 pub use directory::InDirectory;
 pub use error::{CallError, Error, Event};
 pub use handle::Handle;
+pub use preset::Preset;
 pub use run::Runner;
 use staging::Bytes;
 use starts::Starts;
@@ -100,13 +107,16 @@ pub struct Settings<'a> {
     seeds: &'a [NodeId],
     key: &'a [u8; 32],
     entropy: u64,
+    trial: Maybe<u8>,
     raft: ConfigBuilder,
+    /// Without a preset, it follows from the election timeout.
+    backoff: Option<Backoff>,
 }
 
 opaque!([] Settings<'_>, "Settings");
 
 impl<'a> Settings<'a> {
-    /// The settings of `node`, with an election timeout of 500 to 1,000 ms.
+    /// The settings of `node`, with timers for Ethernet. Other links need a [`preset`](Self::preset).
     ///
     /// `seeds` are the initial members, the same on all nodes, as in
     /// [`Origin::Seeds`](crate::Origin::Seeds). A node that is not among them joins their group.
@@ -119,14 +129,31 @@ impl<'a> Settings<'a> {
             seeds,
             key,
             entropy,
+            trial: Maybe::None,
             raft: Config::builder(node),
+            backoff: None,
         }
+    }
+
+    /// Sets all timers to fit a link. An update may change them one board at a time: the group
+    /// takes the new ones when an updated board leads.
+    pub const fn preset(mut self, preset: Preset) -> Self {
+        self.raft = preset.apply(self.raft);
+        self.backoff = Some(preset.backoff);
+        self
     }
 
     /// Changes Raft's settings. The runner's own timers derive from the election timeout. It sets
     /// `frame_bytes_max` and `hold_compaction` itself.
     pub fn raft(mut self, change: impl FnOnce(ConfigBuilder) -> ConfigBuilder) -> Self {
         self.raft = change(self.raft);
+        self
+    }
+
+    /// Says that the bootloader can still revert to firmware of this [`StateMachine::VERSION`]. The
+    /// group counts this node as of that version until [`Handle::confirm_update`].
+    pub const fn on_trial(mut self, previous_version: u8) -> Self {
+        self.trial = Maybe::Some(previous_version);
         self
     }
 }
@@ -236,6 +263,10 @@ pub fn new<
     Runner<'a, S, D, L, T, WINDOW, SNAPSHOT, FRAME, MEMBERS>,
 ) {
     resources.shared.snapshot_bytes_max.set(SNAPSHOT);
+    resources.shared.old_key.set(keys::OldKey::Retired);
+    if S::VERSION > 0 {
+        resources.shared.trial.set(settings.trial);
+    }
     let [first, second] = &resources.calls;
     let handle = Handle {
         shared: &resources.shared,

@@ -2,10 +2,14 @@
 
 mod aging;
 mod calls;
+mod channel;
 mod devices;
 mod faults;
 mod hardware;
+mod keys;
 mod membership;
+mod migration;
+mod presets;
 mod radio;
 mod replacement;
 mod reports;
@@ -14,4 +18,5 @@ mod sim;
 mod starts;
 mod states;
 mod storage;
+mod versions;
 mod wear;

@@ -23,7 +23,7 @@ use crate::node::record_bytes_max;
 use crate::{Failure, Stored};
 
 /// What the tag and a journal add to a record at most, or the whole record of the start number.
-const OVERHEAD_BYTES_MAX: usize = 128;
+pub(super) const OVERHEAD_BYTES_MAX: usize = 128;
 /// In election timeouts. Two running boards with one id end each other's starts sooner.
 const STABLE_START: u64 = 20;
 /// How often in a row a start is repeated after an error of the flash driver. The pauses double
@@ -143,7 +143,7 @@ where
     }
 
     /// It comes before the journal is opened, which would fix the range.
-    fn check_sizes(&self) -> Result<(), Error<D::Error, L::DriverError>> {
+    pub(super) fn check_sizes(&self) -> Result<(), Error<D::Error, L::DriverError>> {
         let bytes_max = self.link.message_bytes_max();
         if bytes_max < FRAME {
             return Err(Error::LinkTooShort { bytes_max });
@@ -208,7 +208,11 @@ where
         let places = Places::new_in(&mut places);
         let node = Node::<S, FRAME, MEMBERS>::vacant_in(&mut slot, state, disk, places);
         node.start_in(
-            (settings.raft.clone(), FRAME - OVERHEAD_BYTES),
+            (
+                settings.raft.clone(),
+                FRAME - OVERHEAD_BYTES,
+                settings.backoff,
+            ),
             (settings.seeds, &founders.0),
             (recovered, is_blank),
             self.starts.draw(record.number.into()),
@@ -219,6 +223,8 @@ where
             handle,
             timer: &mut self.timer,
             outbox: Outbox::new(buffers.outbox.as_flattened_mut()),
+            election_timeout: settings.raft.election_timeout_min(),
+            leader: None,
             retry_interval: settings.raft.election_timeout_min().saturating_div(4),
             retry_at: None,
             doubt_until: None,
@@ -261,7 +267,7 @@ where
             let mut sealed = None;
             let link = seal::<_, MEMBERS, FRAME>(&mut sealed, &mut self.link, settings, start);
             let (link, inbox) = (link.map_err(Error::Link)?, &mut buffers.inbox);
-            let result = network.run(link, settings, inbox, *was_blank).await;
+            let result = network.run::<D, _>(link, settings, inbox, *was_blank).await;
             self.starts.is_outnumbered = link.sessions().outnumbered().is_some();
             result
         });
@@ -321,6 +327,9 @@ impl<S: StateMachine> Drop for Running<'_, S> {
         shared.status.set(Maybe::None);
         shared.is_voter.set(false);
         shared.is_current.set(false);
+        if S::VERSION > 0 {
+            shared.is_group_updated.set(false);
+        }
         shared.skipped.take();
         shared.wake_callers();
     }
