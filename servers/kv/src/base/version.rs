@@ -29,12 +29,15 @@ impl Version {
     pub const FIFTH: Self = Self(5);
     /// Sharding.
     pub const SIXTH: Self = Self(6);
+    /// Kinds 32 to 63. From its first operation on, strings may have 16 MiB, and deleting a range
+    /// costs the same at any size.
+    pub const SEVENTH: Self = Self(7);
     /// That of the operation with which tests try all this.
     #[cfg(feature = "trial")]
     pub const TRIAL: Self = Self(200);
     /// The latest that this program reads.
     #[cfg(not(feature = "trial"))]
-    pub const LATEST: Self = Self::SIXTH;
+    pub const LATEST: Self = Self::SEVENTH;
     /// The latest that this program reads.
     #[cfg(feature = "trial")]
     pub const LATEST: Self = Self::TRIAL;

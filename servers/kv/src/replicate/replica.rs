@@ -142,6 +142,13 @@ pub trait Replica: Debug {
         None
     }
 
+    /// The latest version that the log has or can get, going by the members that are connected.
+    fn readable(&self) -> Version {
+        let (links, members) = (&self.common().links, self.members());
+        let reads = members.iter().filter_map(|node| links.find(*node)?.reads());
+        reads.fold(Version::LATEST, Ord::min).max(links.version())
+    }
+
     /// Takes a write, whose client hears that reply once it is applied.
     fn write(
         &mut self,

@@ -29,6 +29,7 @@ use crate::state::command::{
     self, Client as ClientCommand, Command, PubSub, Read, Script as ScriptCommand, Session,
     Transaction, Write, table,
 };
+use crate::state::store::string_bytes_max;
 use crate::state::transaction::{QUEUED_BYTES_MAX, Queue, WATCHED_MAX};
 use hashring::handoff::Access;
 use resp::Protocol;
@@ -255,7 +256,11 @@ impl Service<'_> {
                 encoder.bulk(now.subsec_micros().to_string().as_bytes());
             }
             Command::ConfigGet(names) => {
-                command::settings::answer(*names, self.node.quota.max(), encoder)
+                let numbers = [
+                    ("maxmemory", self.node.quota.max()),
+                    ("proto-max-bulk-len", string_bytes_max(engine.readable())),
+                ];
+                command::settings::answer(*names, &numbers, encoder)
             }
             Command::SetMaxMemory(bytes) => {
                 self.node.quota.configure(Some(*bytes));

@@ -36,6 +36,7 @@
 //! | 22 | `Value` | key with its length, a [`ValueChange`] |
 //! | 23 | `EnforceBudget` | nothing |
 //! | 24 to 26 | `Typed`, a list, set or sorted set | key with its length, a [`TypedChange`] |
+//! | 32 | `RaiseBounds` | nothing |
 //! | 64, 65 | `Publish`, to a sharded channel | channel with its length, message to the end |
 //! | 254 | `Shard` | a [`ShardChange`] |
 //!
@@ -158,6 +159,8 @@ pub enum Change<'a> {
     Value(&'a [u8], ValueChange<'a>),
     /// Does nothing but bring the log to [`Version::FOURTH`].
     EnforceBudget,
+    /// Does nothing but bring the log to [`Version::SEVENTH`].
+    RaiseBounds,
     /// Removes every key.
     Clear,
     /// Hands a message to the subscribers of a channel, on every node.
@@ -223,6 +226,8 @@ const ENFORCE_BUDGET: u8 = 23;
 /// The kinds for lists, sets and sorted sets, which `state::types` assigns.
 const TYPES_FIRST: u8 = 24;
 const TYPES_LAST: u8 = 31;
+const RAISE_BOUNDS: u8 = 32;
+const SEVENTH_LAST: u8 = 63;
 const PUBLISH: u8 = 64;
 const PUBLISH_SHARDED: u8 = 65;
 const SHARD: u8 = 254;
@@ -284,6 +289,7 @@ impl<'a> Change<'a> {
             Change::ReadGroup(..) => READ_GROUP,
             Change::Value(..) => VALUE,
             Change::EnforceBudget => ENFORCE_BUDGET,
+            Change::RaiseBounds => RAISE_BOUNDS,
             Change::Shard(_) => SHARD,
             Change::Clear => CLEAR,
             Change::Publish { is_sharded, .. } if *is_sharded => PUBLISH_SHARDED,
@@ -331,6 +337,7 @@ const fn version(kind: u8) -> Version {
         VALUE | ENFORCE_BUDGET => Version::FOURTH,
         TYPES_FIRST..=TYPES_LAST => Version::FIFTH,
         SHARD => Version::SIXTH,
+        RAISE_BOUNDS..=SEVENTH_LAST => Version::SEVENTH,
         _ => Version::FIRST,
     }
 }

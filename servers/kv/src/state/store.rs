@@ -77,8 +77,20 @@ use watch::Watches;
 /// How many expired keys one operation removes from memory.
 pub const SWEEP_MAX: usize = 16;
 
-/// The longest value that `Append` makes. It never changes, as all replicas have to agree on it.
+/// The longest key or item of a collection, and the longest string before [`Version::SEVENTH`].
+/// It never changes, as all replicas have to agree on it.
 pub const VALUE_BYTES_MAX: usize = 1024 * 1024;
+
+/// The longest string from [`Version::SEVENTH`] on.
+pub const STRING_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// The longest string in a log of this version.
+pub fn string_bytes_max(version: Version) -> usize {
+    match version >= Version::SEVENTH {
+        true => STRING_BYTES_MAX,
+        false => VALUE_BYTES_MAX,
+    }
+}
 
 /// How long a key stays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -256,7 +268,7 @@ impl Store {
             Change::ReadGroup(now, ref read) => self.read_group(now, read, audience),
             Change::Value(key, change) => self.change_value(key, change),
             Change::Shard(ref change) => self.change_shard(change),
-            Change::EnforceBudget => Outcome::Done,
+            Change::EnforceBudget | Change::RaiseBounds => Outcome::Done,
             Change::Clear => {
                 let (entries, clock) = (&self.entries, self.clock);
                 let is_there =

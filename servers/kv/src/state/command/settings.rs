@@ -16,9 +16,10 @@ const SETTINGS: [(&str, &str); 7] = [
 ];
 
 /// Answers with the settings whose names look like one of these patterns.
-pub fn answer(names: Args<'_>, max_memory: usize, encoder: &mut Encoder<'_>) {
-    let max_memory = max_memory.to_string();
-    let mut found = [&SETTINGS[..], &[("maxmemory", &max_memory)]].concat();
+pub fn answer(names: Args<'_>, numbers: &[(&str, usize)], encoder: &mut Encoder<'_>) {
+    let fixed = SETTINGS.iter().map(|&(name, text)| (name, text.to_owned()));
+    let numbers = numbers.iter().map(|&(name, it)| (name, it.to_string()));
+    let mut found: Vec<_> = fixed.chain(numbers).collect();
     found.sort_unstable();
     found.retain(|(setting, _)| {
         names

@@ -82,6 +82,8 @@ pub enum Write<'a> {
     Value(&'a [u8], ValueChange<'a>),
     /// What the leader writes before the first entry that could exceed its budget.
     EnforceBudget,
+    /// What the leader writes before the first entry that could exceed the bounds of version 6.
+    RaiseBounds,
     /// A change to this group's part in a cluster.
     Shard(ShardChange<'a>),
     /// `FLUSHALL`, `FLUSHDB`.
@@ -194,6 +196,7 @@ impl<'a> Write<'a> {
             Self::ReadGroup(read, _) => Change::ReadGroup(now.time, read),
             Self::Value(key, change) => Change::Value(key, change),
             Self::EnforceBudget => Change::EnforceBudget,
+            Self::RaiseBounds => Change::RaiseBounds,
             Self::Shard(change) => Change::Shard(change),
             Self::Clear => Change::Clear,
             Self::Publish {
@@ -240,7 +243,8 @@ impl<'a> Write<'a> {
             Self::Publish { channel, .. } => Some(channel),
             Self::SetMany(strings) | Self::SetManyNew(strings) => strings.iter().next(),
             Self::Delete(strings) => strings.iter().next(),
-            Self::Clear | Self::Transaction(_) | Self::EnforceBudget | Self::Shard(_) => None,
+            Self::Clear | Self::Transaction(_) | Self::Shard(_) => None,
+            Self::EnforceBudget | Self::RaiseBounds => None,
             #[cfg(feature = "trial")]
             Self::Trial => None,
         }

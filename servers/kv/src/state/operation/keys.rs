@@ -35,6 +35,7 @@ impl<'a> Change<'a> {
             Change::Transaction(_)
             | Change::Clear
             | Change::EnforceBudget
+            | Change::RaiseBounds
             | Change::Shard(_)
             | Change::Publish { .. }
             | Change::Address { .. }
@@ -73,6 +74,7 @@ impl<'a> Change<'a> {
             Change::ReadGroup(..)
             | Change::Clear
             | Change::EnforceBudget
+            | Change::RaiseBounds
             | Change::Shard(_)
             | Change::Transaction(_)
             | Change::Publish { .. }

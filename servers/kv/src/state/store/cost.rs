@@ -172,6 +172,7 @@ impl<'a> Estimate<'a> {
             Change::Delete(_)
             | Change::DeleteIf { .. }
             | Change::EnforceBudget
+            | Change::RaiseBounds
             | Change::Publish { .. }
             | Change::Address { .. }
             | Change::Vote { .. }
