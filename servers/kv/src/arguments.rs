@@ -59,7 +59,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "PPM", value_parser = clap::value_parser!(u32).range(0..1_000_000))]
         lease_drift: Option<u32>,
         /// Refuse writes that store new data once keys and values take this much, such as 512mb or 2gb; 0 for no limit.
-        /// Use the same value on all nodes. [default: half of the memory limit of the process, if it has one]
+        /// Use the same value on all nodes. [default: half of the memory that the process may use]
         #[arg(long, value_name = "SIZE", value_parser = kv::base::memory::parse_size)]
         max_memory: Option<usize>,
         #[command(flatten)]

@@ -28,36 +28,52 @@ pub fn parse_size(text: &str) -> Result<usize, &'static str> {
     number.checked_mul(unit).ok_or(ADVICE)
 }
 
-/// The resident memory of this process in bytes, where the system tells it.
-pub fn resident() -> Option<usize> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))?;
+/// A size in a file of `/proc`.
+fn figure(path: &str, name: &str) -> Option<usize> {
+    let text = fs::read_to_string(path).ok()?;
+    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     parse_size(line.trim()).ok()
 }
 
-/// The lowest limit that `ulimit -d` or a cgroup of version 2 puts on this process, in bytes.
-pub fn allowed() -> Option<usize> {
-    let data = Resource::DATA
-        .get_soft()
-        .ok()
-        .filter(|limit| *limit != rlimit::INFINITY);
-    let data = data.and_then(|limit| usize::try_from(limit).ok());
-    let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let cgroup = cgroup_limit(Path::new("/sys/fs/cgroup"), &membership);
-    data.into_iter().chain(cgroup).min()
+/// The resident memory of this process in bytes, where the system tells it.
+pub fn resident() -> Option<usize> {
+    figure("/proc/self/status", "VmRSS:")
 }
 
+/// The lowest limit on this process in bytes: `ulimit -d` and `-v`, and on Linux its cgroups and
+/// the machine's memory.
+pub fn allowed() -> Option<usize> {
+    let ulimits = [Resource::DATA, Resource::AS].map(|resource| {
+        let limit = resource.get_soft().ok();
+        usize::try_from(limit.filter(|limit| *limit != rlimit::INFINITY)?).ok()
+    });
+    let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let cgroup = cgroup_limit(Path::new("/sys/fs/cgroup"), &membership);
+    let physical = figure("/proc/meminfo", "MemTotal:");
+    ulimits
+        .into_iter()
+        .chain([cgroup, physical])
+        .flatten()
+        .min()
+}
+
+/// Each line of `membership` is `number:controllers:path`, without controllers in version 2.
 fn cgroup_limit(root: &Path, membership: &str) -> Option<usize> {
-    let own = membership
-        .lines()
-        .find_map(|line| line.strip_prefix("0::/"))?;
-    let limit = |group| {
-        let text = fs::read_to_string(root.join(group).join("memory.max")).ok()?;
-        text.trim().parse().ok()
+    let lowest = |line: &str| {
+        let (controllers, own) = line.split_once(':')?.1.split_once(":/")?;
+        let names: &[&str] = match controllers {
+            "" => &["memory.max", "memory.high"],
+            _ if controllers.split(',').any(|it| it == "memory") => &["memory.limit_in_bytes"],
+            _ => return None,
+        };
+        // A container may see its own group as the root, under the path that the host uses.
+        let groups = Path::new(own).ancestors();
+        let folders = groups.map(|group| root.join(controllers).join(group));
+        let files = folders.flat_map(|folder| names.iter().map(move |name| folder.join(name)));
+        let limits = files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok());
+        limits.min()
     };
-    Path::new(own).ancestors().filter_map(limit).min()
+    membership.lines().filter_map(lowest).min()
 }
 
 #[cfg(test)]
@@ -77,15 +93,20 @@ mod tests {
     #[test]
     fn the_lowest_limit_of_the_enclosing_cgroups_counts() {
         let root = tempfile::tempdir().unwrap();
-        fs::create_dir_all(root.path().join("slice/unit")).unwrap();
-        let limit = || cgroup_limit(root.path(), "0::/slice/unit\n");
-        for (group, text, expected) in [
-            ("slice/unit", "max\n", None),
-            ("", "9\n", Some(9)),
-            ("slice", "7\n", Some(7)),
+        let membership = "5:cpu:/other\n4:memory:/docker/id\n0::/slice/unit\n";
+        for (file, text, expected) in [
+            ("slice/unit/memory.max", "max\n", None),
+            ("memory.max", "9\n", Some(9)),
+            ("slice/memory.max", "7\n", Some(7)),
+            ("slice/unit/memory.high", "6\n", Some(6)),
+            ("memory/other/memory.limit_in_bytes", "1\n", Some(6)),
+            ("memory/memory.limit_in_bytes", "5\n", Some(5)),
+            ("memory/docker/id/memory.limit_in_bytes", "4\n", Some(4)),
         ] {
-            fs::write(root.path().join(group).join("memory.max"), text).unwrap();
-            assert_eq!(limit(), expected);
+            let file = root.path().join(file);
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, text).unwrap();
+            assert_eq!(cgroup_limit(root.path(), membership), expected);
         }
     }
 }
