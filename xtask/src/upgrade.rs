@@ -53,6 +53,7 @@ const PROGRAMS: &[Program] = &[
     program("kv", NODE_IO..LATEST, &[
         "upgrade::raft::nodes_are_replaced", "upgrade::paxos::nodes_are_replaced",
         "upgrade::raft::an_older_copy", "upgrade::raft::a_wiped_founder",
+        "cluster::room::slots_move_to_and_from",
     ]),
     program("map", 1..NODE_IO, &["upgrade::tcp_"]),
     program("map", NODE_IO..LATEST, &["upgrade::node_io::tcp_"]),

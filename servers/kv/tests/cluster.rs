@@ -3,6 +3,7 @@
 mod clients;
 mod failover;
 mod loss;
+mod room;
 
 use std::path::Path;
 use std::process::{Command, Stdio};

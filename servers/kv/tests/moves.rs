@@ -3,6 +3,7 @@
 mod maps;
 mod random;
 mod recovery;
+mod staging;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -205,7 +206,7 @@ fn plans_move_in_batches_can_be_paused_and_skip_a_large_slot() {
 fn damaged_foreign_and_misdirected_pieces_never_make_a_target_ready() {
     let mut maps = filled();
     let of = maps.freeze(1, slot("a"), 2);
-    let mut bytes = maps.store(1).cargo().unwrap().encode().unwrap();
+    let mut bytes = maps.cargo(1);
     bytes[60] ^= 1;
     let piece = |cluster| ShardChange::Piece {
         cluster,
@@ -291,7 +292,10 @@ fn history() -> Maps {
 #[ignore = "writes the fixtures, which never change"]
 fn fixtures_of_shards_are_written() {
     let (maps, folder) = (history(), std::env::var("SPECIMENS").unwrap());
-    for ((store, log), id) in maps.stores.iter().zip(&maps.logs).zip(1..) {
+    let parked = staging::history();
+    let stores = maps.stores.iter().chain(&parked.stores);
+    let logs = maps.logs.iter().chain(&parked.logs);
+    for ((store, log), id) in stores.zip(logs).zip(["1", "2", "3", "parked"]) {
         let framed = log
             .iter()
             .flat_map(|entry| [&(entry.len() as u16).to_le_bytes()[..], entry].concat());
@@ -306,17 +310,23 @@ fn fixtures_of_shards_are_written() {
 
 #[test]
 fn stored_logs_lead_to_the_stored_maps_and_their_move_goes_on() {
-    let (mut maps, folder) = (
-        Maps::default(),
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens"),
-    );
-    for id in maps::IDS {
-        let read = |kind| fs::read(folder.join(format!("shard-{id}.{kind}"))).unwrap();
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens");
+    let load = |maps: &mut Maps, id, name: &str| {
+        let read = |kind| fs::read(folder.join(format!("shard-{name}.{kind}"))).unwrap();
         let (log, mut replayed) = (read("operations"), Store::default());
         kv::chaos::fuzz::framed(&log)
             .for_each(|entry| replayed.replay(&Operation::decode(entry).unwrap()));
         maps.load(id, &read("map"));
         assert!(*maps.store(id) == replayed);
+    };
+    let mut maps = staging::history();
+    load(&mut maps, 1, "parked");
+    maps.finish_parked(1);
+    assert_eq!(maps.say(2, "HGET {a}hash g"), "$1 2");
+
+    let mut maps = Maps::default();
+    for id in maps::IDS {
+        load(&mut maps, id, &id.to_string());
     }
     assert!(matches!(maps.next_step(1), Step::Tell { .. }));
     maps.finish(1);

@@ -6,27 +6,46 @@
 //!
 //! New consumers and longer names of keys may take an eighth more, so that fresh workers can drain
 //! a full queue. Pending entries are never refused.
+//!
+//! A batch of slots that another shard sends reserves the memory of its keys before it is copied.
 
 use core::cell::{Cell, RefCell};
 use core::num::NonZeroUsize;
-use std::collections::VecDeque;
+use core::time::Duration;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Instant;
 
 use raft_core::LogIndex;
 
 use super::replica::{Outlook, Replica};
 use crate::base::budget::STEPS_MAX;
 use crate::base::memory;
-use crate::state::store::Cost;
+use crate::state::store::{Cost, Shard};
 
 /// The words of Redis, by which client libraries know the error.
 pub(super) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
+
+/// A reservation ends if its source is silent for this long before its last piece.
+const RESERVATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The limit on the map, and what this leader's writes in flight will add to it.
 #[derive(Debug, Default)]
 pub(crate) struct Quota {
     max: Cell<Option<NonZeroUsize>>,
+    /// The limit for arriving slots if the quota is higher, or off.
+    ceiling: Cell<Option<usize>>,
     in_flight: RefCell<InFlight>,
+    /// By source.
+    reservations: RefCell<BTreeMap<u16, Reservation>>,
     refusals: Cell<u64>,
+}
+
+#[derive(Debug)]
+struct Reservation {
+    /// The number of the move.
+    number: u64,
+    bytes: usize,
+    renewed_at: Instant,
 }
 
 #[derive(Debug, Default)]
@@ -40,6 +59,19 @@ struct InFlight {
 }
 
 impl InFlight {
+    /// Forgets the writes that are applied, or were lost with the leadership.
+    fn settle(&mut self, engine: &dyn Replica) {
+        let (term, applied) = (engine.term_number(), engine.applied());
+        let is_stale = core::mem::replace(&mut self.term, term) != term;
+        while let Some((_, bytes, doubt)) = self
+            .writes
+            .pop_front_if(|(index, ..)| is_stale || *index <= applied)
+        {
+            self.bytes -= bytes;
+            self.doubt -= doubt;
+        }
+    }
+
     /// By how much the copies of a write may exceed its cost, which saw only the applied map.
     fn doubt_of(&self, cost: &Cost) -> usize {
         cost.copies
@@ -59,9 +91,11 @@ pub(super) enum Verdict {
 
 impl Quota {
     /// Sets the limit in bytes as the operator gave it, where 0 means none. The default is half of
-    /// what the system allows the process, if it limits that.
+    /// what the system allows the process.
     pub(crate) fn configure(&self, max: Option<usize>) {
-        let max = max.or_else(|| Some(memory::allowed()? / 2));
+        let allowed = memory::allowed();
+        let max = max.or(allowed.map(|bytes| bytes / 2));
+        self.ceiling.set(allowed.map(|bytes| bytes / 4 * 3));
         self.max.set(max.and_then(NonZeroUsize::new));
         if let Some(max) = self.max.get() {
             tracing::info!("the map may take {max} bytes (--max-memory)");
@@ -84,16 +118,10 @@ impl Quota {
             return Verdict::Pass;
         };
         let in_flight = &mut *self.in_flight.borrow_mut();
-        let (term, applied) = (engine.term_number(), engine.applied());
-        let is_stale = core::mem::replace(&mut in_flight.term, term) != term;
-        while let Some((_, bytes, doubt)) = in_flight
-            .writes
-            .pop_front_if(|(index, ..)| is_stale || *index <= applied)
-        {
-            in_flight.bytes -= bytes;
-            in_flight.doubt -= doubt;
-        }
-        let (used, max) = (engine.store().used_memory() + in_flight.bytes, max.get());
+        in_flight.settle(engine);
+        let (store, max) = (engine.store(), max.get());
+        let reserved = store.shard().map_or(0, |shard| self.reserved(shard));
+        let used = store.used_memory() + in_flight.bytes + reserved;
         if (cost.growth > 0 && used >= max)
             || (cost.bookkeeping > 0 && used >= max.saturating_add(max / 8))
         {
@@ -104,6 +132,76 @@ impl Quota {
             true => Verdict::Wait,
             false => Verdict::Pass,
         }
+    }
+
+    /// The bytes that are reserved for arriving slots and not used yet.
+    fn reserved(&self, shard: &Shard) -> usize {
+        let reservations = &mut *self.reservations.borrow_mut();
+        reservations.retain(|source, it| {
+            let is_complete = || shard.undecided().any(|of| of.source == *source);
+            !shard.has_closed(*source, it.number)
+                && (it.renewed_at.elapsed() < RESERVATION_TIMEOUT || is_complete())
+        });
+        let unused = |(source, it): (&u16, &Reservation)| {
+            let staged = shard.staged().find(|(id, _)| id == source);
+            it.bytes.saturating_sub(staged.map_or(0, |it| it.1))
+        };
+        reservations.iter().map(unused).sum()
+    }
+
+    /// Reserves memory for a move from another shard, or renews that.
+    ///
+    /// # Errors
+    /// `OOM` if the map has no room for it, and `TRYAGAIN` if other moves have reserved that room.
+    pub(crate) fn reserve_move(
+        &self,
+        (source, number): (u16, u64),
+        bytes: usize,
+        engine: &dyn Replica,
+    ) -> Result<(), String> {
+        let limits = self.max.get().map(NonZeroUsize::get).into_iter();
+        let (Some(shard), Some(max)) = (
+            engine.store().shard(),
+            limits.chain(self.ceiling.get()).min(),
+        ) else {
+            return Ok(());
+        };
+        self.reserved(shard);
+        let earlier = self.reservations.borrow_mut().remove(&source);
+        let mut reservation = Reservation {
+            number,
+            bytes,
+            renewed_at: Instant::now(),
+        };
+        match earlier {
+            // The log refuses a late piece.
+            Some(later) if later.number > number => reservation = later,
+            Some(same) if same.number == number && same.bytes >= bytes => {
+                reservation.bytes = same.bytes
+            }
+            _ => {
+                let in_flight = &mut *self.in_flight.borrow_mut();
+                in_flight.settle(engine);
+                let (mut used, mut arriving) = (engine.store().used_memory(), self.reserved(shard));
+                for (id, staged) in shard.staged() {
+                    used = used.saturating_sub(staged);
+                    arriving += if id == source { 0 } else { staged };
+                }
+                let (id, room) = (shard.id(), max.saturating_sub(used + in_flight.bytes));
+                if bytes > room {
+                    return Err(format!(
+                        "OOM shard {id} has room for {room} more bytes of its {max}, and the keys need {bytes}: give it more memory (--max-memory), or choose another shard"
+                    ));
+                }
+                if bytes > room.saturating_sub(arriving) {
+                    return Err(format!(
+                        "TRYAGAIN shard {id} has reserved its memory for other moves"
+                    ));
+                }
+            }
+        }
+        self.reservations.borrow_mut().insert(source, reservation);
+        Ok(())
     }
 
     /// A write has entered the log at its end.

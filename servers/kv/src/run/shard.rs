@@ -3,6 +3,7 @@
 //! They use the engine as a client does, so they work with Raft and with Paxos. All that must
 //! survive a failover is in the log; nothing here is stored.
 
+mod arrivals;
 mod caller;
 mod gossip;
 mod host;
@@ -12,6 +13,7 @@ pub(super) mod operate;
 mod relay;
 mod request;
 pub(super) mod status;
+mod troubles;
 
 use core::cell::{Cell, RefCell};
 use core::future::poll_fn;
@@ -27,7 +29,7 @@ use tokio::sync::{Mutex, Notify, mpsc, watch};
 use tokio::task::spawn_local;
 
 use crate::base::outbox::Outbox;
-use crate::replicate::admit::Admission;
+use crate::base::version::Version;
 use crate::replicate::replica::{Replica, Taken};
 use crate::run::node::Node;
 use crate::state::answer::Reply;
@@ -52,8 +54,7 @@ pub(crate) struct Sharding {
     /// The other shards should hear of this one now.
     news: watch::Sender<()>,
     planned: Notify,
-    /// Why the latest step of a move failed.
-    trouble: RefCell<String>,
+    troubles: RefCell<troubles::Troubles>,
     /// For each other group, the entry of its latest message.
     relayed: Mutex<BTreeMap<u64, u64>>,
     orders: operate::Orders,
@@ -88,6 +89,14 @@ async fn propose(node: &Node, change: ShardChange<'_>) -> Answer {
     outcome(&*submit(node, &Write::Shard(change)).await).await
 }
 
+/// Brings the log to [`Version::SEVENTH`], which takes all members reading it.
+async fn raise_version(node: &Node) -> Answer {
+    match node.look(|engine| engine.store().version()) >= Version::SEVENTH {
+        true => Ok(()),
+        false => outcome(&*submit(node, &Write::RaiseBounds).await).await,
+    }
+}
+
 /// Proves that this node leads, and that its map has all that was committed before.
 async fn barrier(node: &Node) -> Answer {
     let nothing = Write::Delete(Strings::from(&[][..]));
@@ -96,19 +105,10 @@ async fn barrier(node: &Node) -> Answer {
 
 /// Hands a write to the engine as soon as that has room. Its reply arrives in the outbox.
 async fn submit(node: &Node, write: &Write<'_>) -> Rc<Outbox> {
-    let (outbox, protocol, quota) = (&Rc::default(), Protocol::Resp2, &*node.quota);
+    let (outbox, protocol) = (&Rc::default(), Protocol::Resp2);
     poll_fn(|context| {
-        let taken = node.with_engine(|engine| match write {
-            // The quota may refuse a move, but no step that ends one.
-            Write::Shard(ShardChange::Piece { .. }) => Admission {
-                engine,
-                quota,
-                outbox,
-                protocol,
-            }
-            .write(write, Reply::Outcome),
-            _ => engine.write(write, Reply::Outcome, outbox, protocol),
-        });
+        let taken =
+            node.with_engine(|engine| engine.write(write, Reply::Outcome, outbox, protocol));
         if taken == Taken::NoRoom {
             node.stall(context.waker());
             return Poll::Pending;

@@ -1,5 +1,7 @@
 //! The maps of several shards without servers, under clocks that are days apart.
 
+use std::io::Write;
+
 use hashring::handoff::{Move, Slots};
 use kv::state::answer::{self, accepted};
 use kv::state::command::{self, Command};
@@ -181,9 +183,16 @@ impl Maps {
         self.shard(source).outgoing().unwrap().0
     }
 
+    /// The bytes of a shard's frozen slots.
+    pub(super) fn cargo(&self, source: u16) -> Vec<u8> {
+        let (cargo, mut bytes) = (self.store(source).cargo().unwrap(), Vec::new());
+        cargo.encode(&mut |piece| bytes.write_all(piece)).unwrap();
+        bytes
+    }
+
     /// The pieces of a move, each an encoded change.
     pub(super) fn pieces(&self, of: Move, len: usize) -> Vec<Vec<u8>> {
-        let cargo = self.store(of.source).cargo().unwrap().encode().unwrap();
+        let cargo = self.cargo(of.source);
         let total = cargo.len() as u64;
         let pieces = cargo.chunks(len).zip((0..).step_by(len));
         pieces
@@ -239,6 +248,13 @@ impl Maps {
 
     pub(super) fn finish(&mut self, id: u16) {
         while self.step(id) {}
+    }
+
+    pub(super) fn finish_parked(&mut self, id: u16) {
+        for (of, decision) in Vec::from_iter(self.shard(id).parked()) {
+            self.must(of.target, decision);
+            self.must(id, ShardChange::Done { number: of.number });
+        }
     }
 
     pub(super) fn transfer(&mut self, source: u16, slots: Slots, target: u16) {

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use hashring::handoff::Phase;
-use kv::state::operation::{Operation, ShardChange};
+use kv::state::operation::{Change, Operation, ShardChange};
 use kv::state::store::{Arrival, Step, Store};
 use proof_kit::random::{Random, Stream};
 
@@ -29,6 +29,7 @@ struct World {
     /// The last move for which each shard has sent pieces.
     copied: [u64; 3],
     given: usize,
+    parked: usize,
 }
 
 impl World {
@@ -38,6 +39,11 @@ impl World {
     }
 
     fn lead(&mut self, id: u16) {
+        for (of, decision) in Vec::from_iter(self.maps.shard(id).parked()) {
+            if self.chance.chance(300) && self.send(of.target, decision) {
+                self.send(id, ShardChange::Done { number: of.number });
+            }
+        }
         match self.maps.next_step(id) {
             Step::Idle => {
                 let target = (id + self.chance.pick(&[0, 1])) % 3 + 1;
@@ -65,6 +71,10 @@ impl World {
                 } else {
                     self.send(id, ShardChange::Thaw { number });
                 }
+            }
+            Step::Tell { of, .. } if self.chance.chance(200) => {
+                self.maps.apply(id, Change::RaiseBounds);
+                self.parked += usize::from(self.send(id, ShardChange::Park { number: of.number }));
             }
             Step::Tell { of, decision } => {
                 if self.send(of.target, decision) {
@@ -104,9 +114,12 @@ impl World {
                 others.iter().all(|id| maps.store(*id).slot_len(slot) == 0),
                 "violated: keys of a slot that is not owned"
             );
+            let parked = IDS.iter().flat_map(|id| maps.shard(*id).parked());
+            let parked = parked.filter(|(_, it)| matches!(it, ShardChange::Take { .. }));
             let in_transit = IDS
                 .iter()
                 .filter_map(|id| maps.shard(*id).outgoing())
+                .chain(parked.map(|(of, _)| (of, Phase::Given)))
                 .filter(|(of, phase)| {
                     *phase == Phase::Given
                         && of.slots.contains(slot)
@@ -167,16 +180,19 @@ fn the_invariants_hold() {
             sent: Vec::new(),
             copied: [0; 3],
             given: 0,
+            parked: 0,
         };
         for _ in 0..1500 {
             world.act();
             world.check();
         }
         assert!(world.given >= 10, "only {} moves", world.given);
+        assert!(world.parked > 0);
         for id in IDS {
             if let Step::Copy { of, .. } = world.maps.next_step(id) {
                 world.maps.must(id, ShardChange::Thaw { number: of.number });
             }
+            world.maps.finish_parked(id);
             world.maps.finish(id);
         }
         world.maps.gossip();
@@ -202,11 +218,17 @@ fn each_planted_bug_is_found() {
         ("keep-keys", "keys of a slot that is not owned"),
         ("keep-times", "a key expires early"),
         ("take-expired", "a key comes back"),
+        ("settle-parked", "a key is lost"),
     ] {
         let mut test = Command::new(std::env::current_exe().unwrap());
         test.args([
             "--exact",
-            "moves::random::the_invariants_hold",
+            match bug {
+                "settle-parked" => {
+                    "moves::staging::a_parked_move_that_its_source_forgets_loses_no_key"
+                }
+                _ => "moves::random::the_invariants_hold",
+            },
             "--nocapture",
         ])
         .env_remove("SEEDS")

@@ -1,6 +1,7 @@
 //! `kv cluster move`, `balance` and `stop`: submits plans to the source shards, and follows their
 //! progress.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use anyhow::{bail, ensure};
@@ -28,7 +29,7 @@ impl Cluster<'_> {
     /// Moves slots to a shard. Only that shard and their owners have to be available.
     ///
     /// # Errors
-    /// A shard is unavailable, the plan was stopped, or a slot is too large.
+    /// A shard is unavailable, the plan was stopped or refused, or a slot is too large.
     pub async fn move_slots(
         &mut self,
         slots: &SlotSet,
@@ -65,7 +66,7 @@ impl Cluster<'_> {
     /// Gives all shards the same number of slots. It replaces earlier plans.
     ///
     /// # Errors
-    /// A shard is unavailable, or the plan was stopped.
+    /// A shard is unavailable, or the plan was stopped or refused.
     pub async fn balance(&mut self, limits: Limits) -> anyhow::Result<String> {
         let owners = self.take_over().await?;
         let skipped = self.carry_out(&plan::balance(&owners), limits).await?;
@@ -112,8 +113,11 @@ impl Cluster<'_> {
     /// Ends earlier plans, and returns the slots that each shard owns then.
     pub(super) async fn take_over(&mut self) -> anyhow::Result<Owners> {
         let survey = self.wait(Survey::check_serving).await?;
-        if !survey.up.values().all(Status::is_idle) {
+        let is_idle = survey.up.values().all(Status::is_idle);
+        if !is_idle {
             (self.report)("replacing the plan that is running");
+        }
+        if !is_idle || survey.check_moving().is_err() {
             self.order_all(&["SHARD", "STOP"]).await?;
         }
         let survey = self.settle().await?;
@@ -151,7 +155,7 @@ impl Cluster<'_> {
         let survey = self
             .wait(|survey| ends().try_for_each(|end| survey.serving(end).map(drop)))
             .await?;
-        let (mut skipped, mut missing) = (Vec::new(), 0);
+        let (mut skipped, mut missing, mut refusals) = (Vec::new(), 0, BTreeSet::new());
         for transfer in transfers {
             let (source, target) = (
                 survey.serving(transfer.source)?,
@@ -164,11 +168,19 @@ impl Cluster<'_> {
             {
                 match source.skipped.contains(slot) {
                     true => skipped.push(slot),
-                    false => missing += 1,
+                    false => {
+                        missing += 1;
+                        refusals.extend(Some(&*source.refused).filter(|why| !why.is_empty()));
+                    }
                 }
             }
         }
         let total = count(transfers);
+        ensure!(
+            refusals.is_empty(),
+            "{missing} of {total} slots did not arrive: {}",
+            Vec::from_iter(refusals).join("; ")
+        );
         ensure!(
             missing == 0,
             "{missing} of {total} slots did not arrive, because the plan was stopped or replaced: repeat the command to go on"
@@ -240,6 +252,23 @@ impl Survey {
         }
         self.check_serving()?;
         bail!("no shard owns {unowned}: see `kv cluster adopt --help`")
+    }
+
+    /// Checks that no move is stuck or was refused.
+    pub(super) fn check_moving(&self) -> anyhow::Result<()> {
+        for (number, status) in &self.up {
+            ensure!(
+                !status.is_stuck,
+                "a move of shard {number} is stuck: {}",
+                status.trouble
+            );
+            ensure!(
+                status.refused.is_empty(),
+                "at shard {number}, {}; then repeat the command, or give up with `kv cluster stop`",
+                status.refused
+            );
+        }
+        Ok(())
     }
 
     fn obstacles(&self) -> String {

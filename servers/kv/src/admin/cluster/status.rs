@@ -47,10 +47,16 @@ pub struct Status {
     pub is_paused: bool,
     /// The target and the slots of the outgoing batch in flight.
     pub batch: Option<(Number, SlotSet)>,
+    /// The slots of decided batches that were set aside, because their targets cannot be told.
+    pub parked: SlotSet,
     /// The number of incoming batches in flight.
     pub arriving: usize,
     /// Why the latest move failed, or nothing.
     pub trouble: String,
+    /// Whether a move has failed for a long time without any progress.
+    pub is_stuck: bool,
+    /// Which plans have ended because their targets refused them, and why; or nothing.
+    pub refused: String,
     /// All shards, including its own.
     pub shards: BTreeMap<Number, Hint>,
 }
@@ -100,11 +106,12 @@ impl Status {
         status.with_context(|| format!("cannot get the status of {member}"))
     }
 
-    /// Whether a slot is in the outgoing batch.
+    /// Whether a slot is in an outgoing batch.
     pub fn is_sending(&self, slot: u16) -> bool {
         self.batch
             .as_ref()
             .is_some_and(|(_, slots)| slots.contains(slot))
+            || self.parked.contains(slot)
     }
 
     /// Whether nothing is planned or in flight.
@@ -126,6 +133,7 @@ impl Status {
             (self.arriving > 0).then(|| "receiving slots".into()),
             (!skipped.is_empty()).then(|| format!("too large to move: {skipped}")),
             (!self.trouble.is_empty()).then(|| self.trouble.clone()),
+            (!self.refused.is_empty()).then(|| self.refused.clone()),
         ];
         Vec::from_iter(parts.into_iter().flatten()).join("; ")
     }
@@ -147,6 +155,9 @@ impl Status {
                 let mut words = value.split(' ').skip(2);
                 self.batch = Some((words.next()?.parse().ok()?, words.next()?.parse().ok()?));
             }
+            "parked" => self.parked = value.parse().ok()?,
+            "stuck" => self.is_stuck = value == "1",
+            "refused" => self.refused = value.into(),
             "arriving" => self.arriving = value.parse().ok()?,
             "trouble" => self.trouble = value.trim_start_matches("TRYAGAIN ").into(),
             _ => {

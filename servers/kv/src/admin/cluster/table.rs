@@ -7,7 +7,7 @@ use super::{Cluster, Survey};
 use crate::admin::overview::draw_rows;
 
 impl Cluster<'_> {
-    /// Returns the table, and an error unless every slot is served.
+    /// Returns the table, and an error unless every slot is served and every move can finish.
     pub async fn status(&mut self) -> (String, anyhow::Result<()>) {
         let mut survey = self.survey().await;
         let mut unowned = survey.unowned(0..SLOTS);
@@ -18,7 +18,8 @@ impl Cluster<'_> {
         }
         let health = survey
             .check_serving()
-            .and_then(|()| survey.check_owned(unowned.iter()));
+            .and_then(|()| survey.check_owned(unowned.iter()))
+            .and_then(|()| survey.check_moving());
         (self.draw(&survey), health)
     }
 

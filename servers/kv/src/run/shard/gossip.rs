@@ -77,6 +77,7 @@ async fn follow(node: Rc<Node>, id: u16) {
         );
         let mut pause = INTERVAL;
         if node.look(is_in_charge) {
+            mover::tell_parked(&node, &mut caller).await;
             match exchange(&node, &mut caller).await {
                 // That shard waits to hear from this one.
                 Ok(theirs) if theirs.is_recovering => {}

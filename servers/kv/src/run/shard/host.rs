@@ -13,11 +13,11 @@ use tokio::time::timeout;
 use super::caller::in_time;
 use super::link::Link;
 use super::request::{Envelope, Request, Response, encode, unreadable};
-use super::{Answer, barrier, gossip, is_in_charge, propose, relay, view};
+use super::{Answer, arrivals, barrier, gossip, is_in_charge, propose, relay, view};
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;
 use crate::state::operation::{Layout, ShardChange};
-use crate::state::store::{Arrival, View};
+use crate::state::store::View;
 
 /// One more ends the oldest, so strangers cannot keep shards out.
 const HANDSHAKES_MAX: usize = 64;
@@ -135,20 +135,20 @@ async fn answer(node: &Node, request: Request<'_>) -> Answer<Vec<u8>> {
             Ok(view(node)?.to_bytes())
         }
         Request::Commit {
-            change: change @ (Admit { .. } | Piece { .. } | Take { .. } | Drop { .. }),
+            change: change @ (Admit { .. } | Take { .. } | Drop { .. }),
         } => propose(node, change).await.map(|()| Vec::new()),
-        Request::Commit { .. } => Err("ERR a shard decides that for itself".into()),
-        Request::Arrival { of } => {
-            node.look(
-                |engine| match engine.store().shard().map(|own| own.arrival(&of)) {
-                    Some(Arrival::Ready) => Ok(engine.settings().client().into_bytes()),
-                    Some(Arrival::Pending) => Ok(Vec::new()),
-                    Some(Arrival::Failed) | None => {
-                        Err("ERR the target cannot use the pieces".into())
-                    }
-                },
-            )
+        Request::Commit {
+            change: piece @ Piece { .. },
+        } => arrivals::store(node, piece, None)
+            .await
+            .map(|()| Vec::new()),
+        Request::Offer { need, piece } => match piece {
+            Some(piece) => arrivals::store(node, piece, Some(need)).await,
+            None => arrivals::accept(node, need).await,
         }
+        .map(|()| Vec::new()),
+        Request::Commit { .. } => Err("ERR a shard decides that for itself".into()),
+        Request::Arrival { of } => arrivals::confirm(node, &of),
         Request::Publish { group, messages } => relay::deliver(node, group, messages)
             .await
             .map(|()| Vec::new()),

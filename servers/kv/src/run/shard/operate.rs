@@ -148,11 +148,15 @@ async fn perform(node: &Node, command: Shard<'_>) -> Answer {
                     rate,
                     allows_large,
                 };
+                node.sharding.troubles.borrow_mut().replan(slots);
                 propose(node, ShardChange::Plan { plan }).await?;
             }
             Ok(())
         }
-        Shard::Stop => propose(node, ShardChange::Stop { slots: ALL_SLOTS }).await,
+        Shard::Stop => {
+            node.sharding.troubles.borrow_mut().replan(ALL_SLOTS);
+            propose(node, ShardChange::Stop { slots: ALL_SLOTS }).await
+        }
         Shard::Pause(millis) => propose(node, ShardChange::Pause { millis }).await,
         Shard::Leave => propose(node, ShardChange::Remove { shard: own.own.id }).await,
         Shard::Forget(shard) if Caller::of(node, shard).is_running().await => Err(format!(

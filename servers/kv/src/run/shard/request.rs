@@ -24,7 +24,27 @@ pub(super) enum Request<'a> {
     Arrival { of: Move },
     /// Passes on messages, each as its entry, its channel and its text.
     Publish { group: u64, messages: &'a [u8] },
+    /// Asks to reserve what a batch needs, and then to commit a piece of it. Each piece comes this
+    /// way, so that a new leader reserves too. A node of version 6 finds it [`UNREADABLE`].
+    Offer {
+        need: Need,
+        piece: Option<ShardChange<'a>>,
+    },
 }
+
+/// What the target needs to hold the keys of a move.
+#[derive(Clone, Copy)]
+pub(super) struct Need {
+    pub(super) source: u16,
+    pub(super) number: u64,
+    /// Their memory in the map.
+    pub(super) bytes: u64,
+    /// The earliest version of operations that can hold them.
+    pub(super) version: u8,
+}
+
+/// How every release begins its answer to a request that it does not know.
+pub(super) const UNREADABLE: &str = "ERR a message of another shard cannot be read";
 
 pub(super) enum Response<'a> {
     Done {
@@ -46,7 +66,9 @@ layout!(enum Request<'a> {
     2 Commit { change }
     3 Arrival { of }
     4 Publish { group, messages }
+    5 Offer { need, piece }
 });
+layout!(struct Need { source, number, bytes, version });
 layout!(enum Response<'a> {
     0 Done { body }
     1 NotLeader { leader }
@@ -60,5 +82,5 @@ pub(super) fn encode<'a>(value: &impl Layout<'a>) -> Vec<u8> {
 }
 
 pub(super) fn unreadable(error: DecodeError) -> String {
-    format!("ERR a message of another shard cannot be read: {error}")
+    format!("{UNREADABLE}: {error}")
 }

@@ -9,7 +9,8 @@ use crate::io::slots::{self, spell};
 use crate::replicate::gate;
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;
-use crate::state::store::{ALL_SLOTS, Store, View};
+use crate::state::operation::ShardChange;
+use crate::state::store::{ALL_SLOTS, Shard, Store, View};
 
 fn held(view: &View) -> impl Iterator<Item = Slots> {
     view.runs
@@ -55,7 +56,9 @@ pub(super) fn tell(node: &Node, engine: &dyn Replica, encoder: &mut Encoder<'_>)
     line("crossed", &crossed.unwrap_or_default());
     if let Some(view) = store.view(None) {
         describe(&view, engine, &mut line);
-        line("trouble", &node.sharding.trouble.borrow());
+        for (name, value) in node.sharding.troubles.borrow().fields() {
+            line(name, &value);
+        }
         #[cfg(feature = "trial")]
         line("held", &node.sharding.hold.reached.get());
     }
@@ -69,14 +72,22 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
         true => "recovering",
         false => "serving",
     };
-    let outgoing = view.outgoing.map(|(of, phase)| {
-        let phase = match phase {
-            Phase::Frozen => "frozen",
-            Phase::Given => "given",
-            Phase::Thawed => "thawed",
-        };
-        format!("{} {phase} {} {}", of.number, of.target, spell(of.slots))
-    });
+    let parked = engine.store().shard().into_iter().flat_map(Shard::parked);
+    let parked = Vec::from_iter(parked.map(|(of, decision)| match decision {
+        ShardChange::Take { .. } => (of, Phase::Given),
+        _ => (of, Phase::Thawed),
+    }));
+    let outgoing = view
+        .outgoing
+        .or(parked.first().copied())
+        .map(|(of, phase)| {
+            let phase = match phase {
+                Phase::Frozen => "frozen",
+                Phase::Given => "given",
+                Phase::Thawed => "thawed",
+            };
+            format!("{} {phase} {} {}", of.number, of.target, spell(of.slots))
+        });
     line("shard", &view.own.id);
     line("state", &state);
     line("slots", &list(held(view)));
@@ -87,6 +98,7 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
     );
     line("paused", &u8::from(view.paused_until > engine.time().time));
     line("move", &outgoing.unwrap_or_default());
+    line("parked", &list(parked.iter().map(|(of, _)| of.slots)));
     line("arriving", &view.incoming.len());
     let map = gate::map(engine);
     let address = |node: &slots::Node| match node.host.contains(':') {

@@ -84,6 +84,9 @@ pub enum ShardChange<'a> {
     Recover { group: u64 },
     /// Makes this shard the owner of slots whose data is lost.
     Adopt { slots: Slots },
+    /// Sets a decided move aside until its `Done`. It may only follow an entry of
+    /// [`Version::SEVENTH`](crate::base::version::Version::SEVENTH).
+    Park { number: u64 },
 }
 
 impl<'a> ShardChange<'a> {
@@ -126,6 +129,7 @@ layout!(enum ShardChange<'a> {
     15 Done { number }
     16 Recover { group }
     17 Adopt { slots }
+    18 Park { number }
 });
 layout!(enum Phase { 0 Frozen {} 1 Given {} 2 Thawed {} });
 layout!(struct Plan { slots, target, rate, allows_large });

@@ -133,6 +133,14 @@ impl Entry {
         }
     }
 
+    /// Adds milliseconds to its expiry, and to each time in its value.
+    pub(super) fn shift_times(&mut self, millis: i64) {
+        self.expire(self.expiry().map(|at| at.saturating_add(millis)));
+        if let Some(collection) = self.collection_mut() {
+            collection.shift_times(millis);
+        }
+    }
+
     pub(super) fn is_live(&self, now: Timestamp) -> bool {
         self.expiry().is_none_or(|expiry| expiry > now)
     }

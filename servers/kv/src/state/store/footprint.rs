@@ -56,7 +56,8 @@ impl Footprint for Entry {
 impl Store {
     /// The bytes that the keys and values take, those included that expired and were not removed yet.
     pub fn used_memory(&self) -> usize {
-        self.entries.bytes() + self.shard().map_or(0, Shard::pieces_len)
+        let staged = self.shard().into_iter().flat_map(Shard::staged);
+        self.entries.bytes() + staged.map(|(_, bytes)| bytes).sum::<usize>()
     }
 
     /// Adds a key that is not there.

@@ -6,6 +6,8 @@
 mod cargo;
 mod changes;
 mod gate;
+mod parked;
+mod pieces;
 mod plans;
 mod saved;
 mod view;
@@ -20,9 +22,12 @@ use super::section::Section;
 use super::slot::ALL_SLOTS;
 use super::table::Table;
 use crate::base::timestamp::Timestamp;
-use cargo::Pieces;
-pub use cargo::{Arrival, Cargo, PIECE_BYTES_MAX};
+use crate::state::operation::Plan;
+pub use cargo::{Cargo, PIECE_BYTES_MAX};
 pub use gate::CROSSSLOT;
+use parked::Parked;
+pub use pieces::Arrival;
+use pieces::Pieces;
 use plans::Plans;
 pub use plans::{LARGE_BYTES, Step, ranges};
 pub use view::{Peer, View};
@@ -44,6 +49,8 @@ pub struct Shard {
     plans: Plans,
     /// When the outgoing move was frozen, or given if it is.
     moved_at: Timestamp,
+    /// At most one for each target.
+    parked: Vec<Parked>,
     /// The pieces of each source's open transfer.
     pieces: BTreeMap<u16, Pieces>,
     /// During a recovery, the shards that have answered since they fenced this one's old moves.
@@ -76,6 +83,7 @@ impl Shard {
             peers: BTreeMap::new(),
             plans: Plans::default(),
             moved_at: Timestamp::default(),
+            parked: Vec::new(),
             pieces: BTreeMap::new(),
             heard: None,
             has_recovered: false,
@@ -135,6 +143,16 @@ impl Shard {
             .transfers()
             .filter(|open| open.is_complete())
             .map(|open| open.of)
+    }
+
+    /// Whether a move to this shard has ended here.
+    pub fn has_closed(&self, source: u16, number: u64) -> bool {
+        number <= self.handoff.closed(source)
+    }
+
+    /// The slots that it has yet to move.
+    pub fn plans(&self) -> &[Plan] {
+        &self.plans.list
     }
 
     /// The move of which it is the source.
@@ -209,6 +227,7 @@ impl Store {
         };
         (shard.cluster, shard.plans) = (cluster, Plans::default());
         shard.pieces.clear();
+        shard.parked.clear();
         // The files are of different moments, so a hint in one could overrule the owner in another.
         let held = Vec::from_iter(shard.handoff.runs().filter(|run| run.is_held));
         if let Ok(handoff) =

@@ -112,6 +112,7 @@ impl Frozen {
         save(
             self.entries.iter(),
             (self.version, self.clock),
+            0,
             &self.addresses,
             self.shard.as_deref(),
             out,
@@ -129,8 +130,9 @@ impl Store {
         save(
             self.entries.iter(),
             state,
+            0,
             &self.addresses,
-            self.shard(),
+            self.shard.clone().as_deref(),
             out,
         )
     }
@@ -156,7 +158,7 @@ impl Store {
     /// Takes the map out, to make room for another one. What a node needs to reach its peers and to redirect clients stays.
     pub fn vacate(&mut self) -> Self {
         let vacant = Self {
-            shard: self.shard.clone(),
+            shard: self.shard().map(|shard| Box::new(shard.without_pieces())),
             clock: self.clock,
             addresses: self.addresses.clone(),
             version: self.version,
@@ -181,11 +183,10 @@ impl Store {
     /// # Errors
     /// The outer one is that of `source`, and the inner one as for [`load`](Self::load).
     pub fn read(source: &mut dyn Read, len: u64) -> io::Result<Result<Self, LoadError>> {
-        let loaded = read(source, len, parse)?;
-        loaded
-            .iter()
-            .filter_map(Self::shard)
-            .for_each(Shard::prepare);
+        let mut loaded = read(source, len, parse)?;
+        if let Some(shard) = loaded.as_mut().ok().and_then(|it| it.shard.as_mut()) {
+            shard.prepare();
+        }
         Ok(loaded)
     }
 
@@ -231,9 +232,11 @@ fn read<T>(
     })
 }
 
+/// `shift` is added to the clock and to each time, in milliseconds.
 pub(super) fn save<'a>(
     entries: impl Iterator<Item = &'a Entry>,
     (version, clock): (Version, Timestamp),
+    shift: i64,
     addresses: &BTreeMap<u64, Address>,
     shard: Option<&Shard>,
     out: &mut impl Write,
@@ -256,18 +259,20 @@ pub(super) fn save<'a>(
     }
     if version >= Version::SIXTH {
         sink.push(&[&[u8::from(shard.is_some())]])?;
-        shard.map_or(Ok(()), |shard| shard.save(&mut |bytes| sink.push(&[bytes])))?;
+        let write = &mut |bytes: &[u8]| sink.push(&[bytes]);
+        shard.map_or(Ok(()), |shard| shard.save(version, write))?;
     }
-    sink.push(&[&clock.0.to_le_bytes()])?;
+    sink.push(&[&clock.saturating_add(shift).0.to_le_bytes()])?;
     sink.push(&[&length::<u64>(sorted.len())?.to_le_bytes()])?;
     sink.push(&[&length::<u32>(addresses.len())?.to_le_bytes()])?;
     for (_, entry) in sorted {
         let (key, value) = (entry.key(), entry.value().string().unwrap_or_default());
+        let expiry = entry.expiry().map(|at| at.saturating_add(shift));
         sink.push(&[
             &length::<u32>(key.len())?.to_le_bytes(),
             &length::<u32>(value.len())?.to_le_bytes(),
             // An expiry of 0 has always passed, so no live entry has one.
-            &entry.expiry().unwrap_or_default().0.to_le_bytes(),
+            &expiry.unwrap_or_default().0.to_le_bytes(),
             key,
             value,
         ])?;
@@ -286,7 +291,9 @@ pub(super) fn save<'a>(
         sink.push(&[&length::<u64>(collections.len())?.to_le_bytes()])?;
     }
     for entry in collections {
-        save_collection(entry, &mut sink)?;
+        let mut shifted = (shift != 0).then(|| entry.clone());
+        shifted.iter_mut().for_each(|it| it.shift_times(shift));
+        save_collection(shifted.as_ref().unwrap_or(entry), &mut sink)?;
     }
     sink.finish()
 }
@@ -340,7 +347,7 @@ fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Stor
         ..Store::default()
     };
     if operations >= Version::SIXTH && input.take().ok()? {
-        store.shard = Some(Box::new(Shard::load(input).ok()?));
+        store.shard = Some(Box::new(Shard::load(input, operations).ok()?));
         store.entries = Table::by_slot();
     }
     let (clock, entries_len): (Timestamp, u64) = input.take().ok()?;

@@ -5,6 +5,7 @@ use hashring::handoff::{Applied, Move, StepError};
 use super::plans::ranges;
 use super::{PIECE_BYTES_MAX, Peer, Pieces, SHARDS_MAX, Shard, View};
 use crate::base::timestamp::Timestamp;
+use crate::base::version::Version;
 use crate::state::operation::{DecodeError, ShardChange};
 use crate::state::store::table::Table;
 use crate::state::store::{ALL_SLOTS, Item, Outcome, Store, discard};
@@ -149,7 +150,7 @@ impl Store {
                     .of(slots.first)
                     .filter(|plan| plan.slots.contains(slots.last));
                 require(
-                    plan.is_some_and(|plan| plan.target == target),
+                    plan.is_some_and(|plan| plan.target == target) && !shard.is_parked(target),
                     "TRYAGAIN the plan has changed",
                 )?;
                 if shard.outgoing().is_none() {
@@ -171,8 +172,8 @@ impl Store {
                 let end = offset.saturating_add(bytes.len() as u64);
                 if shard.handoff.piece(&of, offset..end, total)? == Applied::Now {
                     let earlier = shard.pieces.remove(&of.source).filter(|_| offset > 0);
-                    let mut pieces = earlier.unwrap_or_else(|| Pieces::new(self.clock, Vec::new()));
-                    pieces.bytes.push(bytes.into());
+                    let mut pieces = earlier.unwrap_or_else(|| Pieces::new(self.clock));
+                    pieces.push(bytes, total);
                     shard.pieces.insert(of.source, pieces);
                     shard.prepare();
                 }
@@ -191,7 +192,17 @@ impl Store {
                 shard.check_address(cluster, &of)?;
                 shard.handoff.close(of.source, of.number)?;
             }
-            ShardChange::Done { number } => shard.handoff.done(number)?,
+            ShardChange::Done { number } => {
+                shard.handoff.done(number)?;
+                shard.parked.retain(|parked| parked.of.number != number);
+            }
+            ShardChange::Park { number } => {
+                require(
+                    self.version >= Version::SEVENTH,
+                    "ERR the log's version is too low",
+                )?;
+                shard.park(number)?;
+            }
             ShardChange::Recover { group } => shard.recover(group, self.clock),
             ShardChange::Adopt { slots } => {
                 require(!shard.is_removed(), REMOVED)?;
@@ -250,8 +261,9 @@ impl Store {
         let decoded = shard
             .complete_pieces(of)
             .map(|pieces| pieces.finish().ok_or("ERR the pieces are damaged"));
-        match (decoded.transpose()?, shard.handoff.take(of)) {
-            (Some(decoded), Ok(Applied::Now)) => self.install(shard, of, decoded, given_at),
+        let keys = decoded.transpose()?.map(|it| (it.keys(), it.shift));
+        match (keys, shard.handoff.take(of)) {
+            (Some(keys), Ok(Applied::Now)) => self.install(shard, of, keys, given_at),
             (_, Ok(_)) => {}
             // The pieces were lost with the log. The move ends, and the slots wait for `Adopt`.
             (_, Err(StepError::Incomplete)) if shard.has_recovered => {
@@ -286,6 +298,7 @@ impl Shard {
 
     fn is_vacant(&self) -> bool {
         self.outgoing().is_none()
+            && self.parked.is_empty()
             && self.pieces.is_empty()
             && !self.handoff.runs().any(|run| run.is_held)
     }

@@ -1,6 +1,6 @@
 //! Which slots a shard is to move, and what its leader has to do next.
 
-use hashring::handoff::{Move, Phase, Slots};
+use hashring::handoff::{Move, Slots};
 
 use super::Machine;
 use crate::base::timestamp::Timestamp;
@@ -27,7 +27,7 @@ pub enum Step {
         /// The [rate](Plan::rate) of its plan.
         rate: u64,
     },
-    /// Repeat the decision until the target has applied it, and then propose `Done`.
+    /// Repeat the decision until the target has applied it, and then propose `Done`; or `Park` it.
     Tell {
         /// The move.
         of: Move,
@@ -113,24 +113,17 @@ impl Store {
         let Some(shard) = self.shard() else {
             return Step::Idle;
         };
-        let (cluster, given_at) = (shard.cluster, shard.moved_at);
-        match (shard.outgoing(), shard.plans.list.iter().min_by_key(rank)) {
-            (Some((of, Phase::Frozen)), _) => {
+        if let Some(decided) = shard.decided() {
+            let (of, decision) = (decided.of, shard.decision(decided));
+            return Step::Tell { of, decision };
+        }
+        let plans = shard.plans.list.iter();
+        let plans = plans.filter(|plan| !shard.is_parked(plan.target));
+        match (shard.outgoing(), plans.min_by_key(rank)) {
+            (Some((of, _)), _) => {
                 let rate = shard.plans.of(of.slots.first).map_or(0, |plan| plan.rate);
                 Step::Copy { of, rate }
             }
-            (Some((of, Phase::Given)), _) => Step::Tell {
-                of,
-                decision: ShardChange::Take {
-                    cluster,
-                    of,
-                    given_at,
-                },
-            },
-            (Some((of, Phase::Thawed)), _) => Step::Tell {
-                of,
-                decision: ShardChange::Drop { cluster, of },
-            },
             (None, Some(plan)) if !shard.is_recovering() && now >= shard.plans.paused_until => {
                 Step::Propose(self.next_batch(plan, shard.handoff.next_number()))
             }

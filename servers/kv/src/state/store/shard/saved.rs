@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
 
 use hashring::handoff::{Inbound, Run};
 
 use super::{Machine, Peer, Pieces, Shard};
+use crate::base::version::Version;
 use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::input::Input;
 
 impl Shard {
     pub(in crate::state::store) fn save(
         &self,
+        version: Version,
         write: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> io::Result<()> {
         let out = &mut Vec::new();
@@ -26,21 +27,20 @@ impl Shard {
         self.heard.put(out);
         self.is_replaced.put(out);
         (self.has_recovered, self.changes).put(out);
-        for pieces in self
-            .handoff
+        if version >= Version::SEVENTH {
+            self.parked.put(out);
+        }
+        write(out)?;
+        self.handoff
             .transfers()
             .filter_map(|open| self.pieces.get(&open.of.source))
-        {
-            (pieces.first_at, pieces.bytes.len() as u64).put(out);
-            for piece in &pieces.bytes {
-                (&**piece).put(out);
-                write(&core::mem::take(out))?;
-            }
-        }
-        write(out)
+            .try_for_each(|pieces| pieces.save(write))
     }
 
-    pub(in crate::state::store) fn load(input: &mut Input<'_>) -> Result<Self, DecodeError> {
+    pub(in crate::state::store) fn load(
+        input: &mut Input<'_>,
+        version: Version,
+    ) -> Result<Self, DecodeError> {
         let own: Peer = input.take()?;
         let (next_number, outgoing) = input.take()?;
         let (runs, inbound): (Vec<Run>, Vec<Inbound>) = input.take()?;
@@ -57,15 +57,19 @@ impl Shard {
             is_replaced: input.take()?,
             has_recovered: input.take()?,
             changes: input.take()?,
+            parked: match version >= Version::SEVENTH {
+                true => input.take()?,
+                false => Vec::new(),
+            },
             pieces: BTreeMap::new(),
         };
         for open in shard.handoff.transfers() {
             let (first_at, count): (_, u64) = input.take()?;
-            let bytes = (0..count).map(|_| input.item(|rest| <&[u8]>::take(rest).map(Arc::from)));
-            shard.pieces.insert(
-                open.of.source,
-                Pieces::new(first_at, bytes.collect::<Result<_, _>>()?),
-            );
+            let mut pieces = Pieces::new(first_at);
+            for _ in 0..count {
+                input.item(|rest| <&[u8]>::take(rest).map(|it| pieces.push(it, open.total)))?;
+            }
+            shard.pieces.insert(open.of.source, pieces);
         }
         Ok(shard)
     }

@@ -253,6 +253,7 @@ impl Shard {
             ..Peer::default()
         };
         self.handoff.forget(id);
+        self.parked.retain(|parked| parked.of.target != id);
         self.plans.list.retain(|plan| plan.target != id);
     }
 }
@@ -262,7 +263,7 @@ impl Store {
     pub fn view(&self, leader: Option<u64>) -> Option<View> {
         let shard = self.shard()?;
         let members = self.addresses.clone().into_iter().collect();
-        Some(View {
+        let mut view = View {
             cluster: shard.cluster,
             own: Peer {
                 members,
@@ -285,7 +286,9 @@ impl Store {
             incoming: shard.handoff.transfers().map(|open| open.of).collect(),
             keys: self.len() as u64,
             bytes: self.entries.bytes() as u64,
-        })
+        };
+        shard.withhold(&mut view);
+        Some(view)
     }
 
     /// Whether to `Learn` a view would change anything.

@@ -1,0 +1,175 @@
+//! Moves to shards that are short of memory, down, or of an earlier release.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use super::{add, assert_refused, call, cluster, field, folder, group};
+use crate::support::{Node, PROGRAM, wait_for};
+use crate::upgrade::Program;
+
+/// The slots of the tags `{a}` and `{b}`.
+const A: &str = "15495";
+const B: &str = "3300";
+
+/// Shard 1 has all slots.
+fn unite(nodes: &[Node]) {
+    cluster(&nodes[0], "create");
+    nodes[1..]
+        .iter()
+        .for_each(|it| _ = cluster(&nodes[0], &add(it)));
+}
+
+fn shards<const COUNT: usize>(root: &Path) -> [Node; COUNT] {
+    let nodes = core::array::from_fn(|index| group(root, &index.to_string(), "raft"));
+    unite(&nodes);
+    nodes
+}
+
+#[track_caller]
+fn must(node: &Node, line: &str) {
+    let reply = call(node, &Vec::from_iter(line.split(' ')));
+    assert!(!reply.starts_with('-'), "{line:.50}: {reply}");
+}
+
+/// Strings of nearly 1 MiB each.
+fn load(node: &Node, tag: &str, count: usize) {
+    (0..count).for_each(|key| must(node, &format!("SETRANGE {{{tag}}}{key} 1048000 x")));
+}
+
+#[track_caller]
+fn await_field(node: &Node, name: &str, part: &str) {
+    wait_for(part, || field(node, name).contains(part).then_some(()));
+}
+
+fn hold(source: &Node, step: &str, target_and_slot: &str) {
+    must(source, &format!("SHARD HOLD {step}"));
+    must(source, &format!("SHARD MOVE {target_and_slot} 0"));
+    await_field(source, "held", step);
+}
+
+#[test]
+fn a_quota_counted_encoded_bytes_and_its_refusal_was_retried_for_ever() {
+    let root = tempfile::tempdir().unwrap();
+    let [one, two] = shards(root.path());
+    // 60 kB when they are encoded.
+    let members = String::from_iter((0..5000).map(|member| format!(" 1 {member}")));
+    must(&one, &format!("ZADD a{members}"));
+    must(&two, "CONFIG SET maxmemory 200kb");
+    let line = &format!("move --slots {A} --to 2");
+    assert_refused(&one, line, "shard 2 has room for 204800 more bytes");
+    assert_refused(&two, "status", "was refused");
+    assert_eq!(one.field("shard_thaws_total").unwrap(), "0");
+    cluster(&one, "stop");
+    cluster(&one, "status");
+    must(&two, "CONFIG SET maxmemory 1mb");
+    cluster(&one, line);
+    assert_eq!(call(&two, &["ZCARD", "a"]), ":5000");
+}
+
+#[test]
+fn arriving_keys_count_against_other_moves_and_against_clients() {
+    let root = tempfile::tempdir().unwrap();
+    let [one, two, three] = shards(root.path());
+    cluster(&one, &format!("move --slots {B} --to 2"));
+    cluster(&one, "move --slots 7365 --to 3");
+    load(&one, "a", 2);
+    load(&two, "b", 2);
+    must(&three, "CONFIG SET maxmemory 3mb");
+    // Only the last piece makes a reservation last, however slow this machine is.
+    hold(&one, "ready", &format!("3 {A}"));
+    must(&two, &format!("SHARD MOVE 3 {B} 0"));
+    await_field(&two, "trouble", "reserved its memory for other moves");
+    load(&three, "c", 2);
+    assert!(call(&three, &["SET", "c", "1"]).starts_with("-OOM"));
+    must(&one, "SHARD HOLD none");
+    await_field(&two, "refused", "has room for 0 more bytes");
+    await_field(&three, "slots", A);
+}
+
+#[test]
+fn a_target_that_died_before_it_heard_the_decision_held_up_all_other_moves() {
+    let root = tempfile::tempdir().unwrap();
+    let [mut one, mut two, three] = shards(root.path());
+    for (step, tag, slot, other) in [("given", "a", A, "11"), ("piece", "b", B, "22")] {
+        load(&one, tag, 1);
+        hold(&one, step, &format!("2 {slot}"));
+        two.kill();
+        must(&one, "SHARD HOLD none");
+        cluster(&one, &format!("move --slots {other} --to 3"));
+        one.kill();
+        one.start();
+        await_field(&one, "parked", slot);
+        assert_refused(&three, "status", "is unavailable");
+        two.start();
+        await_field(&two, "slots", slot);
+        assert_eq!(call(&one, &["STRLEN", &format!("{{{tag}}}0")]), ":1048001");
+    }
+    cluster(&one, "status");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_move_took_three_times_its_size_and_the_default_quota_ignored_the_address_space() {
+    const MEBIBYTES: usize = 60;
+    let root = tempfile::tempdir().unwrap();
+    let nodes = ["one", "two"].map(|name| {
+        let (mut node, mut shell) = (Node::new(&folder(root.path(), name), 1), Command::new("sh"));
+        node.window = Some("4");
+        node.init();
+        shell.args(["-c", "ulimit -v 524288; exec \"$0\" \"$@\"", PROGRAM]);
+        node.start_as(shell, &[]);
+        wait_for("a leader", || node.leads().then_some(()));
+        node
+    });
+    assert_eq!(nodes[0].field("maxmemory").unwrap(), "268435456");
+    let peaks = || {
+        nodes.each_ref().map(|node| {
+            let path = format!("/proc/{}/status", node.process.as_ref().unwrap().id());
+            let status = fs::read_to_string(path).unwrap();
+            let peak = status
+                .split_once("VmHWM:")
+                .unwrap()
+                .1
+                .split_whitespace()
+                .next();
+            peak.unwrap().parse::<usize>().unwrap() / 1024
+        })
+    };
+    unite(&nodes);
+    let idle = peaks();
+    load(&nodes[0], "a", MEBIBYTES);
+    cluster(&nodes[0], &format!("move --slots {A} --to 2"));
+    for (peak, idle) in peaks().into_iter().zip(idle) {
+        assert!(peak - idle < MEBIBYTES + 40, "from {idle} to {peak} MiB");
+    }
+}
+
+#[test]
+#[ignore = "cargo xtask upgrade"]
+fn slots_move_to_and_from_a_released_shard_and_during_its_upgrade() {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = [("new", Program::Today), ("old", Program::Released)].map(|(name, program)| {
+        let mut node = Node::new(&folder(root.path(), name), 1);
+        node.program = program.path();
+        node.init();
+        node.start();
+        wait_for("a leader", || node.leads().then_some(()));
+        node
+    });
+    unite(&nodes);
+    let [new, old] = &mut nodes;
+    load(new, "a", 6);
+    must(new, "SETRANGE b 2000000 x");
+    for target in [2, 1] {
+        cluster(new, &format!("move --slots {A} --to {target} --rate 0"));
+    }
+    let long = &format!("move --slots {B} --to 2 --rate 0");
+    assert_refused(new, long, "until all its nodes are upgraded");
+    hold(new, "given", &format!("2 {A}"));
+    Program::Today.replace(old);
+    must(new, "SHARD HOLD none");
+    cluster(new, long);
+    assert_eq!(call(old, &["STRLEN", "{a}5"]), ":1048001");
+    assert_eq!(call(old, &["APPEND", "b", "y"]), ":2000002");
+}
