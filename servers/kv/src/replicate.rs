@@ -16,6 +16,7 @@ pub(crate) mod gate;
 mod handover;
 pub mod info;
 mod log;
+pub(crate) mod long;
 pub mod metrics;
 mod pacing;
 pub mod paxos;

@@ -2,6 +2,7 @@
 
 mod entries;
 mod limits;
+mod long;
 mod quota;
 mod worst;
 

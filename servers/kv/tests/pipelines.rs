@@ -27,7 +27,7 @@ fn whoever_reads_late_gets_all_answers_and_long_requests_are_taken(protocol: &st
     assert_eq!(call(&mut client, words("MSET", &keys)), "+OK");
     assert_eq!(call(&mut client, words("DEL", &keys)), ":10000");
 
-    client.send(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1048577\r\n");
+    client.send(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$16777217\r\n");
     let refused = client.answer();
-    assert!(refused.contains("at most 1048576 bytes"), "{refused}");
+    assert!(refused.contains("at most 16777216 bytes"), "{refused}");
 }

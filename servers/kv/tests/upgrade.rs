@@ -209,8 +209,21 @@ fn a_member_that_reads_less_holds_back_new_entries_and_is_sent_none(protocol: &s
     let mut client = node.connect();
     client.send(format!("MULTI\r\n{}EXEC\r\n", "APPEND long x\r\n".repeat(20)).as_bytes());
     assert!([(); 22].map(|()| client.answer())[21].ends_with(":20"));
+    // Strings keep their old bound.
+    let bound = || {
+        node.connect()
+            .call(&["CONFIG", "GET", "proto-max-bulk-len"])
+    };
+    wait_for("1 MiB", || bound().ends_with("\n1048576").then_some(()));
+    let answer = client.call(&["SET", "long", &"x".repeat(1 << 21)]);
+    assert!(answer.contains(" node 2 is "), "{answer}");
+    let answer = client.call(&["APPEND", "long", &"x".repeat(1_000_000)]);
+    assert_eq!(answer, ":1000020");
+    let answer = client.call(&["APPEND", "long", &"x".repeat(50_000)]);
+    assert!(answer.ends_with("of 1048576 bytes"), "{answer}");
     greeter.say(READS_ALL);
     try_until("+OK");
+    assert_eq!(bound(), "proto-max-bulk-len\n16777216");
     assert_eq!(exec(), "+OK");
     assert!(greeter.next(READS_ALL) > 0);
     // The older program comes back: it would stop at the first entry that it does not know.

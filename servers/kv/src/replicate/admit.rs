@@ -7,6 +7,7 @@ use std::rc::Rc;
 use resp::Protocol;
 use resp::encode::Encoder;
 
+use super::long;
 use super::quota::{OUT_OF_MEMORY, Quota, Verdict};
 use super::replica::{Replica, Taken};
 use crate::base::budget::{EXCEEDED, ITEM, STEPS_MAX};
@@ -54,6 +55,9 @@ impl Admission<'_> {
             return self.engine.write(write, reply, self.outbox, self.protocol);
         }
         let (ref write, cost) = self.fit(*write);
+        if long::must_raise_bounds_for(&cost, self.engine) {
+            return Taken::NoRoom;
+        }
         if cost.consumer_len > CONSUMER_BYTES_MAX {
             return self.refuse(&format!(
                 "ERR the name of a consumer may have at most {CONSUMER_BYTES_MAX} bytes"
@@ -81,7 +85,7 @@ impl Admission<'_> {
         }
         let place = self.outbox.waiting();
         let taken = self.outbox.promise(steps, || {
-            self.engine.write(write, reply, self.outbox, self.protocol)
+            long::write(self.engine, write, reply, self.outbox, self.protocol)
         });
         if self.outbox.is_reserved(place) {
             self.quota.reserve(&cost, self.engine);

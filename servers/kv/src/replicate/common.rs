@@ -20,6 +20,7 @@ use super::gate::Gate;
 use super::handover::Handover;
 use super::info::{Facts, RaftFacts};
 use super::log::Log;
+use super::long::Long;
 use super::metrics::Metrics;
 use super::pacing::Pacing;
 use crate::base::watch::Watch;
@@ -57,6 +58,7 @@ pub struct Common {
     pub(super) ready: Vec<NodeId>,
     pub(super) pacing: Pacing,
     pub(super) pending: Pending,
+    pub(super) long: Long,
     /// There is more to apply or to merge than one turn does.
     pub(super) is_behind: bool,
     pub(super) have_members_changed: bool,
@@ -104,6 +106,7 @@ impl Common {
             ready: Vec::new(),
             pacing: Pacing::default(),
             pending: Pending::new(metrics.commit_time.clone(), window_len),
+            long: Long::default(),
             is_behind: false,
             have_members_changed: true,
             handover: Handover::default(),
@@ -145,7 +148,7 @@ impl Common {
         let now = Clock::now();
         self.log.review(window.matched, &self.storage, now);
         let is_merging = !self.log.is_writing() && !self.store.thaw();
-        self.is_behind |= is_merging;
+        self.is_behind |= !self.store.tidy() || is_merging;
         let applied = window.applied.index.value();
         // A second cut would take the place of one that is not written yet.
         if self.is_loading || applied < window.base || !self.is_cut_at(window.base) {

@@ -36,6 +36,7 @@ use crate::run::node::Node;
 use crate::run::routing::Routing;
 use crate::run::serve::{Served, Service};
 use crate::run::wait::Wait;
+use crate::state::store::STRING_BYTES_MAX;
 use crate::state::transaction::Watching;
 use resp::decode::{Decoder, Limits, ProtocolError};
 use resp::encode::Encoder;
@@ -46,7 +47,8 @@ pub const WAITING_MAX: usize = 1024;
 /// What a client may ask the server to hold in memory; as many arguments as others take, and fewer bytes.
 const LIMITS: Limits = Limits {
     args_max: 1024 * 1024,
-    ..Limits::TRUSTED
+    bulk_len_max: STRING_BYTES_MAX,
+    request_len_max: STRING_BYTES_MAX + Limits::TRUSTED.request_len_max,
 };
 /// As [`KEPT_BYTES_MAX`], for a client that has not given the password yet.
 const STRANGER_KEPT_BYTES_MAX: usize = 16 * 1024;
@@ -331,10 +333,23 @@ impl Connection {
         if load.waiting >= WAITING_MAX || load.held >= KEPT_BYTES_MAX {
             return true;
         }
-        // The outbox counts its replies among the others by itself.
-        let queued = self.session.transaction.queued();
-        self.share.set(queued.saturating_sub(KEPT_BYTES_MAX));
-        !self.share.backlog().has_room() && load.unread > KEPT_BYTES_MAX
+        !self.weigh() && load.unread > KEPT_BYTES_MAX
+    }
+
+    /// Counts its requests among those of all clients, and says whether there is room for more.
+    /// The outbox counts its replies by itself.
+    fn weigh(&mut self) -> bool {
+        let queued = self
+            .session
+            .transaction
+            .queued()
+            .saturating_sub(KEPT_BYTES_MAX);
+        let long = self
+            .buffer
+            .len()
+            .saturating_sub(2 * Limits::TRUSTED.request_len_max);
+        self.share.set(queued + long);
+        self.share.backlog().has_room()
     }
 
     fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
@@ -342,6 +357,7 @@ impl Connection {
             (self.start, self.end) = (0, 0);
             if self.buffer.len() > BUFFER_BYTES {
                 self.buffer = vec![0; BUFFER_BYTES];
+                self.weigh();
             }
         } else if self.end == self.buffer.len() {
             self.buffer.copy_within(self.start..self.end, 0);
@@ -384,10 +400,15 @@ impl Connection {
                         break Pause::NothingLeft;
                     }
                     Ok(Some(request)) => request,
-                    Ok(None) => break Pause::NothingLeft,
-                    Err(error) => {
+                    Ok(None)
+                        if arrived.len() <= Limits::TRUSTED.request_len_max
+                            || node.backlog.has_room() =>
+                    {
+                        break Pause::NothingLeft;
+                    }
+                    unfit => {
                         let protocol = self.session.protocol();
-                        let text = describe(error, &limits(&self.session));
+                        let text = describe(unfit.err(), &limits(&self.session));
                         self.outbox
                             .reply(|out| Encoder::new(out, protocol).error(&text));
                         self.state = State::Closing;
@@ -436,7 +457,10 @@ impl Connection {
 }
 
 /// What is said to a client before the connection is closed.
-fn describe(error: ProtocolError, limits: &Limits) -> String {
+fn describe(error: Option<ProtocolError>, limits: &Limits) -> String {
+    let Some(error) = error else {
+        return "TRYAGAIN there is no room for so long a request now".into();
+    };
     let limit = match error {
         ProtocolError::ArgumentCount => Some(("arguments", limits.args_max)),
         ProtocolError::BulkLength => Some(("bytes in an argument", limits.bulk_len_max)),

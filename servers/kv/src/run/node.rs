@@ -39,6 +39,7 @@ use crate::io::transport::handshake::Hello;
 use crate::replicate::blocking::Demands;
 use crate::replicate::gate;
 use crate::replicate::info::Usage;
+use crate::replicate::long;
 use crate::replicate::quota::Quota;
 use crate::replicate::replica::Replica;
 use crate::run::shard::{Sharding, status};
@@ -399,6 +400,7 @@ impl Node {
             self.look(|engine| engine.metrics().turns.inc());
             let pumped = self.engine.borrow_mut().pump();
             let has_room = pumped?;
+            let has_advanced = long::advance(&mut **self.engine.borrow_mut());
             turns.end();
             self.look(gate::follow);
             let applied = self.look(|engine| engine.applied());
@@ -415,7 +417,7 @@ impl Node {
                 self.wake_postponed();
             }
             // A commit makes room too: no more may wait for it than the smallest window of a voter takes.
-            if has_room || is_exhausted || has_applied {
+            if has_room || is_exhausted || has_applied || has_advanced {
                 self.wake_stalled();
             }
             let (is_behind, have_members_changed) = {
@@ -431,7 +433,7 @@ impl Node {
                 self.publish_members(has_caught_up);
                 self.dial_members();
             }
-            if is_behind {
+            if is_behind || has_advanced {
                 self.is_due.set(true);
                 yield_now().await;
             }

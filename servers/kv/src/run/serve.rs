@@ -29,7 +29,7 @@ use crate::state::command::{
     self, Client as ClientCommand, Command, PubSub, Read, Script as ScriptCommand, Session,
     Transaction, Write, table,
 };
-use crate::state::store::string_bytes_max;
+use crate::state::store::{STRING_BYTES_MAX, string_bytes_max};
 use crate::state::transaction::{QUEUED_BYTES_MAX, Queue, WATCHED_MAX};
 use hashring::handoff::Access;
 use resp::Protocol;
@@ -94,6 +94,9 @@ impl Service<'_> {
         };
         if !self.session.is_authenticated() && !matches!(command, Command::Session(_)) {
             return self.tell(ClientSession::refuse);
+        }
+        if let Some(text) = admit::excess(&command, args, request) {
+            return self.refuse(&text);
         }
         if self.client.is_subscriber()
             && self.session.protocol() == Protocol::Resp2
@@ -363,7 +366,7 @@ impl Service<'_> {
             return self.tell(|encoder| encoder.simple("QUEUED"));
         }
         self.refuse(&format!(
-            "ERR a transaction has at most {QUEUED_BYTES_MAX} bytes"
+            "ERR a transaction has at most {QUEUED_BYTES_MAX} bytes, besides {STRING_BYTES_MAX} of strings"
         ))
     }
 

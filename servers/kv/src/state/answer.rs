@@ -11,7 +11,7 @@ use crate::base::glob;
 use crate::base::timestamp::{Now, Timestamp};
 use crate::state::command::{self, Command, Read};
 use crate::state::operation::{Draft, Operation};
-use crate::state::store::{Lifetime, Outcome, Store, VALUE_BYTES_MAX, Value, WrongType};
+use crate::state::store::{Lifetime, Outcome, Store, Value, WrongType};
 use crate::state::types::stream::{Following, answer as stream};
 use hashring::handoff::Access;
 use resp::Protocol;
@@ -219,9 +219,8 @@ pub fn write(outcome: &Outcome, encoder: &mut Encoder<'_>) {
         Outcome::Integer(value) => encoder.integer(*value),
         Outcome::Value(value) => encoder.bulk_or_null(value.as_deref()),
         Outcome::NotAnInteger => encoder.error("ERR value is not an integer or out of range"),
-        Outcome::TooLong => encoder.error(&format!(
-            "ERR string exceeds maximum allowed size (proto-max-bulk-len) \
-             of {VALUE_BYTES_MAX} bytes"
+        Outcome::TooLong(max) => encoder.error(&format!(
+            "ERR string exceeds maximum allowed size (proto-max-bulk-len) of {max} bytes"
         )),
         Outcome::Overflow => encoder.error("ERR increment or decrement would overflow"),
         Outcome::WrongType => encoder.error(WRONG_TYPE),

@@ -37,6 +37,7 @@
 //! | 23 | `EnforceBudget` | nothing |
 //! | 24 to 26 | `Typed`, a list, set or sorted set | key with its length, a [`TypedChange`] |
 //! | 32 | `RaiseBounds` | nothing |
+//! | 33 | `Part` | a [`Part`] |
 //! | 64, 65 | `Publish`, to a sharded channel | channel with its length, message to the end |
 //! | 254 | `Shard` | a [`ShardChange`] |
 //!
@@ -52,6 +53,7 @@ mod keys;
 mod layout;
 mod number;
 mod options;
+mod part;
 mod shard;
 mod strings;
 mod transaction;
@@ -67,6 +69,7 @@ pub(crate) use layout::{Layout, layout};
 pub(crate) use number::decimal_sum;
 pub use number::{decimal, integer};
 pub use options::{Answer, Comparison, Condition, ExpireCondition, Expiry};
+pub use part::Part;
 pub use shard::{Plan, ShardChange};
 pub use strings::Strings;
 pub use transaction::{Draft, TimePlace, Transaction};
@@ -161,6 +164,8 @@ pub enum Change<'a> {
     EnforceBudget,
     /// Does nothing but bring the log to [`Version::SEVENTH`].
     RaiseBounds,
+    /// A part of an operation that is too long for one entry.
+    Part(Part<'a>),
     /// Removes every key.
     Clear,
     /// Hands a message to the subscribers of a channel, on every node.
@@ -227,6 +232,7 @@ const ENFORCE_BUDGET: u8 = 23;
 const TYPES_FIRST: u8 = 24;
 const TYPES_LAST: u8 = 31;
 const RAISE_BOUNDS: u8 = 32;
+const PART: u8 = 33;
 const SEVENTH_LAST: u8 = 63;
 const PUBLISH: u8 = 64;
 const PUBLISH_SHARDED: u8 = 65;
@@ -290,6 +296,7 @@ impl<'a> Change<'a> {
             Change::Value(..) => VALUE,
             Change::EnforceBudget => ENFORCE_BUDGET,
             Change::RaiseBounds => RAISE_BOUNDS,
+            Change::Part(_) => PART,
             Change::Shard(_) => SHARD,
             Change::Clear => CLEAR,
             Change::Publish { is_sharded, .. } if *is_sharded => PUBLISH_SHARDED,

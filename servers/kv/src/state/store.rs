@@ -34,7 +34,9 @@ mod shard;
 mod slot;
 mod snapshot;
 pub(crate) mod sorted;
+mod staged;
 mod table;
+mod tidy;
 mod value;
 mod watch;
 
@@ -49,6 +51,7 @@ pub use crate::state::types::Value;
 
 pub use address::Address;
 pub(crate) use changes::count;
+pub use changes::{STRING_BYTES_MAX, VALUE_BYTES_MAX, string_bytes_max};
 pub use cost::Cost;
 pub(crate) use cost::{Estimate, ITEM_BYTES_MIN, is_long, total_len};
 use entry::Entry;
@@ -69,6 +72,8 @@ pub use snapshot::{Frozen, LoadError};
 pub(crate) use sorted::Sorted;
 use table::Table;
 pub(crate) use table::discard;
+pub(crate) use tidy::DELETED_MAX;
+use tidy::Untidy;
 pub(crate) use value::Effect;
 pub use value::WrongType;
 pub use watch::Mark;
@@ -76,21 +81,6 @@ use watch::Watches;
 
 /// How many expired keys one operation removes from memory.
 pub const SWEEP_MAX: usize = 16;
-
-/// The longest key or item of a collection, and the longest string before [`Version::SEVENTH`].
-/// It never changes, as all replicas have to agree on it.
-pub const VALUE_BYTES_MAX: usize = 1024 * 1024;
-
-/// The longest string from [`Version::SEVENTH`] on.
-pub const STRING_BYTES_MAX: usize = 16 * 1024 * 1024;
-
-/// The longest string in a log of this version.
-pub fn string_bytes_max(version: Version) -> usize {
-    match version >= Version::SEVENTH {
-        true => STRING_BYTES_MAX,
-        false => VALUE_BYTES_MAX,
-    }
-}
 
 /// How long a key stays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,6 +118,9 @@ pub struct Store {
     version: Version,
     watches: Watches,
     news: News,
+    /// The first parts of an operation.
+    staged: Vec<u8>,
+    untidy: Untidy,
     shard: Option<Box<Shard>>,
 }
 
@@ -179,8 +172,11 @@ impl Store {
         operation: &Operation<'_>,
         observer: &mut impl Observer,
     ) -> Outcome {
-        self.clock = self.clock.max(operation.stamp);
         self.version = self.version.max(operation.change.version());
+        if let Some(outcome) = self.stage(audience, &operation.change, observer) {
+            return outcome;
+        }
+        self.clock = self.clock.max(operation.stamp);
         self.sweep();
         let slot = match self
             .shard()
@@ -315,7 +311,7 @@ impl Store {
                 Outcome::Done
             }
             // There is none within another.
-            Change::Transaction(_) => Outcome::Refused,
+            Change::Transaction(_) | Change::Part(_) => Outcome::Refused,
             #[cfg(feature = "trial")]
             Change::Trial => Outcome::Done,
         }

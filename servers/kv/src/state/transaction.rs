@@ -12,9 +12,9 @@ use crate::base::timestamp::{Now, Timestamp};
 use crate::state::answer::Script;
 use crate::state::command::{self, Command, When, Write};
 use crate::state::operation::{Draft, TimePlace};
-use crate::state::store::{Mark, Store};
+use crate::state::store::{Mark, STRING_BYTES_MAX, Store};
 
-/// The most bytes of requests in one transaction.
+/// The most bytes of requests in one transaction, besides the values of strings.
 pub const QUEUED_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// The most keys that one client may watch.
@@ -42,6 +42,8 @@ pub struct Queue {
     times: Vec<(TimePlace, When)>,
     /// Their requests, one after the other.
     pub requests: Vec<u8>,
+    /// How many of these bytes are values of strings.
+    string_bytes: usize,
     /// One of them is a script or a message, so all are [tried out](crate::io::script::Attempt) first.
     pub is_tried_out: bool,
     /// One of them was refused, so none will take place.
@@ -82,7 +84,11 @@ impl Queue {
 
     /// Adds a command, which came as this request. Says whether there is room.
     pub fn push(&mut self, command: &Command<'_>, request: &[u8]) -> bool {
-        if self.requests.len() + request.len() > QUEUED_BYTES_MAX {
+        if let Command::Write(write) = command {
+            self.string_bytes += write.string_bytes();
+        }
+        let max = QUEUED_BYTES_MAX + self.string_bytes.min(STRING_BYTES_MAX);
+        if self.requests.len() + request.len() > max {
             return false;
         }
         self.requests.extend_from_slice(request);

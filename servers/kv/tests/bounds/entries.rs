@@ -18,14 +18,14 @@ use super::{check, request};
 
 const NOW: Timestamp = Timestamp(1000);
 
-fn encoded(change: Change<'_>) -> Vec<u8> {
+pub(super) fn encoded(change: Change<'_>) -> Vec<u8> {
     let mut bytes = Vec::new();
     Operation { stamp: NOW, change }.encode(&mut bytes);
     bytes
 }
 
 /// The log entry of a write, or of a transaction of writes that `; ` separates.
-fn entry(text: &str) -> Vec<u8> {
+pub(super) fn entry(text: &str) -> Vec<u8> {
     let mut draft = Draft::default();
     for text in text.split_terminator("; ") {
         kv::answer::accepted(&request(text), |args| match command::parse(args) {
@@ -39,11 +39,11 @@ fn entry(text: &str) -> Vec<u8> {
     }
 }
 
-fn apply(store: &mut Store, text: &str) -> Outcome {
+pub(super) fn apply(store: &mut Store, text: &str) -> Outcome {
     store.apply(&Operation::decode(&entry(text)).unwrap())
 }
 
-fn read(store: &Store, text: &str) -> String {
+pub(super) fn read(store: &Store, text: &str) -> String {
     let mut out = Vec::new();
     kv::answer::accepted(&request(text), |args| {
         let Ok(Command::Read(read)) = command::parse(args) else {
@@ -56,7 +56,7 @@ fn read(store: &Store, text: &str) -> String {
     String::from_utf8(out).unwrap()
 }
 
-fn saved(store: &Store) -> Vec<u8> {
+pub(super) fn saved(store: &Store) -> Vec<u8> {
     let mut bytes = Vec::new();
     store.save(&mut bytes).unwrap();
     bytes

@@ -143,11 +143,30 @@ fn requests_are_taken_up_to_their_limits_and_no_further() {
             "EXISTS x^1048576#4",
             "at most 4194304 bytes",
         ),
-        ("MSET a,x^524000#2", "MSET a,x^524288#2", "at most"),
+        (
+            "SET a x^16777216",
+            "MSET a x^16777216 b x",
+            "at most 16777216 bytes of strings",
+        ),
+        (
+            "SET a^1048000 x^600000",
+            "SET a^1048576 x^600000",
+            "bytes besides",
+        ),
+        (
+            "HSET h g x^1048000",
+            "HSET h g x^1048577",
+            "at most 1048576 bytes",
+        ),
+        (
+            "EVAL return%1 0 x^2000000",
+            "EVAL %^2000000 0",
+            "at most 1048576 bytes",
+        ),
         ("PUBLISH c x^1048000", "PUBLISH c x^1048576", "at most"),
         (
-            "SETRANGE k 1048575 x",
-            "SETRANGE k 1048576 x",
+            "SETRANGE k 16777215 x",
+            "SETRANGE k 16777216 x",
             "maximum allowed size",
         ),
         ("APPEND k ", "APPEND k x", "maximum allowed size"),
@@ -178,7 +197,9 @@ fn requests_are_taken_up_to_their_limits_and_no_further() {
     let client = &mut node.connect();
     check(&transact(client, "EXISTS x^1000000", 8), ":0");
     check(&transact(client, "EXISTS x^1000000", 9), "EXECABORT");
-    check(&transact(client, "SET k x^600000", 2), "at most");
+    check(&transact(client, "HSET h f x^600000", 2), "at most");
+    check(&transact(client, "SET k x^9000000", 1), "+OK");
+    check(&transact(client, "SET k x^9000000", 2), "at most 16777216");
     check(&repeat(client, "WATCH x^1000000", 8), "+OK");
     check(&say(client, "WATCH x^1000000"), "at most 8388608 bytes");
 }

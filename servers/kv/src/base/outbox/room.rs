@@ -11,7 +11,7 @@ use super::{Asker, Inner, Outbox, Slot};
 use crate::base::backlog::{BACKLOG_BYTES_MAX, Backlog, KEPT_BYTES_MAX};
 use crate::base::budget::{EXCEEDED, NO_ROOM, REPLY_DROPPED, STEPS_MAX};
 
-/// A request that was taken may cost this much even if there is no room. Any one value fits.
+/// A request that was taken may cost this much even if there is no room. Any one item fits.
 const GRANTED: usize = 2 * KEPT_BYTES_MAX;
 /// A reply may always exceed its reservation by this much. Any status or number fits.
 const SLACK: usize = 1024;

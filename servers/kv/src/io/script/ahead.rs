@@ -40,6 +40,8 @@ pub struct Ahead {
     copies: Store,
     /// The steps that following the log has taken since the last advance.
     spent: usize,
+    /// A write that was tried out since the last advance may need the bounds of version 7.
+    pub needs_raised_bounds: bool,
 }
 
 #[derive(Debug)]
@@ -66,7 +68,7 @@ impl Ahead {
         self.settle(horizon.applied);
         let known = self.horizon.end.max(horizon.applied);
         self.horizon = horizon;
-        self.spent = 0;
+        (self.spent, self.needs_raised_bounds) = (0, false);
         known
     }
 
@@ -110,7 +112,8 @@ impl Ahead {
         };
         let clock = self.tick(operation.stamp.max(store.clock()));
         // The copies are no shard. A script whose slot moves meanwhile is refused when it is applied.
-        if matches!(operation.change, Change::Shard(_)) {
+        // So is one whose key is changed by the parts that an earlier leader has left.
+        if matches!(operation.change, Change::Shard(_) | Change::Part(_)) {
             return;
         }
         let (mut first, mut is_alone) = (None, true);
@@ -213,6 +216,7 @@ impl Ahead {
 
     /// Copies a key, if that has not been done, and keeps the copy until the entry `last` is applied.
     pub(super) fn copy(&mut self, name: &[u8], last: LogIndex, store: &Store) {
+        self.copies.set_version(store.version());
         let noted = match self.keys.get_mut(name) {
             Some(key) => {
                 key.last = key.last.max(last);

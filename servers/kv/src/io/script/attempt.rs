@@ -120,7 +120,9 @@ impl<'a> Attempt<'a> {
             self.require(key);
             self.copy(key);
         });
-        if !self.spend(self.ahead.copies().cost(&operation).steps) {
+        let cost = self.ahead.copies().cost(&operation);
+        self.ahead.needs_raised_bounds |= cost.needs_raised_bounds(0);
+        if !self.spend(cost.steps.saturating_add(change.string_bytes())) {
             return;
         }
         self.draft.add(&change);

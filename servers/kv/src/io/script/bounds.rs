@@ -11,7 +11,7 @@ use rustix::time::{ClockId, clock_gettime};
 pub const TIME_MAX: Duration = Duration::from_millis(100);
 /// The memory of one run, and the length of its reply.
 pub const MEMORY_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// The bytes of all commands by which one run writes. They have to fit one entry of the log too.
+/// The bytes of all commands by which one run writes, besides the values of strings.
 pub const WRITTEN_BYTES_MAX: usize = 1024 * 1024;
 
 /// The processor time is read so often. Most runs end before the first time, which saves them a system call.
@@ -110,7 +110,17 @@ impl Bounds {
         }
     }
 
-    /// The same for the items of a long list, now and then.
+    /// Does not count the time of a deletion, which has to pass at any size. The budget of the run
+    /// limits how many long ones there are.
+    pub(super) fn excuse(&self, delete: impl FnOnce()) {
+        let began = Instant::now();
+        delete();
+        if let Some(took) = Some(began.elapsed()).filter(|took| *took > LOOK_INTERVAL) {
+            self.start.update(|start| start.map(|start| start + took));
+        }
+    }
+
+    /// The same as [`check`](Self::check) for the items of a long list, now and then.
     pub(super) fn check_at(&self, index: usize) -> mlua::Result<()> {
         match index % 64 {
             0 => self.check(),

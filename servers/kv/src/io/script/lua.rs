@@ -206,8 +206,12 @@ impl Interpreter {
                 encoder.error("ERR Write commands are not allowed from read-only scripts.");
             }
             Ok(Command::Write(write)) => {
-                self.run.written.update(|len| len + request.len());
-                attempt.write(&write, encoder);
+                let written = request.len() - write.string_bytes();
+                self.run.written.update(|len| len + written);
+                match write.only_deletes() {
+                    true => self.bounds.excuse(|| attempt.write(&write, encoder)),
+                    false => attempt.write(&write, encoder),
+                }
             }
             Ok(Command::Time) => {
                 let now = attempt.now();

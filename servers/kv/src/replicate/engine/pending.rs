@@ -74,6 +74,17 @@ impl Pending {
         });
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.writes.is_empty()
+    }
+
+    /// Gives the reply of the latest write to another client.
+    pub(crate) fn readdress_last(&mut self, asker: Asker) {
+        if let Some(write) = self.writes.back_mut() {
+            write.asker = asker;
+        }
+    }
+
     /// Applies the entry `id`, and answers the client of that write if it is one of this node's. `now` may be a few entries old.
     pub(crate) fn apply(
         &mut self,

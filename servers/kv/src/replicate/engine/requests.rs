@@ -14,9 +14,11 @@ use resp::Protocol;
 use resp::encode::Encoder;
 
 impl Engine {
-    /// Whether requests have to wait: for the next leader, or for the map of this one.
+    /// Whether requests have to wait: for the next leader, the map of this one, or a long write.
     pub(super) fn is_unsettled(&self) -> bool {
-        self.office.is_vacant(&self.raft) || (self.common.is_loading && self.raft.is_leader())
+        self.office.is_vacant(&self.raft)
+            || self.common.long.is_busy()
+            || (self.common.is_loading && self.raft.is_leader())
     }
 
     /// Takes a write, whose client hears that reply once it is applied.

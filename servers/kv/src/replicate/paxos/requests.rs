@@ -77,7 +77,7 @@ impl Replica for Engine {
     ) -> Taken {
         let refuse = |text: &str| outbox.reply(|out| Encoder::new(out, protocol).error(text));
         self.follow_office();
-        if self.is_vacant() {
+        if self.is_vacant() || self.common.long.is_busy() {
             return self.stall();
         }
         // A stalled node has stepped down. If no other node has taken over, clients are told why.
@@ -120,7 +120,7 @@ impl Replica for Engine {
         protocol: Protocol,
     ) -> Taken {
         self.follow_office();
-        if self.is_vacant() {
+        if self.is_vacant() || self.common.long.is_busy() {
             return self.stall();
         }
         if self.office.is_none() {
@@ -139,7 +139,7 @@ impl Replica for Engine {
         self.follow_office();
         let end = self.machine.window().end;
         // The slots of an earlier leader have to be applied first.
-        if self.is_vacant() || self.is_taking_over() {
+        if self.is_vacant() || self.common.long.is_busy() || self.is_taking_over() {
             self.stall();
             return Outlook::Soon;
         }

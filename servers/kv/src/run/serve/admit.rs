@@ -1,5 +1,6 @@
 //! Keeps the requests of one connection within their [budgets](crate::base::budget).
 
+use resp::decode::{Args, Limits};
 use resp::encode::Encoder;
 
 use super::{Served, Service};
@@ -8,7 +9,34 @@ use crate::io::session::Next;
 use crate::replicate::admit::Admission;
 use crate::replicate::blocking::Blocked;
 use crate::replicate::gate::SURVEY_STEPS;
-use crate::state::command::{Cluster, Command};
+use crate::state::command::{Cluster, Command, Script, Source};
+
+/// The error for a request that is too long in what is neither a string nor an argument of a script.
+pub(super) fn excess(command: &Command<'_>, args: Args<'_>, request: &[u8]) -> Option<String> {
+    let Limits {
+        bulk_len_max,
+        request_len_max,
+        ..
+    } = Limits::TRUSTED;
+    let longest = match command {
+        _ if request.len() <= bulk_len_max => return None,
+        // The leader checks all of these.
+        Command::Write(write) if write.string_bytes() > 0 => return None,
+        Command::Script(Script::Run(call)) => {
+            let (Source::Text(source) | Source::Digest(source)) = call.source;
+            call.keys.iter().chain([source]).map(<[u8]>::len).max()
+        }
+        _ if request.len() > request_len_max => {
+            return Some(format!(
+                "ERR this command may have at most {request_len_max} bytes"
+            ));
+        }
+        _ => args.iter().map(<[u8]>::len).max(),
+    };
+    (longest > Some(bulk_len_max)).then(|| {
+        format!("ERR only the value of a string may be longer: this argument may have at most {bulk_len_max} bytes")
+    })
+}
 
 impl Service<'_> {
     /// The way into the engine.

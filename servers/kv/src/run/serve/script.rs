@@ -13,6 +13,7 @@ use crate::base::budget::{EXCEEDED, STEPS_MAX};
 use crate::base::outbox::Job;
 use crate::io::script::{Ahead, Attempt, Excess, Scripts};
 use crate::io::session::Consistency;
+use crate::replicate::long::must_raise_bounds;
 use crate::replicate::replica::Outlook;
 use crate::state::answer::{Foreseen, Inquiry, Reply, accepted};
 use crate::state::command::{self, Call, Command, Script, Write};
@@ -62,6 +63,9 @@ impl Service<'_> {
         let tried = self.try_out(job, watching, ahead);
         let held_up = match ahead.is_overloaded() {
             true => Some(self.pause()),
+            false if ahead.needs_raised_bounds && must_raise_bounds(self.engine) => {
+                Some(Served::NoRoom)
+            }
             false => self.route_tried(key, &tried),
         };
         if let Some(served) = held_up {

@@ -3,6 +3,7 @@
 use std::io;
 
 use crate::base::timestamp::Timestamp;
+use crate::state::store::VALUE_BYTES_MAX;
 use crate::state::types::{Say, Value};
 
 /// The combined size of key and value that fits one log entry, with room for its header.
@@ -17,7 +18,10 @@ pub(super) fn rebuild(
 ) -> io::Result<()> {
     let expiry = expiry.map(|at| at.0.to_string().into_bytes());
     match (value, &expiry) {
-        (Value::String(value), _) if key.len() + value.len() > WRITE_BYTES_MAX => {
+        // Earlier releases take such a string only in parts, and a longer one not at all.
+        (Value::String(value), _)
+            if key.len() + value.len() > WRITE_BYTES_MAX && value.len() <= VALUE_BYTES_MAX =>
+        {
             let mut parts = value.chunks(WRITE_BYTES_MAX.saturating_sub(key.len()).max(256));
             say(&[b"SET", key, parts.next().unwrap_or_default()])?;
             parts.try_for_each(|part| say(&[b"APPEND", key, part]))?;

@@ -3,7 +3,7 @@
 use super::Block;
 use crate::base::timestamp::{Now, Timestamp};
 use crate::state::operation::{
-    Answer, Change, Comparison, Condition, ExpireCondition, Expiry, Operation, ShardChange,
+    Answer, Change, Comparison, Condition, ExpireCondition, Expiry, Operation, Part, ShardChange,
     Strings, Transaction, ValueChange,
 };
 use crate::state::types::TypedChange;
@@ -84,6 +84,8 @@ pub enum Write<'a> {
     EnforceBudget,
     /// What the leader writes before the first entry that could exceed the bounds of version 6.
     RaiseBounds,
+    /// A part of a write that is too long for one entry.
+    Part(Part<'a>),
     /// A change to this group's part in a cluster.
     Shard(ShardChange<'a>),
     /// `FLUSHALL`, `FLUSHDB`.
@@ -143,8 +145,15 @@ impl<'a> Write<'a> {
         match self {
             Self::Typed(_, change) | Self::Blocking(_, change, _) => change.only_deletes(),
             Self::Delete(_) | Self::DeleteIf { .. } | Self::Take(_) | Self::Clear => true,
+            // A deletion may have to wait for it.
+            Self::RaiseBounds => true,
             _ => false,
         }
+    }
+
+    /// The bytes that it gives to strings or compares with them.
+    pub fn string_bytes(&self) -> usize {
+        self.change(Now::default()).string_bytes()
     }
 
     /// The operation to replicate if the leader accepts the command at `now`.
@@ -197,6 +206,7 @@ impl<'a> Write<'a> {
             Self::Value(key, change) => Change::Value(key, change),
             Self::EnforceBudget => Change::EnforceBudget,
             Self::RaiseBounds => Change::RaiseBounds,
+            Self::Part(part) => Change::Part(part),
             Self::Shard(change) => Change::Shard(change),
             Self::Clear => Change::Clear,
             Self::Publish {
@@ -244,7 +254,7 @@ impl<'a> Write<'a> {
             Self::SetMany(strings) | Self::SetManyNew(strings) => strings.iter().next(),
             Self::Delete(strings) => strings.iter().next(),
             Self::Clear | Self::Transaction(_) | Self::Shard(_) => None,
-            Self::EnforceBudget | Self::RaiseBounds => None,
+            Self::EnforceBudget | Self::RaiseBounds | Self::Part(_) => None,
             #[cfg(feature = "trial")]
             Self::Trial => None,
         }

@@ -5,7 +5,7 @@ use super::TRIAL;
 use super::options::{decode_set, expire_condition, expire_flags, set_flags};
 use super::{
     ADD, ADDRESS, APPEND, CLEAR, DELETE, DELETE_IF, ENFORCE_BUDGET, EXPIRE, EXPIRE_BOTH, FORGET,
-    GET_AND_EXPIRE, PERSIST, PUBLISH, PUBLISH_SHARDED, RAISE_BOUNDS, READ_GROUP, SET, SET_IF,
+    GET_AND_EXPIRE, PART, PERSIST, PUBLISH, PUBLISH_SHARDED, RAISE_BOUNDS, READ_GROUP, SET, SET_IF,
     SET_MANY, SET_MANY_NEW, SHARD, TAKE, TRANSACTION, VALUE, VOTE,
 };
 use super::{Change, Comparison, Condition, DecodeError, Expiry, Layout, Strings, Transaction};
@@ -76,6 +76,7 @@ impl<'a> Change<'a> {
             }
             Change::Value(key, change) => (key, change).put(out),
             Change::Shard(change) => change.put(out),
+            Change::Part(part) => part.put(out),
             Change::Clear | Change::EnforceBudget | Change::RaiseBounds => {}
             Change::Publish {
                 channel, message, ..
@@ -142,6 +143,7 @@ impl<'a> Change<'a> {
             VALUE => Change::Value(Layout::take(&mut rest)?, Layout::take(&mut rest)?),
             ENFORCE_BUDGET => Change::EnforceBudget,
             RAISE_BOUNDS => Change::RaiseBounds,
+            PART => Change::Part(Layout::take(&mut rest)?),
             SHARD => Change::Shard(Layout::take(&mut rest)?),
             CLEAR => Change::Clear,
             PUBLISH | PUBLISH_SHARDED => Change::Publish {

@@ -36,6 +36,7 @@ impl<'a> Change<'a> {
             | Change::Clear
             | Change::EnforceBudget
             | Change::RaiseBounds
+            | Change::Part(_)
             | Change::Shard(_)
             | Change::Publish { .. }
             | Change::Address { .. }
@@ -75,6 +76,7 @@ impl<'a> Change<'a> {
             | Change::Clear
             | Change::EnforceBudget
             | Change::RaiseBounds
+            | Change::Part(_)
             | Change::Shard(_)
             | Change::Transaction(_)
             | Change::Publish { .. }

@@ -11,7 +11,7 @@
 //! none if there is no such key. The second holds the changes: the kind of each and what would follow its stamp.
 
 use super::strings::{Gathered, Strings};
-use super::{Change, DecodeError, SHARD, TRANSACTION, version};
+use super::{Change, DecodeError, PART, SHARD, TRANSACTION, version};
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
 
@@ -65,7 +65,7 @@ impl<'a> Transaction<'a> {
 fn change(bytes: &[u8]) -> Result<Change<'_>, DecodeError> {
     match bytes.split_first() {
         None => Err(DecodeError::Truncated),
-        Some((kind @ (&TRANSACTION | &SHARD), _)) => Err(DecodeError::Kind(*kind)),
+        Some((kind @ (&TRANSACTION | &SHARD | &PART), _)) => Err(DecodeError::Kind(*kind)),
         Some((kind, rest)) => Change::decode(*kind, rest),
     }
 }

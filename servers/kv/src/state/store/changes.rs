@@ -1,12 +1,28 @@
 //! What each kind of operation does to one key, or to some.
 
 use super::entry::Entry;
-use super::{Audience, Outcome, Store, VALUE_BYTES_MAX, WrongType};
+use super::{Audience, Outcome, Store, WrongType};
 use crate::base::timestamp::Timestamp;
+use crate::base::version::Version;
 use crate::state::operation::{
     Answer, Comparison, Condition, ExpireCondition, Expiry, Strings, ValueChange, decimal,
     decimal_sum, integer,
 };
+
+/// The longest key or item of a collection, and the longest string before [`Version::SEVENTH`].
+/// It never changes, as all replicas have to agree on it.
+pub const VALUE_BYTES_MAX: usize = 1024 * 1024;
+
+/// The longest string from [`Version::SEVENTH`] on.
+pub const STRING_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// The longest string in a log of this version.
+pub fn string_bytes_max(version: Version) -> usize {
+    match version >= Version::SEVENTH {
+        true => STRING_BYTES_MAX,
+        false => VALUE_BYTES_MAX,
+    }
+}
 
 impl Store {
     pub(super) fn set(
@@ -112,15 +128,44 @@ impl Store {
     }
 
     pub(super) fn append(&mut self, key: &[u8], value: &[u8]) -> Outcome {
-        let Ok((before, expiry)) = self.string_or(key, b"") else {
-            return Outcome::WrongType;
-        };
-        if before.len() + value.len() > VALUE_BYTES_MAX {
-            return Outcome::TooLong;
+        match self.string_or(key, b"") {
+            Ok((before, _)) => self.write_at(key, before.len() as u64, value),
+            Err(WrongType) => Outcome::WrongType,
         }
-        let value = [before, value].concat();
-        self.put(key, &value, expiry);
-        count(value.len())
+    }
+
+    fn write_at(&mut self, key: &[u8], offset: u64, part: &[u8]) -> Outcome {
+        let Some(end) = end_of(offset, part, self.version) else {
+            return Outcome::TooLong(string_bytes_max(self.version));
+        };
+        let mut len = 0;
+        self.edit_string(key, end, |bytes| {
+            bytes[end - part.len()..end].copy_from_slice(part);
+            len = bytes.len();
+            true
+        });
+        count(len)
+    }
+
+    /// Pads a string with zeros to at least `len` bytes, and lets `edit` change it in place and say
+    /// whether it did. The key must be missing or hold a string.
+    pub(crate) fn edit_string(
+        &mut self,
+        key: &[u8],
+        len: usize,
+        edit: impl FnOnce(&mut [u8]) -> bool,
+    ) {
+        let held = self.value(key, self.clock).map(<[u8]>::len);
+        if held.is_none() {
+            self.put(key, b"", None);
+        }
+        let mut is_changed = held < Some(len);
+        self.change_entry(key, |entry| {
+            is_changed |= entry.padded(len).is_some_and(edit)
+        });
+        if is_changed && held.is_some() {
+            self.touch(key);
+        }
     }
 
     pub(super) fn change_value(&mut self, key: &[u8], change: ValueChange<'_>) -> Outcome {
@@ -167,6 +212,7 @@ impl Store {
             self.tell(key, "expired");
         }
         self.insert_entry(entry.renamed(key));
+        self.note_untidy(key);
         self.touch(key);
     }
 
@@ -185,20 +231,11 @@ impl Store {
     }
 
     fn overwrite(&mut self, key: &[u8], offset: u64, part: &[u8]) -> Outcome {
-        let Ok((before, expiry)) = self.string_or(key, b"") else {
-            return Outcome::WrongType;
-        };
-        if part.is_empty() {
-            return count(before.len());
+        match self.string_or(key, b"") {
+            Ok((before, _)) if part.is_empty() => count(before.len()),
+            Ok(_) => self.write_at(key, offset, part),
+            Err(WrongType) => Outcome::WrongType,
         }
-        let Some(end) = end_of(offset, part) else {
-            return Outcome::TooLong;
-        };
-        let mut value = vec![0; end.max(before.len())];
-        value[..before.len()].copy_from_slice(before);
-        value[end - part.len()..end].copy_from_slice(part);
-        self.put(key, &value, expiry);
-        count(value.len())
     }
 
     pub(super) fn expire(
@@ -242,9 +279,9 @@ pub(crate) fn count(count: usize) -> Outcome {
 }
 
 /// Where a part of a string ends, unless no string is that long.
-pub(super) fn end_of(offset: u64, part: &[u8]) -> Option<usize> {
+pub(super) fn end_of(offset: u64, part: &[u8], version: Version) -> Option<usize> {
     let end = usize::try_from(offset).ok()?.checked_add(part.len())?;
-    (end <= VALUE_BYTES_MAX).then_some(end)
+    (end <= string_bytes_max(version)).then_some(end)
 }
 
 fn previous_value(held: Option<&[u8]>, audience: Audience) -> Outcome {

@@ -16,7 +16,7 @@ use std::collections::HashMap;
 
 use super::changes::end_of;
 use super::footprint::{Footprint, KEY_OVERHEAD};
-use super::{PIECE_BYTES_MAX, Store, VALUE_BYTES_MAX};
+use super::{PIECE_BYTES_MAX, Store, VALUE_BYTES_MAX, string_bytes_max};
 use crate::base::budget::{ITEM, STEPS_MAX, scan};
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
@@ -53,6 +53,19 @@ pub struct Cost {
     pub variable_parts: usize,
     /// The longest name of a consumer that it may create.
     pub consumer_len: usize,
+    /// How close it comes to a bound that [`Version::SEVENTH`] raises, where [`VALUE_BYTES_MAX`] is
+    /// the bound; `None` if none of them applies.
+    reach: Option<usize>,
+}
+
+impl Cost {
+    /// Whether the entry may have another result from [`Version::SEVENTH`] on, if its keys grow by
+    /// so many bytes before it is applied.
+    pub fn needs_raised_bounds(&self, growth: usize) -> bool {
+        let is_beyond = |reach: usize| reach.saturating_add(growth) > VALUE_BYTES_MAX;
+        self.reach
+            .is_some_and(|reach| is_beyond(reach) || self.steps > STEPS_MAX)
+    }
 }
 
 /// What the earlier changes of an entry may have done to a key.
@@ -86,6 +99,8 @@ pub(crate) struct Added {
 pub(crate) struct Estimate<'a> {
     pub(crate) store: &'a Store,
     pub(crate) now: Timestamp,
+    /// That of the log once the entry is in it.
+    pub(crate) version: Version,
     pub(crate) cost: Cost,
     pub(crate) is_transaction: bool,
     /// `None` if no part of the entry depends on an earlier one.
@@ -95,10 +110,12 @@ pub(crate) struct Estimate<'a> {
 impl Store {
     /// What an operation costs if it is applied next. Finding that out is bounded by the budget too.
     pub fn cost(&self, operation: &Operation<'_>) -> Cost {
+        let version = operation.change.version();
         let estimate = |added| {
             let mut estimate = Estimate {
                 store: self,
                 now: operation.stamp,
+                version: version.max(self.version),
                 cost: Cost::default(),
                 is_transaction: matches!(operation.change, Change::Transaction(_)),
                 added,
@@ -113,7 +130,7 @@ impl Store {
             _ => 1,
         };
         // Without the record, each pop is charged for the same item, which may be a long one.
-        let may_fit = || cost.steps <= STEPS_MAX || operation.change.version() >= Version::FIFTH;
+        let may_fit = || cost.steps <= STEPS_MAX || version >= Version::FIFTH;
         match cost.variable_parts > independent && may_fit() {
             true => estimate(Some(HashMap::new())),
             false => cost,
@@ -143,6 +160,7 @@ impl<'a> Estimate<'a> {
             Change::Append { key, value } => {
                 let len = self.string_len(key);
                 self.spend_on_key(scan(len));
+                self.reach(len + value.len());
                 self.put_string(key, len + value.len(), value.len());
             }
             Change::Add { key, .. } => self.grow(key, 0),
@@ -173,6 +191,7 @@ impl<'a> Estimate<'a> {
             | Change::DeleteIf { .. }
             | Change::EnforceBudget
             | Change::RaiseBounds
+            | Change::Part(_)
             | Change::Publish { .. }
             | Change::Address { .. }
             | Change::Vote { .. }
@@ -188,7 +207,10 @@ impl<'a> Estimate<'a> {
                 self.add_decimal(key, self.store.value(key, self.now), by)
             }
             ValueChange::Overwrite { offset, part } => {
-                let end = end_of(offset, part).unwrap_or(0);
+                let end = end_of(offset, part, self.version).unwrap_or(0);
+                if let Some(end) = end_of(offset, part, Version::SEVENTH) {
+                    self.reach(end);
+                }
                 self.move_string(key);
                 // An earlier change may have removed the key, so all of it may be new.
                 self.spend(end);
@@ -216,6 +238,21 @@ impl<'a> Estimate<'a> {
             self.note(key, |added| added.is_rewritten = true);
         }
         self.grow(key, 0);
+    }
+
+    fn reach(&mut self, reach: usize) {
+        self.cost.reach = self.cost.reach.max(Some(reach));
+    }
+
+    /// The steps for deleting from a key what would cost `steps` item by item. From
+    /// [`Version::SEVENTH`] on, they are at most `max`.
+    pub(crate) fn deletion(&mut self, key: &[u8], steps: usize, max: usize) -> usize {
+        // No item costs more than 16 times its footprint.
+        self.reach(self.footprint(key) / 16);
+        match self.version >= Version::SEVENTH {
+            true => steps.min(max),
+            false => steps,
+        }
     }
 
     pub(crate) fn is_exceeded(&self) -> bool {
@@ -290,8 +327,9 @@ impl<'a> Estimate<'a> {
     /// A key may get a string of `len` bytes, of which `new` were not there before.
     fn put_string(&mut self, key: &'a [u8], len: usize, new: usize) {
         self.grow(key, new);
+        let max = string_bytes_max(self.version);
         self.note(key, |added| {
-            added.string_len = added.string_len.max(len).min(VALUE_BYTES_MAX)
+            added.string_len = added.string_len.max(len).min(max)
         });
     }
 

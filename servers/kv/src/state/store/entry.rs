@@ -124,6 +124,22 @@ impl Entry {
         }
     }
 
+    /// Its string, if it has one, padded with zeros to at least `len` bytes.
+    pub(super) fn padded(&mut self, len: usize) -> Option<&mut [u8]> {
+        let held = self.value().string()?.len();
+        let Self::String(piece) = self else {
+            return None;
+        };
+        let start = piece.len() - held;
+        if len > held {
+            let mut grown = Vec::from(core::mem::take(piece));
+            grown.reserve_exact(len - held);
+            grown.resize(start + len, 0);
+            *piece = grown.into();
+        }
+        Some(&mut piece[start..])
+    }
+
     /// When the key goes away, if it does.
     #[inline]
     pub(super) fn expiry(&self) -> Option<Timestamp> {

@@ -20,11 +20,11 @@ pub enum Outcome {
     NotAnInteger,
     /// The sum does not fit 64 bits; nothing changed.
     Overflow,
-    /// The value would have more than [`VALUE_BYTES_MAX`](super::VALUE_BYTES_MAX); nothing changed.
-    TooLong,
+    /// The string would have more than so many bytes; nothing changed.
+    TooLong(usize),
     /// The entry would exceed its [budget](crate::base::budget); nothing changed.
     TooCostly,
-    /// This shard does not serve the keys now, as this error says; nothing changed.
+    /// The entry cannot take place here and now, as this error says; nothing changed.
     Diverted(Box<str>),
     /// The key holds another type; nothing changed.
     WrongType,

@@ -10,6 +10,7 @@ use super::footprint::Footprint;
 use super::{Store, Value};
 use crate::base::budget::STEPS_MAX;
 use crate::base::timestamp::Timestamp;
+use crate::base::version::Version;
 
 impl Store {
     /// The steps that [`copy_key`](Self::copy_key) takes for a key of this map.
@@ -33,6 +34,12 @@ impl Store {
     /// Removes a key without a trace.
     pub fn forget_key(&mut self, key: &[u8]) {
         self.remove_entry(key);
+        self.untidy.0.remove(key);
+    }
+
+    /// Sets the version, whose bounds the next change is tried out with.
+    pub fn set_version(&mut self, version: Version) {
+        self.version = version;
     }
 
     /// Sets the clock, also back: the next change is tried out at this time. No replica may do that to its own map.

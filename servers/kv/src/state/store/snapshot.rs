@@ -25,6 +25,8 @@
 //! - Version 5 is written from [`Version::FIFTH`] on. It adds tags for lists, sets and sorted sets,
 //!   and has the number of other keys even if that is 0. From [`Version::SIXTH`] on, a flag before
 //!   the clock says whether the map is a shard (1), followed if so by what `Shard::save` writes.
+//!   From [`Version::SEVENTH`] on, the checksum is preceded by the length (4) and the bytes of an
+//!   operation whose last part has not been applied, if there is one.
 //!
 //! The checksum detects corruption, not tampering: a snapshot comes from the local disk or a peer.
 //! Loading still trusts no length, so the worst that a forged one can do is be refused.
@@ -101,6 +103,7 @@ pub struct Frozen {
     clock: Timestamp,
     version: Version,
     addresses: BTreeMap<u64, Address>,
+    staged: Vec<u8>,
 }
 
 impl Frozen {
@@ -115,6 +118,7 @@ impl Frozen {
             0,
             &self.addresses,
             self.shard.as_deref(),
+            &self.staged,
             out,
         )
     }
@@ -133,6 +137,7 @@ impl Store {
             0,
             &self.addresses,
             self.shard.clone().as_deref(),
+            &self.staged,
             out,
         )
     }
@@ -146,6 +151,7 @@ impl Store {
             clock: self.clock,
             version: self.version,
             addresses: self.addresses.clone(),
+            staged: self.staged.clone(),
         }
     }
 
@@ -239,6 +245,7 @@ pub(super) fn save<'a>(
     shift: i64,
     addresses: &BTreeMap<u64, Address>,
     shard: Option<&Shard>,
+    staged: &[u8],
     out: &mut impl Write,
 ) -> io::Result<()> {
     let live = entries.filter(|entry| entry.is_live(clock));
@@ -294,6 +301,9 @@ pub(super) fn save<'a>(
         let mut shifted = (shift != 0).then(|| entry.clone());
         shifted.iter_mut().for_each(|it| it.shift_times(shift));
         save_collection(shifted.as_ref().unwrap_or(entry), &mut sink)?;
+    }
+    if !staged.is_empty() {
+        sink.push(&[&length::<u32>(staged.len())?.to_le_bytes(), staged])?;
     }
     sink.finish()
 }
@@ -376,6 +386,12 @@ fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Stor
         for _ in 0..input.take::<u64>().ok()? {
             add(parse_collection(input).ok()?)?;
         }
+    }
+    if operations >= Version::SEVENTH && !input.is_empty() {
+        let len = input.take().ok()?;
+        store.staged = input
+            .item(|rest| take_slice(rest, len).map(Vec::from))
+            .ok()?;
     }
     (store.clock, store.addresses) = (clock, addresses);
     (input.is_empty() && store.entries.is_distinct()).then_some(store)

@@ -153,6 +153,14 @@ impl<K: Item + Ord, V: Item> Sorted<K, V> {
         }
     }
 
+    /// Removes the items with these ranks, which ascend and exist, in one pass.
+    pub(crate) fn remove_each(&mut self, ranks: &[usize]) {
+        if let Some(root) = self.root.as_mut().filter(|_| !ranks.is_empty()) {
+            root.remove_each(ranks, 0);
+            self.lower_root();
+        }
+    }
+
     fn put(&mut self, seek: impl Seek<K, V>, item: (K, V)) -> Option<V> {
         let Some(root) = &mut self.root else {
             self.root = Some(Subtree::single(item));

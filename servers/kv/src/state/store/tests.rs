@@ -107,7 +107,10 @@ fn values_grow_up_to_the_longest_one() {
     assert_eq!(store.value(KEY, Timestamp(11)), Some(&b"older"[..]));
     assert_eq!(store.lifetime(KEY, Timestamp(11)), Lifetime::Millis(39));
     let long = vec![b'x'; VALUE_BYTES_MAX - 4];
-    assert_eq!(store.apply(&append(&long)), Outcome::TooLong);
+    assert_eq!(
+        store.apply(&append(&long)),
+        Outcome::TooLong(VALUE_BYTES_MAX)
+    );
     let longest = i64::try_from(VALUE_BYTES_MAX).unwrap();
     assert_eq!(store.apply(&append(&long[1..])), Outcome::Integer(longest));
 }

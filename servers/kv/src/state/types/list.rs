@@ -99,6 +99,10 @@ impl List {
             1 => _ = self.items.remove_at(ranks.start),
             _ => self.items.remove_range(ranks.clone()),
         }
+        self.note_removal(ranks);
+    }
+
+    fn note_removal(&mut self, ranks: Range<usize>) {
         self.note([1, ranks.start as u64, ranks.end as u64]);
     }
 

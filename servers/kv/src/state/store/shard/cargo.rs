@@ -87,7 +87,7 @@ impl Cargo {
     pub fn encode(&self, emit: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
         let (state, piece) = ((self.version(), self.clock), Vec::new());
         let (addresses, out) = (&BTreeMap::new(), &mut Cutter { piece, emit });
-        snapshot::save(self.entries(), state, self.shift, addresses, None, out)?;
+        snapshot::save(self.entries(), state, self.shift, addresses, None, &[], out)?;
         out.flush()
     }
 }

@@ -279,6 +279,39 @@ impl<K: Item, V: Item> Subtree<K, V> {
         self.changed_at(ranks.start);
     }
 
+    /// Removes the items with these ranks, where its first item has the rank `start`.
+    pub(super) fn remove_each(&mut self, ranks: &[usize], start: usize) {
+        match Arc::make_mut(&mut self.node) {
+            Node::Leaf(items) => {
+                let (mut wanted, mut rank) = (ranks.iter().copied().peekable(), start..);
+                let gone = items.extract_if(.., |_| {
+                    wanted.next_if(|it| Some(*it) == rank.next()).is_some()
+                });
+                self.footprint -= gone.map(|item| item.footprint()).sum::<usize>();
+                release_room(items);
+            }
+            Node::Branch(children) => {
+                let (mut rest, mut start) = (ranks, start);
+                children.retain_mut(|child| {
+                    let end = start + child.len;
+                    let (own, later) = rest.split_at(rest.partition_point(|rank| *rank < end));
+                    if !own.is_empty() {
+                        self.footprint -= child.footprint;
+                        child.remove_each(own, start);
+                        self.footprint += child.footprint;
+                    }
+                    (start, rest) = (end, later);
+                    child.len > 0
+                });
+                (0..children.len())
+                    .rev()
+                    .for_each(|index| rebalance(children, index));
+            }
+        }
+        self.len -= ranks.len();
+        self.changed_at(0);
+    }
+
     fn changed_at(&mut self, index: usize) {
         if index == 0 && self.len > 0 {
             self.least = self.node.least().clone();

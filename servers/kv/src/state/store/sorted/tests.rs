@@ -82,7 +82,7 @@ proptest! {
     }
 
     #[test]
-    fn a_sequence_and_its_copies_agree_with_vectors(steps in vec((0u8..7, 0usize..900, 1usize..200), 1..40)) {
+    fn a_sequence_and_its_copies_agree_with_vectors(steps in vec((0u8..9, 0usize..900, 1usize..200), 1..40)) {
         let (mut list, mut model, mut values) = (Sorted::default(), Vec::new(), 0u64..);
         for (kind, rank, count) in steps {
             let (copy, before) = (list.clone(), model.clone());
@@ -94,6 +94,11 @@ proptest! {
                     model.insert(rank, ((), value));
                 }),
                 4 => ranks.for_each(|_| assert_eq!(list.remove_at(rank), Some(model.remove(rank)))),
+                7.. => {
+                    let ranks = Vec::from_iter((rank..model.len()).filter(|rank| (rank % count == 0) == (kind == 7)));
+                    list.remove_each(&ranks);
+                    ranks.iter().rev().for_each(|rank| _ = model.remove(*rank));
+                }
                 _ => {
                     list.remove_range(rank..rank + count);
                     model.drain(ranks);

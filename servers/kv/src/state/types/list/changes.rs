@@ -120,8 +120,9 @@ impl List {
         let found = self.find(End::by_sign(wanted), item);
         let mut ranks: Vec<usize> = found.take(removal_max(wanted)).collect();
         ranks.sort_unstable();
+        self.items.remove_each(&ranks);
         for rank in ranks.iter().rev() {
-            self.remove(*rank..rank + 1);
+            self.note_removal(*rank..rank + 1);
         }
         (
             count(ranks.len()),

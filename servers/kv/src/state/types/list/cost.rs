@@ -4,7 +4,7 @@ use super::changes::removal_max;
 use super::{End, List, ListChange, OVERHEAD};
 use crate::base::budget::{ITEM, STEPS_MAX, VISIT};
 use crate::state::answer::limited;
-use crate::state::store::{Estimate, VALUE_BYTES_MAX, total_len};
+use crate::state::store::{DELETED_MAX, Estimate, VALUE_BYTES_MAX, total_len};
 
 /// The steps for passing an item in a search, which mostly compares only lengths.
 const PASS: usize = VISIT / 8;
@@ -12,6 +12,9 @@ const PASS: usize = VISIT / 8;
 const COMPARED_PER_STEP: usize = 16;
 /// The most steps that pops pay for items of unknown length, and for measuring a list instead.
 const GUESS_MAX: usize = STEPS_MAX / 4;
+/// The most steps that `LREM` pays for its search, from version 7 on. So an entry can search a few
+/// lists of any length, but not many.
+const SEARCH_MAX: usize = STEPS_MAX / 4;
 
 pub(super) fn add<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: ListChange<'a>) {
     estimate.spend(ITEM);
@@ -36,12 +39,14 @@ pub(super) fn add<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: ListCh
         }
         ListChange::Set { item, .. } => estimate.grow_collection(key, item.len(), 1),
         ListChange::Insert { pivot, item, .. } => {
-            search(estimate, key, pivot, 1);
+            search(estimate, key, pivot, 1, usize::MAX);
             estimate.grow_collection(key, item.len(), 1);
         }
         ListChange::Remove { count, item } => {
-            let found = search(estimate, key, item, count);
-            estimate.spend(found.saturating_mul(ITEM));
+            let steps_max = estimate.deletion(key, usize::MAX, SEARCH_MAX);
+            let found = search(estimate, key, item, count, steps_max);
+            let steps = estimate.deletion(key, found.saturating_mul(ITEM), DELETED_MAX * ITEM);
+            estimate.spend(steps);
             estimate.note(key, |added| added.is_rewritten = true);
         }
         ListChange::Trim { .. } => estimate.note(key, |added| added.is_rewritten = true),
@@ -53,8 +58,16 @@ pub(super) fn compare_steps(item: &[u8], sought: &[u8]) -> usize {
     PASS + usize::from(item.len() == sought.len()) * item.len() / COMPARED_PER_STEP
 }
 
-/// Pays for finding items, as `LREM` counts them. Returns how many there may be.
-fn search(estimate: &mut Estimate<'_>, key: &[u8], sought: &[u8], count: i64) -> usize {
+/// Pays for finding items, as `LREM` counts them, up to about `steps_max`. Returns how many there
+/// may be.
+fn search(
+    estimate: &mut Estimate<'_>,
+    key: &[u8],
+    sought: &[u8],
+    count: i64,
+    steps_max: usize,
+) -> usize {
+    let end = estimate.cost.steps.saturating_add(steps_max);
     let (list, added, max) = (
         estimate.held::<List>(key),
         estimate.added(key),
@@ -75,6 +88,9 @@ fn search(estimate: &mut Estimate<'_>, key: &[u8], sought: &[u8], count: i64) ->
     {
         estimate.spend(compare_steps(item, sought));
         found += usize::from(**item == *sought);
+        if estimate.cost.steps >= end {
+            return max;
+        }
         if found == enough || estimate.is_exceeded() {
             break;
         }

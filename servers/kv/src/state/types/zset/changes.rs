@@ -70,14 +70,16 @@ pub(super) fn apply(
             let removed = members.iter().filter(|member| set.remove(member)).count();
             (count(removed), Effect::of_removal(removed, set.len()))
         }),
-        SortedSetChange::RemoveRange { interval } => store.edit(key, |set| {
-            let ranks = interval.ranks(set);
-            set.remove_range(ranks.clone());
-            (
-                count(ranks.len()),
-                Effect::of_removal(ranks.len(), set.len()),
-            )
-        }),
+        SortedSetChange::RemoveRange { interval } => {
+            let outcome = store.edit(key, |set| {
+                let ranks = interval.ranks(set);
+                set.detach_range(ranks.clone());
+                let effect = Effect::of_removal(ranks.len(), set.len());
+                (count(ranks.len()), effect)
+            });
+            store.note_untidy(key);
+            outcome
+        }
         SortedSetChange::Pop {
             others,
             from,

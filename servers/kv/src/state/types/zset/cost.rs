@@ -11,7 +11,7 @@ use super::size::Size;
 use super::{Score, SortedSet, SortedSetChange};
 use crate::base::budget::ITEM;
 use crate::state::answer::limited;
-use crate::state::store::{Estimate, ITEM_BYTES_MIN, VALUE_BYTES_MAX, total_len};
+use crate::state::store::{DELETED_MAX, Estimate, ITEM_BYTES_MIN, VALUE_BYTES_MAX, total_len};
 
 /// The steps for finding both ends of a range.
 pub(super) const SEARCH: usize = 4 * ITEM;
@@ -40,7 +40,8 @@ pub(super) fn add<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: Sorted
                 split(estimate, key, interval).map(|len| longest(estimate, key, len));
             let removing = inside.plus(inherited(estimate, key)).removal_steps();
             let rebuilding = outside.plus(added(estimate, key)).insertion_steps();
-            estimate.spend_on_key(removing.min(rebuilding).saturating_add(SEARCH));
+            let steps = estimate.deletion(key, removing.min(rebuilding), DELETED_MAX * ITEM);
+            estimate.spend_on_key(steps.saturating_add(SEARCH));
         }
         SortedSetChange::Pop { others, count, .. } => {
             for key in once(key).chain(others.iter()) {

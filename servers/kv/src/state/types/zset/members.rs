@@ -6,9 +6,9 @@ use hashring::hash::xx64;
 
 use super::Score;
 use super::size::Lengths;
-use crate::state::store::Footprint;
 use crate::state::store::member::{Hashed, Member};
 use crate::state::store::sorted::Sorted;
+use crate::state::store::{DELETED_MAX, Footprint};
 
 /// Sets up to this size are searched linearly, and need no index.
 const UNINDEXED_MAX: usize = 16;
@@ -24,8 +24,10 @@ pub(super) type Pair<'a> = (Score, &'a [u8]);
 #[derive(Clone, Debug, Default)]
 pub struct SortedSet {
     order: Sorted<(Score, Member), ()>,
-    /// Empty until the set outgrows [`UNINDEXED_MAX`].
+    /// Empty until the set outgrows [`UNINDEXED_MAX`]. It may still have members of `detached`.
     index: Sorted<Hashed, Score>,
+    /// Long ranges that have left `order`, and have yet to leave the index. None is empty.
+    detached: Vec<Sorted<(Score, Member), ()>>,
     /// The sum of the digests of all members.
     pub(super) digest: u64,
     pub(super) lengths: Lengths,
@@ -38,7 +40,11 @@ impl SortedSet {
 
     pub(super) fn score(&self, member: &[u8]) -> Option<Score> {
         match self.is_indexed() {
-            true => self.index.find(member).copied(),
+            true => self
+                .index
+                .find(member)
+                .copied()
+                .filter(|score| self.is_current((*score, member))),
             false => self
                 .iter()
                 .find_map(|(score, other)| (other == member).then_some(score)),
@@ -90,19 +96,20 @@ impl SortedSet {
             return (0, self.iter().collect());
         }
         let (next, items) = self.index.scan(cursor, count);
-        (
-            next,
-            items.map(|(key, score)| (*score, &*key.member)).collect(),
-        )
+        let pairs = items.map(|(key, score)| (*score, &*key.member));
+        (next, pairs.filter(|pair| self.is_current(*pair)).collect())
     }
 
     /// Says whether that changed the set. One descent of the index both finds and sets the score.
     pub(super) fn insert(&mut self, (score, member): Pair<'_>) -> bool {
+        // A set that is never left alone frees members faster than it gets them.
+        self.tidy(2);
         let shared = Member::from(member);
         let held = match self.is_indexed() {
             true => self.index.insert(Hashed::new(shared.clone()), score),
             false => self.score(member),
         };
+        let held = held.filter(|held| self.is_current((*held, member)));
         if held == Some(score) {
             // The index has the new copy of a long member, which both trees must share.
             self.order.insert((score, shared), ());
@@ -150,11 +157,61 @@ impl SortedSet {
         self.order.remove_range(ranks);
     }
 
+    /// Removes a range of any size. The members of a long one leave the index [later](Self::tidy),
+    /// so this only reads, in their order, those that go or those that stay, whichever are fewer.
+    pub(super) fn detach_range(&mut self, ranks: Range<usize>) {
+        if ranks.len() <= DELETED_MAX {
+            return self.remove_range(ranks);
+        }
+        let mut gone = self.order.clone();
+        gone.remove_range(ranks.end..gone.len());
+        gone.remove_first(ranks.start);
+        self.order.remove_range(ranks);
+        if self.len() <= SCANNED_WHOLE_MAX {
+            *self = self.iter().collect();
+            return;
+        }
+        if gone.len() < self.len() {
+            for (key, ()) in gone.iter() {
+                self.lengths.remove(&key.1);
+                self.digest = self.digest.wrapping_sub(digest(pair(key)));
+            }
+        } else {
+            (self.lengths, self.digest) = Default::default();
+            for (key, ()) in self.order.iter() {
+                self.lengths.add(&key.1);
+                self.digest = self.digest.wrapping_add(digest(pair(key)));
+            }
+        }
+        self.detached.push(gone);
+    }
+
+    /// Frees up to `count` detached members.
+    pub(crate) fn tidy(&mut self, count: usize) {
+        for _ in 0..count {
+            let Some(((_, member), ())) = self.detached.last_mut().and_then(|it| it.remove_at(0))
+            else {
+                return;
+            };
+            // It may have been added again.
+            if self.score(&member).is_none() {
+                self.index.remove_by(Hashed::seek(&member));
+            }
+            self.detached.pop_if(|range| range.len() == 0);
+        }
+    }
+
+    pub(crate) fn is_tidy(&self) -> bool {
+        self.detached.is_empty()
+    }
+
+    /// Whether what the index says of a member is true.
+    fn is_current(&self, sought: Pair<'_>) -> bool {
+        self.is_tidy() || self.order.search(|key| pair(key).cmp(&sought)).is_some()
+    }
+
     fn remove_from_order(&mut self, sought: Pair<'_>) -> Option<Member> {
-        let compare = |(score, member): &(Score, Member)| {
-            score.cmp(&sought.0).then_with(|| (**member).cmp(sought.1))
-        };
-        let ((_, member), ()) = self.order.remove_by(compare)?;
+        let ((_, member), ()) = self.order.remove_by(|key| pair(key).cmp(&sought))?;
         self.digest = self.digest.wrapping_sub(digest(sought));
         self.lengths.remove(&member);
         Some(member)

@@ -67,6 +67,36 @@ fn a_scan_returns_each_lasting_member_once_while_scores_and_replicas_change() {
     );
 }
 
+#[test]
+fn detached_members_are_gone_at_once_and_leave_the_index_in_steps() {
+    for ranks in [100..1300, 0..2500, 10..2990] {
+        let (mut set, mut model) = (numbered(0..3000), numbered(0..3000));
+        set.detach_range(ranks.clone());
+        model.remove_range(ranks.clone());
+        assert_eq!(set.is_tidy(), model.len() == 20);
+        // Some come back, with their old score or another.
+        for number in (0..3000).step_by(7) {
+            let pair = (score(number + number % 2), &*name(number));
+            assert_eq!(set.insert(pair), model.insert(pair));
+            assert_eq!(
+                set.remove(&name(number + 1)),
+                model.remove(&name(number + 1))
+            );
+        }
+        for _ in 0..5 {
+            assert_eq!((&set, set.footprint()), (&model, model.footprint()));
+            assert!(
+                (0..3000)
+                    .map(name)
+                    .all(|name| set.rank(&name) == model.rank(&name))
+            );
+            assert_eq!(set.scan(0, usize::MAX), model.scan(0, usize::MAX));
+            set.tidy(500);
+        }
+        assert!(set.is_tidy());
+    }
+}
+
 /// The cost in items of a transaction on a map that has this set under `z`.
 fn cost(set: &SortedSet, requests: &str) -> usize {
     let (mut store, mut draft, stamp) = (Store::default(), Draft::default(), Timestamp(1));

@@ -1,0 +1,180 @@
+//! What a leader does about long strings and large deletions.
+//!
+//! Peers take frames of 1 MiB, and a longer one would hold up heartbeats. So a longer write enters
+//! the log in [parts](Part), one in each turn. Other requests wait until it is applied:
+//! they would come behind it anyway, and neither scripts nor the quota can look into parts.
+//!
+//! A write of an old kind may need the bounds of [`Version::SEVENTH`] too. The leader then commits
+//! an entry of that version first, so that every replica changes its bounds at the same index.
+
+use core::task::{Context, Poll, Waker};
+use std::rc::Rc;
+
+use resp::Protocol;
+
+use super::replica::{Replica, Taken};
+use crate::base::outbox::{Asker, Outbox};
+use crate::base::version::Version;
+use crate::io::transport::FRAME_BYTES_MAX;
+use crate::state::answer::Reply;
+use crate::state::command::Write;
+use crate::state::operation::Part;
+use crate::state::store::{Cost, STRING_BYTES_MAX};
+
+/// What fits one entry with either protocol.
+const ENTRY_BYTES_MAX: usize = FRAME_BYTES_MAX - 512;
+const PART_BYTES_MAX: usize = 960 * 1024;
+
+/// The state of both procedures.
+#[derive(Debug, Default)]
+pub(super) struct Long {
+    /// The write whose last part is not in the log yet.
+    unsent: Option<Unsent>,
+    /// The last part is in the log, and has not been applied.
+    is_in_flight: bool,
+    /// Waits for the entry that raises the bounds.
+    raising: Rc<Outbox>,
+    /// By how much keys may have grown since no write was in flight.
+    growth: usize,
+}
+
+#[derive(Debug)]
+struct Unsent {
+    operation: Vec<u8>,
+    offset: usize,
+    checksum: u64,
+    asker: Asker,
+    reply: Reply,
+}
+
+impl Long {
+    /// Whether requests have to wait.
+    pub(super) fn is_busy(&self) -> bool {
+        self.unsent.is_some() || self.is_in_flight
+    }
+}
+
+/// Raises the bounds if all members allow it. Says whether the caller has to wait for that.
+pub(crate) fn must_raise_bounds(engine: &mut dyn Replica) -> bool {
+    if engine.store().version() >= Version::SEVENTH
+        || !engine.leads()
+        || engine.objection(Version::SEVENTH).is_some()
+    {
+        return false;
+    }
+    if engine.common().long.raising.waiting() > 0 {
+        return true;
+    }
+    let outbox = Rc::default();
+    let taken = engine.write(
+        &Write::RaiseBounds,
+        Reply::Outcome,
+        &outbox,
+        Protocol::Resp2,
+    );
+    let is_refused = taken == Taken::Yes && outbox.waiting() == 0;
+    engine.common_mut().long.raising = outbox;
+    !is_refused
+}
+
+/// The same if a write of this cost may need it.
+pub(super) fn must_raise_bounds_for(cost: &Cost, engine: &mut dyn Replica) -> bool {
+    let common = engine.common_mut();
+    let before = match common.pending.is_empty() {
+        true => 0,
+        false => common.long.growth,
+    };
+    common.long.growth = before
+        .saturating_add(cost.growth)
+        .saturating_add(cost.moved);
+    cost.needs_raised_bounds(before) && must_raise_bounds(engine)
+}
+
+/// Hands a write to the engine, in parts if its strings are too long for one entry.
+pub(super) fn write(
+    engine: &mut dyn Replica,
+    write: &Write<'_>,
+    reply: Reply,
+    outbox: &Rc<Outbox>,
+    protocol: Protocol,
+) -> Taken {
+    let strings = write.string_bytes();
+    if strings < ENTRY_BYTES_MAX / 2 || !engine.leads() || engine.common().long.is_busy() {
+        return engine.write(write, reply, outbox, protocol);
+    }
+    let mut operation = Vec::new();
+    let now = reply.time().unwrap_or_else(|| engine.time());
+    write.operation(now).encode(&mut operation);
+    let refusal = match operation.len() {
+        ..=ENTRY_BYTES_MAX => return engine.write(write, reply, outbox, protocol),
+        len if strings > STRING_BYTES_MAX || len - strings > ENTRY_BYTES_MAX => Some(format!(
+            "ERR the write is too large: it may have at most {STRING_BYTES_MAX} bytes of strings, \
+             and {ENTRY_BYTES_MAX} bytes besides"
+        )),
+        len => match engine.objection(Version::SEVENTH) {
+            Some(_) if len <= FRAME_BYTES_MAX => {
+                return engine.write(write, reply, outbox, protocol);
+            }
+            objection => objection,
+        },
+    };
+    if let Some(text) = refusal {
+        outbox.answer(protocol, |encoder| encoder.error(&text));
+        return Taken::Yes;
+    }
+    let asker = Asker {
+        place: outbox.reserve(reply.size() + operation.len()),
+        outbox: Rc::clone(outbox),
+        protocol,
+    };
+    engine.common_mut().long.unsent = Some(Unsent {
+        checksum: Part::checksum_of(&operation),
+        operation,
+        offset: 0,
+        asker,
+        reply,
+    });
+    Taken::Yes
+}
+
+/// Goes on with a long write after a turn. Says whether that calls for another turn.
+pub(crate) fn advance(engine: &mut dyn Replica) -> bool {
+    let leads = engine.leads();
+    let common = engine.common_mut();
+    if common.long.is_in_flight {
+        common.long.is_in_flight = leads && !common.pending.is_empty();
+        return !common.long.is_in_flight;
+    }
+    let Some(mut unsent) = common.long.unsent.take() else {
+        return false;
+    };
+    let end = unsent.operation.len().min(unsent.offset + PART_BYTES_MAX);
+    let is_last = end == unsent.operation.len();
+    let part = Write::Part(Part {
+        offset: unsent.offset as u64,
+        checksum: is_last.then_some(unsent.checksum),
+        bytes: &unsent.operation[unsent.offset..end],
+    });
+    let reply = match is_last {
+        true => unsent.reply.clone(),
+        false => Reply::Outcome,
+    };
+    let (outbox, asker) = (Rc::<Outbox>::default(), &unsent.asker);
+    let taken = engine.write(&part, reply, &outbox, asker.protocol);
+    let common = engine.common_mut();
+    match outbox.poll_take(&mut Context::from_waker(Waker::noop())) {
+        _ if taken == Taken::NoRoom => common.long.unsent = Some(unsent),
+        Poll::Ready(refusal) => asker.outbox.fill(asker.place, asker.protocol, |encoder| {
+            encoder.encoded(&refusal)
+        }),
+        Poll::Pending if is_last => {
+            common.pending.readdress_last(unsent.asker);
+            common.long.is_in_flight = true;
+        }
+        Poll::Pending => {
+            unsent.offset = end;
+            common.long.unsent = Some(unsent);
+        }
+    }
+    taken == Taken::Yes
+}
