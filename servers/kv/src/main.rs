@@ -105,6 +105,8 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         } => {
             let window_len = usize::from(window) * 1024 * 1024;
             let consent = arguments::consent(accept_data_loss);
+            // If the node cannot be read, the recovery says why.
+            eprint!("{}", recover::losses(&dir, window_len).unwrap_or_default());
             print!("{}", recover::recover(&dir, window_len, consent)?);
         }
         Command::Backup { member, to } => {

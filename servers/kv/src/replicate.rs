@@ -14,6 +14,7 @@ mod cuts;
 pub mod engine;
 pub(crate) mod gate;
 mod handover;
+pub(crate) mod health;
 pub mod info;
 mod log;
 pub(crate) mod long;

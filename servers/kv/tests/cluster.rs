@@ -2,6 +2,7 @@
 
 mod clients;
 mod failover;
+mod health;
 mod loss;
 mod room;
 

@@ -162,11 +162,11 @@ fn the_others_are_known_as_replicas_and_can_be_read_without_a_leader(protocol: &
     assert_eq!(client.call(&["SET", "a", "1"]), "+OK");
     let role = client.call(&["ROLE"]);
     assert!(role.starts_with("master\n:"), "{role}");
-    assert!(
-        client
-            .call(&["INFO", "replication"])
-            .contains("role:master\r\nconnected_slaves:2\r\n")
-    );
+    wait_for("two replicas", || {
+        let info = client.call(&["INFO", "replication"]);
+        (info.matches("state=online").count() == 2).then_some(())
+    });
+    assert_eq!(nodes[leading].field("connected_slaves").unwrap(), "2");
 
     let follower = (leading + 1) % 3;
     let master = nodes[leading].client;
@@ -174,7 +174,7 @@ fn the_others_are_known_as_replicas_and_can_be_read_without_a_leader(protocol: &
     let expected = format!("slave\n{}\n:{}\nconnected\n:", master.ip(), master.port());
     let role = client.call(&["ROLE"]);
     assert!(role.starts_with(&expected), "{role}");
-    let slots = client.call(&["CLUSTER", "SLOTS"]);
+    let owner = format!(":0\n:16383\n{}\n:{}\n", master.ip(), master.port());
     // It has no key, so this node answers by itself.
     wait_for("the key", || {
         (client.call(&["KEYS", "*"]) == "a").then_some(())
@@ -189,7 +189,7 @@ fn the_others_are_known_as_replicas_and_can_be_read_without_a_leader(protocol: &
         let info = client.call(&["CLUSTER", "INFO"]);
         info.starts_with("cluster_state:fail\r\n").then_some(())
     });
-    assert_eq!(client.call(&["CLUSTER", "SLOTS"]), slots);
+    assert!(client.call(&["CLUSTER", "SLOTS"]).starts_with(&owner));
     assert!(client.call(&["SET", "a", "2"]).starts_with("-CLUSTERDOWN "));
     assert_eq!(client.call(&["READONLY"]), "+OK");
     assert_eq!(client.call(&["GET", "a"]), "1");

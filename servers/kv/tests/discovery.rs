@@ -44,6 +44,8 @@ fn sentinel_clients_follow_a_transfer(protocol: &str) {
         assert_eq!(client.call(&["SENTINEL", "masters"]), master);
     }
     let mut listener = subscribe(&nodes[0], "subscribe", "+switch-master");
+    // The patterns of node-redis and of Lettuce.
+    let patterns = ["+slave", "*"].map(|it| subscribe(&nodes[0], "psubscribe", it));
     let [mut pooled, mut clustered] = [(); 2].map(|()| nodes[0].connect());
     assert_eq!(pooled.call(&["SET", "a", "1"]), "+OK");
     talk(&mut clustered, "CLUSTER SLOTS; GET a");
@@ -52,6 +54,10 @@ fn sentinel_clients_follow_a_transfer(protocol: &str) {
     wait_for("the switch", || {
         listener.answer().ends_with(&switch).then_some(())
     });
+    let replica = format!("127.0.0.1 {} @ kv 127.0.0.1 {}", ports[0], ports[1]);
+    for (mut listener, end) in patterns.into_iter().zip([&replica, &switch]) {
+        wait_for(end, || listener.answer().ends_with(end).then_some(()));
+    }
     assert_eq!(pooled.answer(), "", "closed");
     assert!(clustered.call(&["GET", "a"]).starts_with("-MOVED "));
     assert_eq!(listener.call(&["PING"]), "pong\n");

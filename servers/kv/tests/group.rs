@@ -295,7 +295,7 @@ fn a_leader_whose_disk_is_full_hands_over(protocol: &str) {
     assert_eq!(nodes[next].connect().call(&["SET", "key", "kept"]), "+OK");
     let log = nodes[full].log();
     assert!(
-        !log.contains("DiskStalled"),
+        !log.contains("the disk has stalled"),
         "it clung to its office: {log}"
     );
 }

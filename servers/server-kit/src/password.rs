@@ -30,6 +30,7 @@ impl Password {
     ///
     /// Earlier releases of kv took those for part of the password, and their clients still send
     /// them. So the line as it is in the file remains a second spelling, and a warning says so.
+    /// For the same reason a comment is not skipped, but causes a warning.
     ///
     /// # Errors
     ///
@@ -43,6 +44,7 @@ impl Password {
         ) else {
             bail!("cannot read the password in {shown}: it is not UTF-8; save it as UTF-8");
         };
+        let doubt = doubt(&clean);
         let [clean, unchanged] = [&clean, &unchanged].map(|text| text.lines().next().unwrap_or(""));
         if matches!(unchanged, "" | "\u{feff}") {
             bail!("there is no password in {shown}: write it on the first line");
@@ -59,6 +61,12 @@ impl Password {
         }
         if !clean.is_empty() && clean.starts_with([' ', '\t']) {
             warn!("the password in {shown} begins with a blank, which clients have to send too");
+        }
+        if let Some(doubt) = doubt {
+            warn!(
+                "{shown} {doubt}, but its whole first line is the password: if that is not meant, \
+                 leave only the password in the file"
+            );
         }
         Ok(password)
     }
@@ -79,6 +87,17 @@ impl Password {
         let results = self.spellings().map(is_equal);
         results.fold(Choice::from(0), |any, one| any | one).into()
     }
+}
+
+/// Why the first line of a file may not be what its author took for the password.
+fn doubt(text: &str) -> Option<&'static str> {
+    let mut lines = text.lines();
+    let mut words = lines.next()?.split_whitespace();
+    if lines.any(|line| !line.is_empty()) {
+        return Some("has several lines");
+    }
+    let is_comment = |word: &str| word.starts_with(['#', ';']) || word.starts_with("//");
+    words.any(is_comment).then_some("seems to have a comment")
 }
 
 impl fmt::Debug for Password {
@@ -138,6 +157,21 @@ mod tests {
             for wrong in ["", "sesam", "sesamesesame", "Sesame", "sesame  "] {
                 assert_eq!(check(None, wrong.as_bytes(), Some(&password)), Err(WRONG));
             }
+        }
+    }
+
+    #[test]
+    fn a_comment_became_the_password_silently() {
+        for file in [
+            "# of kv\nsesame\n",
+            "note\n\nsesame",
+            "#sesame\n",
+            "sesame // old\n",
+        ] {
+            assert!(doubt(file).is_some(), "{file:?}");
+        }
+        for file in ["sesame", "open sesame\n\n", "se#sa;me//\n"] {
+            assert_eq!(doubt(file), None, "{file:?}");
         }
     }
 

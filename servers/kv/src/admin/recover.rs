@@ -11,12 +11,13 @@ use std::path::Path;
 use anyhow::{Context, anyhow};
 use clocks::Instant;
 use raft_core::error::RecoverError;
-use raft_core::{Raft, Survivor};
+use raft_core::{EntryKind, Raft, Survivor};
 
 use crate::io::settings::{Changes, seed};
 use crate::io::storage::{self, Failure};
 use crate::replicate::engine::machine::Machine;
 use crate::replicate::setup::{self, first_record};
+use crate::state::operation::Operation;
 
 /// Whether the operator takes what it costs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +26,46 @@ pub enum Consent {
     Given,
     /// Nothing is changed; the report says what the node holds.
     Withheld,
+}
+
+/// Says what a recovery from the node in this directory would lose. It changes nothing.
+///
+/// # Errors
+/// The node cannot be read or recovered.
+pub fn losses(directory: &Path, window_len: usize) -> anyhow::Result<String> {
+    let mut node = setup::locate(directory, &Changes::default())?;
+    let (recovered, index) = node.replay_raft(window_len)?;
+    let (base, config) = (recovered.snapshot(), node.settings.config(None)?);
+    let (snapshot, mut store) = node.directory.read_map(&index, base)?;
+    let mut last = base.last.index;
+    let raft: Machine = Raft::recover(config, recovered, last, seed(), Instant::ZERO)?;
+    last = last.max(snapshot.last.index);
+    while let Some(entry) = raft.entry(last.next()) {
+        if entry.kind == EntryKind::Command {
+            store.replay(&Operation::decode(entry.payload)?);
+        }
+        last = last.next();
+    }
+    let mut text = format!(
+        "a recovery keeps the {} keys of this node, and loses all writes that it lacks, even \
+         acknowledged ones\n",
+        store.len()
+    );
+    let Some(shard) = store.shard() else {
+        return Ok(text
+            + "this node is in no cluster of shards; if its group joined or created one later, it \
+               serves all slots beside that cluster, and its writes never reach it\n");
+    };
+    let known = Vec::from_iter(shard.peers().map(|peer| peer.id.to_string()));
+    match &known[..] {
+        [] => write!(text, "it knows no other shard, so it serves at once")?,
+        _ => write!(text, "it waits only for these shards: {}", known.join(", "))?,
+    }
+    Ok(text
+        + "; if a shard that was added later has taken slots from it, writes to those slots are \
+           deleted when the two meet, so keep clients away until `kv cluster status` at another \
+           shard shows each slot once\n\
+           slots that arrived after its last entry lose their keys, and need `kv cluster adopt`\n")
 }
 
 /// Says what the node in this directory holds, and with consent makes it a group of its own.

@@ -142,10 +142,11 @@ impl Hub {
         inner.batch.flush();
     }
 
-    /// Sends a message of this node alone. Patterns do not hear it, since it is not in the log.
+    /// Sends a message of this node alone, which is not in the log.
     pub fn announce(&self, channel: &[u8], message: &[u8]) {
         let inner = &mut *self.0.borrow_mut();
-        for topic in inner.tables.find(&[Table::Channels], Some(channel)) {
+        inner.tables.1.begin();
+        for topic in inner.tables.find(published(false), Some(channel)) {
             inner.batch.add(topic, Some(channel), message);
         }
         inner.batch.flush();

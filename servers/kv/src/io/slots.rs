@@ -12,6 +12,18 @@ use hashring::handoff::Slots;
 use hashring::interop::redis::SLOTS;
 use resp::encode::Encoder;
 
+/// Whether clients should read from a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Health {
+    /// They may.
+    #[default]
+    Online,
+    /// It has not caught up since it started, or is loading a snapshot.
+    Loading,
+    /// It does not answer, or cannot store what it is sent.
+    Failed,
+}
+
 /// A node as clients see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
@@ -21,6 +33,8 @@ pub struct Node {
     pub host: String,
     /// The port it serves clients at.
     pub port: u16,
+    /// Whether clients should read from it.
+    pub health: Health,
 }
 
 /// All nodes and who leads them, as this node knows it.
@@ -82,10 +96,15 @@ impl Topology {
     }
 
     fn tell_range(&self, slots: Slots, encoder: &mut Encoder<'_>) {
-        encoder.array(2 + self.nodes.len());
+        // As in Redis, a master is always listed, and a replica only while it is online.
+        let listed = || {
+            let nodes = self.master_first();
+            nodes.filter(|(node, role)| *role == "master" || node.health == Health::Online)
+        };
+        encoder.array(2 + listed().count());
         encoder.integer(slots.first.into());
         encoder.integer(slots.last.into());
-        for (node, _) in self.master_first() {
+        for (node, _) in listed() {
             encoder.array(4);
             encoder.bulk(node.host.as_bytes());
             encoder.integer(i64::from(node.port));
@@ -119,13 +138,17 @@ impl Topology {
             encoder.bulk(b"replication-offset");
             encoder.integer(0);
             encoder.bulk(b"health");
-            encoder.bulk(b"online");
+            encoder.bulk(match node.health {
+                Health::Failed => b"fail",
+                Health::Loading if role == "replica" => b"loading",
+                Health::Loading | Health::Online => b"online",
+            });
         }
     }
 
     fn nodes_text(&self, ranges: &[Slots], own_id: Option<u64>) -> String {
         let line = |(node, role): (&Node, &str)| {
-            let Node { id, host, port } = node;
+            let Node { id, host, port, .. } = node;
             let myself = if Some(*id) == own_id { "myself," } else { "" };
             // The bus port is fictitious: nodes talk to each other elsewhere.
             let bus_port = u32::from(*port) + 10_000;
@@ -137,8 +160,12 @@ impl Topology {
                 (_, Some(owner)) => ("slave", self.name(owner.id), String::new()),
             };
             let (name, term) = (self.name(*id), self.term);
+            let (fail, link) = match node.health {
+                Health::Failed => (",fail", "disconnected"),
+                Health::Online | Health::Loading => ("", "connected"),
+            };
             format!(
-                "{name} {host}:{port}@{bus_port} {myself}{role} {of} 0 0 {term} connected{slots}\n"
+                "{name} {host}:{port}@{bus_port} {myself}{role}{fail} {of} 0 0 {term} {link}{slots}\n"
             )
         };
         self.master_first().map(line).collect()
@@ -220,12 +247,16 @@ impl Map {
         let nodes: usize = self.shards.values().map(|shard| shard.nodes.len()).sum();
         let has_slots = |id: &&u16| self.runs.iter().any(|(_, owner)| owner == *id);
         let (size, term) = (self.shards.keys().filter(has_slots).count(), own.term);
+        let has_failed =
+            |id| (self.shards[id].owner()).is_some_and(|it| it.health == Health::Failed);
+        let failed = self.runs.iter().filter(|(_, id)| has_failed(id));
+        let failed: usize = failed.map(|(slots, _)| slots.count()).sum();
         [
             format!("cluster_state:{state}"),
             format!("cluster_slots_assigned:{SLOTS}"),
-            format!("cluster_slots_ok:{SLOTS}"),
+            format!("cluster_slots_ok:{}", usize::from(SLOTS) - failed),
             "cluster_slots_pfail:0".to_owned(),
-            "cluster_slots_fail:0".to_owned(),
+            format!("cluster_slots_fail:{failed}"),
             format!("cluster_known_nodes:{nodes}"),
             format!("cluster_size:{size}"),
             format!("cluster_current_epoch:{term}"),
@@ -247,6 +278,7 @@ mod tests {
             id,
             host: "127.0.0.1".into(),
             port: 7000 + u16::try_from(id).unwrap(),
+            health: Health::Online,
         };
         Topology {
             group: 0xab,
@@ -318,6 +350,19 @@ mod tests {
             trio(None).name(2)
         );
         assert!(lines[1].ends_with(&replica), "{}", lines[1]);
+    }
+
+    #[test]
+    fn a_replica_that_loads_has_no_slots_and_has_not_failed() {
+        let mut map = Map::from(trio(Some(2)));
+        map.shards.get_mut(&1).unwrap().nodes[0].health = Health::Loading;
+        let [slots, shards] = [Map::slots, Map::shards].map(|tell| {
+            let mut out = Vec::new();
+            tell(&map, &mut Encoder::new(&mut out, Protocol::Resp2));
+            String::from_utf8(out).unwrap()
+        });
+        assert!(!slots.contains(":7001") && shards.ends_with("loading\r\n"));
+        assert!(!map.nodes_text().contains("fail"));
     }
 
     #[test]

@@ -18,6 +18,7 @@ use super::engine::pending::Pending;
 use super::engine::readiness::{Readiness, STORING_TIME_MAX};
 use super::gate::Gate;
 use super::handover::Handover;
+use super::health::{Monitor, Start};
 use super::info::{Facts, RaftFacts};
 use super::log::Log;
 use super::long::Long;
@@ -31,8 +32,8 @@ use crate::state::archive::Origin;
 use crate::state::command::Backup;
 use crate::state::store::Store;
 
-/// What a client is told that would read the map while a snapshot takes its place.
-pub const LOADING: &str = "LOADING this node is loading a snapshot";
+/// What a client is told that would read the map before it is filled, or while it is replaced.
+pub const LOADING: &str = "LOADING this node is loading the data of its group";
 /// Operations applied before others get their turn.
 pub(super) const APPLY_MAX: usize = 4096;
 /// The most memory that a record keeps once it is written.
@@ -68,6 +69,7 @@ pub struct Common {
     pub(super) readiness: Readiness,
     pub(super) clients: usize,
     pub(crate) gate: Gate,
+    pub(crate) health: Monitor,
     pub(super) metrics: Rc<Metrics>,
 }
 
@@ -114,6 +116,7 @@ impl Common {
             readiness: Readiness::default(),
             clients: 0,
             gate: Gate::default(),
+            health: Monitor::default(),
             metrics,
         };
         Ok((common, reports))
@@ -199,6 +202,17 @@ impl Common {
         !self.is_loading && self.trouble.refusal(&self.storage).is_none()
     }
 
+    /// Whether the map may lack what the group had before this node joined. A node that restarts
+    /// has its own address in the map once that reaches its join, and may then serve stale reads.
+    pub(crate) fn is_unfilled(&self) -> bool {
+        self.readiness != Readiness::CaughtUp
+            && match self.health.start() {
+                Start::Alone => false,
+                Start::Empty => true,
+                Start::Member => self.store.address(self.settings.id).is_none(),
+            }
+    }
+
     pub(super) fn is_connected(&self, node: NodeId) -> bool {
         self.links
             .find(node)
@@ -253,6 +267,7 @@ impl Common {
             keys_expiring: self.store.expiring_len(),
             bytes_on_disk: self.storage.bytes_on_disk(),
             write_error: self.trouble.refusal(&self.storage).map(str::to_owned),
+            is_loading: self.is_loading || self.is_unfilled(),
             raft,
         }
     }

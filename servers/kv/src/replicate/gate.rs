@@ -15,7 +15,7 @@ use super::common::Common;
 use super::replica::Replica;
 use crate::base::budget::ITEM;
 use crate::base::version::Version;
-use crate::io::slots::{Map, Node, Topology};
+use crate::io::slots::{Health, Map, Node, Topology};
 use crate::state::store::{Peer, Shard, View, slot_of};
 
 /// How long a request waits for a move, and a move for its target, without progress.
@@ -205,6 +205,7 @@ fn topology(peer: &Peer) -> Topology {
             id: *id,
             host: host.into(),
             port,
+            health: Health::Online,
         }
     });
     Topology {
@@ -225,6 +226,11 @@ pub(crate) fn map(engine: &dyn Replica) -> Map {
     let peers = shard.peers().chain(heard.values().map(|view| &view.own));
     let peers = peers.filter(|peer| !peer.members.is_empty());
     let mut shards: BTreeMap<_, _> = peers.map(|peer| (peer.id, topology(peer))).collect();
+    for (id, group) in &mut shards {
+        for node in &mut group.nodes {
+            node.health = engine.common().health.abroad(*id, node.id);
+        }
+    }
     shards.insert(shard.id(), own);
     let mut runs: Vec<_> = shard
         .runs()

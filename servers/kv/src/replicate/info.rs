@@ -31,6 +31,8 @@ pub struct Facts {
     pub bytes_on_disk: u64,
     /// Why nothing can be made durable at the moment, as when the disk is full.
     pub write_error: Option<String>,
+    /// Whether reads from this node are answered with `LOADING`.
+    pub is_loading: bool,
     /// The node's part in the group.
     pub raft: RaftFacts,
 }
@@ -93,6 +95,7 @@ impl Facts {
             None => "ok",
             Some(_) => "err",
         };
+        write!(out, "loading:{}\r\n", u8::from(self.is_loading))?;
         write!(out, "aof_enabled:1\r\n")?;
         write!(out, "aof_last_write_status:{status}\r\n")?;
         if let Some(error) = &self.write_error {

@@ -65,6 +65,11 @@ pub trait Replica: Debug {
         self.common().is_loading
     }
 
+    /// Whether reads that this node would answer alone get `LOADING`.
+    fn lacks_data(&self) -> bool {
+        self.is_loading() || self.common().is_unfilled()
+    }
+
     /// Who it is in its group.
     fn identity(&self) -> Identity;
 

@@ -38,6 +38,7 @@ use crate::io::transport::Link;
 use crate::io::transport::handshake::Hello;
 use crate::replicate::blocking::Demands;
 use crate::replicate::gate;
+use crate::replicate::health;
 use crate::replicate::info::Usage;
 use crate::replicate::long;
 use crate::replicate::quota::Quota;
@@ -90,6 +91,7 @@ impl Node {
         let (id, group) = (engine.identity().node, engine.group());
         // From now on a leap of the wall clock is noticed.
         engine.time();
+        engine.common().health.begin(&engine.facts().raft);
         engine.hub().skip_to(engine.applied());
         engine.hub().follow(engine.applied(), engine.store());
         Rc::new(Self {
@@ -259,11 +261,18 @@ impl Node {
     /// Hands on whole frames of a peer, each behind its length.
     pub fn receive(&self, peer: NodeId, frames: &[u8]) {
         let mut engine = self.engine.borrow_mut();
-        if let Some(link) = engine.links().find(peer) {
-            link.hear();
-        }
-        for frame in peer::frames(frames).filter(|frame| !frame.is_empty()) {
-            self.fail(engine.receive(peer, frame));
+        let mut is_heard = false;
+        // A report of health does not show that its sender still leads or follows.
+        for frame in peer::frames(frames) {
+            if health::hear(&**engine, peer, frame) {
+                continue;
+            }
+            if !core::mem::replace(&mut is_heard, true) {
+                engine.links().find(peer).inspect(|link| link.hear());
+            }
+            if !frame.is_empty() {
+                self.fail(engine.receive(peer, frame));
+            }
         }
         drop(engine);
         self.notify();

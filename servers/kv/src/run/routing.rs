@@ -17,6 +17,7 @@ use crate::io::access::Access;
 use crate::io::clients::Client;
 use crate::io::pubsub::Place;
 use crate::io::slots;
+use crate::replicate::health;
 use crate::replicate::info::PeerFacts;
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;
@@ -71,6 +72,7 @@ impl Routing {
         let mut leaderless_ticks = 0u32;
         loop {
             sleep(TICK).await;
+            node.look(health::tick);
             let leader = node.look(live_leader);
             node.look(|engine| engine.common().gate.is_cut_off.set(leader.is_none()));
             let Some(leader) = leader else {
@@ -107,15 +109,21 @@ impl Routing {
         }
     }
 
-    /// Publishes `+switch-master` to this node's subscribers if the leader's address has changed.
+    /// If the leader's address has changed, publishes what Sentinel does after a failover.
+    /// node-redis hears only `+slave`.
     fn announce(&self, engine: &dyn Replica, leader: u64, master: &mut Option<slots::Node>) {
         let topology = engine.topology();
         if let Some(new) = topology.find(leader)
-            && let Some(old) = master.replace(new.clone()).filter(|old| old != new)
+            && let Some(old) = master.replace(new.clone())
+            && (&old.host, old.port) != (&new.host, new.port)
         {
             let name = &self.sentinel_name;
-            let text = format!("{name} {} {} {} {}", old.host, old.port, new.host, new.port);
-            engine.hub().announce(b"+switch-master", text.as_bytes());
+            let (host, port) = (old.host, old.port);
+            let new = format!("{} {}", new.host, new.port);
+            let switch = format!("{name} {host} {port} {new}");
+            engine.hub().announce(b"+switch-master", switch.as_bytes());
+            let replica = format!("slave {host}:{port} {host} {port} @ {name} {new}");
+            engine.hub().announce(b"+slave", replica.as_bytes());
         }
     }
 }

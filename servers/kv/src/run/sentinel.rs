@@ -2,11 +2,12 @@
 //!
 //! redis-py asks for `MASTERS` and reads `flags` and `num-other-sentinels`. ioredis and go-redis
 //! ask for the address and for `SENTINELS`, and subscribe to `+switch-master`. All three move on to
-//! the next Sentinel if the master is null or `s_down`.
+//! the next Sentinel if the master is null or `s_down`. node-redis asks again at any of several
+//! events, which it subscribes to as patterns.
 
 use resp::encode::Encoder;
 
-use crate::io::slots::Node;
+use crate::io::slots::{Health, Node};
 use crate::replicate::replica::Replica;
 use crate::run::routing::live_leader;
 use crate::state::command::Sentinel;
@@ -24,6 +25,8 @@ pub(super) fn answer(
     let tell = |encoder: &mut Encoder<'_>, node: &Node, role: &str, more: &[(&str, String)]| {
         let is_down = match role {
             "master" => leader.is_none(),
+            "slave" if node.health != Health::Online => true,
+            _ if node.health == Health::Failed => true,
             _ => (facts.peers.iter()).any(|peer| peer.id == node.id && !peer.is_connected),
         };
         let health = if is_down { ",s_down,disconnected" } else { "" };

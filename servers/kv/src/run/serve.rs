@@ -124,7 +124,9 @@ impl Service<'_> {
             }
             Command::Session(Session::Quit | Session::Reset) => self.answer_now(&command),
             command if self.session.transaction.queue.is_some() => self.queue(&command, request),
-            Command::Read(Read::Follow(follow, Some(block))) => {
+            Command::Read(Read::Follow(follow, Some(block)))
+                if !self.engine.common().is_unfilled() =>
+            {
                 self.block(Blocked::follow(&follow, block, self.session))
             }
             Command::Write(Write::ReadGroup(_, Some(block))) => {
@@ -205,7 +207,7 @@ impl Service<'_> {
                 let question = Inquiry::One(args.to_owned());
                 served(self.admission().read(question, key))
             }
-            _ if engine.is_loading() => self.tell(|encoder| encoder.error(LOADING)),
+            _ if engine.lacks_data() => self.tell(|encoder| encoder.error(LOADING)),
             _ => self.tell(|encoder| answer::read(engine.store(), read, engine.time(), encoder)),
         }
     }
@@ -456,8 +458,8 @@ impl Service<'_> {
         } else if script.has_reads() && !is_local {
             let question = Inquiry::Each(script);
             self.admission().read(question, None)
-        } else if script.has_reads() && self.engine.is_loading() {
-            Taken::NoRoom
+        } else if script.has_reads() && self.engine.lacks_data() {
+            return self.tell(|encoder| encoder.error(LOADING));
         } else {
             let store = self.engine.store();
             self.tell(|encoder| script.answer(store, now, encoder));

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::{Command, Output};
 
 use super::{
-    KEYS, add, assert_refused, audit, call, cluster, count_keys, field, fill, folder, pair,
+    KEYS, add, assert_refused, audit, call, cluster, command, count_keys, field, fill, folder, pair,
 };
 use crate::support::{Node, PROGRAM, copy_directory, run, wait_for};
 
@@ -113,10 +113,35 @@ fn the_slots_of_a_lost_shard_are_adopted_only_with_consent() {
     assert_refused(&a, "status", "shard 2 is unavailable");
     assert!(cluster(&a, "adopt --to 1 --lost 2").contains("would own 8192-16383"));
     assert_eq!(field(&a, "slots"), "0-8191");
-    cluster(&a, adopt);
+    let said = String::from_utf8(command(&a, adopt).output().unwrap().stderr).unwrap();
+    let fence = format!("wipe or fence {}", b.client);
+    for loss in [&fence, "slots 8192-16383 are lost", "no other `adopt`"] {
+        assert!(said.contains(loss), "{said}");
+    }
     assert_eq!(cluster(&a, adopt), "every slot has an owner\n");
     audit([&a]);
     assert_eq!(count_keys(&a).to_string(), kept);
+}
+
+#[test]
+fn an_adoption_did_not_say_that_it_takes_a_copy() {
+    let root = tempfile::tempdir().unwrap();
+    let [a, b] = pair(root.path());
+    for words in [
+        &["SHARD", "HOLD", "ready"][..],
+        &["SHARD", "MOVE", "1", "16380-16383", "0"],
+    ] {
+        assert_eq!(call(&b, words), "+OK");
+    }
+    wait_for("the copy", || (field(&b, "held") == "ready").then_some(()));
+    drop(b);
+    let output = command(&a, "adopt --to 1 --lost 2").output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        said.contains("its copy of 16380-16383 from shard 2, which may lack"),
+        "{said}"
+    );
+    assert!(said.contains("slots 8192-16379 are lost"), "{said}");
 }
 
 #[test]
@@ -134,7 +159,7 @@ fn a_dead_shard_without_slots_is_removed_without_consent() {
 fn a_recovered_shard_yields_what_it_gave_and_adopts_what_it_forgot() {
     let root = tempfile::tempdir().unwrap();
     let [a, mut b] = pair(root.path());
-    let stale = b.directory.with_file_name("stale");
+    let (stale, kept) = (b.directory.with_file_name("stale"), field(&b, "keys"));
     b.end();
     copy_directory(&b.directory, &stale);
     b.start();
@@ -142,16 +167,21 @@ fn a_recovered_shard_yields_what_it_gave_and_adopts_what_it_forgot() {
     cluster(&a, "move --slots 16000-16383 --to 1");
     cluster(&a, "move --slots 0-499 --to 2");
     b.kill();
-    assert!(
-        run(&[
-            "recover",
-            "--dir",
-            stale.to_str().unwrap(),
-            "--accept-data-loss"
-        ])
-        .status
-        .success()
-    );
+    let words = [
+        "recover",
+        "--dir",
+        stale.to_str().unwrap(),
+        "--accept-data-loss",
+    ];
+    for output in [run(&words[..3]), run(&words)] {
+        let said = String::from_utf8_lossy(&output.stderr);
+        let losses = [
+            &format!("keeps the {kept} keys"),
+            "only for these shards: 1;",
+        ];
+        assert!(losses.iter().all(|it| said.contains(it)), "{said}");
+        assert!(output.status.success());
+    }
     b.directory = stale;
     b.start();
     wait_for("the recovery", || {

@@ -5,6 +5,7 @@ use hashring::interop::redis::SLOTS;
 
 use super::moves::{Limits, too_large};
 use super::shard::Shard;
+use super::slots::SlotSet;
 use super::status::{Number, State, Status};
 use super::{Cluster, Report, Survey, list, plan};
 use crate::admin::recover::Consent;
@@ -190,7 +191,7 @@ impl Cluster<'_> {
     }
 
     /// Forgets the `lost` shards, and gives all slots without an owner to `target`, empty.
-    /// Without consent it only says what it would do.
+    /// It first reports what that loses. Without consent it only says what it would do.
     ///
     /// # Errors
     /// A node of a lost shard runs, or another shard is unavailable.
@@ -223,8 +224,8 @@ impl Cluster<'_> {
         if let Some(number) = lost.iter().find(|number| survey.up.contains_key(number)) {
             bail!("shard {number} is not lost, because its leader answers");
         }
+        let slots = self.report_losses(&survey, target);
         if consent == Consent::Withheld {
-            let slots = survey.unowned(0..SLOTS);
             let forget = survey
                 .down
                 .keys()
@@ -247,6 +248,42 @@ impl Cluster<'_> {
             .order(&["SHARD", "ADOPT", &slots.to_string()])
             .await?;
         Ok(format!("shard {target} owns {slots}, without their keys"))
+    }
+
+    /// Reports what an adoption loses. Returns the slots that `target` gets without their keys.
+    fn report_losses(&self, survey: &Survey, target: Number) -> SlotSet {
+        let mut slots = survey.unowned(0..SLOTS);
+        for lost in survey.down.keys() {
+            let members = list(self.shards.get(lost).iter().flat_map(|it| &it.members));
+            (self.report)(&format!(
+                "if a node of shard {lost} runs again, it serves its old slots until it reaches \
+                 another shard, and those writes are lost: wipe or fence {members}"
+            ));
+            for (number, status) in &survey.up {
+                let copied = match status.copies.get(lost) {
+                    Some(copy) => format!("takes its copy of {copy} from shard {lost}"),
+                    // An earlier release does not say which.
+                    None if status.arriving > status.copies.len() => {
+                        format!("takes any complete copy of slots from shard {lost}")
+                    }
+                    None => continue,
+                };
+                (self.report)(&format!(
+                    "shard {number} {copied}, which may lack later writes"
+                ));
+                let is_copied =
+                    |slot: &u16| status.copies.get(lost).is_some_and(|it| it.contains(*slot));
+                slots = slots.iter().filter(|slot| !is_copied(slot)).collect();
+            }
+        }
+        if !slots.is_empty() {
+            (self.report)(&format!(
+                "all keys of the slots {slots} are lost\n\
+                 run no other `adopt` meanwhile: if it names another shard than {target}, both may \
+                 succeed, and the writes to one of the two are deleted"
+            ));
+        }
+        slots
     }
 
     /// Makes the available shards end their plans and forget the `lost` ones.

@@ -51,6 +51,8 @@ pub struct Status {
     pub parked: SlotSet,
     /// The number of incoming batches in flight.
     pub arriving: usize,
+    /// The slots of those that are complete, by their source.
+    pub copies: BTreeMap<Number, SlotSet>,
     /// Why the latest move failed, or nothing.
     pub trouble: String,
     /// Whether a move has failed for a long time without any progress.
@@ -158,6 +160,13 @@ impl Status {
             "parked" => self.parked = value.parse().ok()?,
             "stuck" => self.is_stuck = value == "1",
             "refused" => self.refused = value.into(),
+            "copies" => {
+                for copy in value.split(' ') {
+                    let (source, slots) = copy.split_once('=')?;
+                    self.copies
+                        .insert(source.parse().ok()?, slots.parse().ok()?);
+                }
+            }
             "arriving" => self.arriving = value.parse().ok()?,
             "trouble" => self.trouble = value.trim_start_matches("TRYAGAIN ").into(),
             _ => {

@@ -147,19 +147,15 @@ impl DataDirectory {
     }
 
     /// Builds the map as of `base`, which the last record has before its window: loads the newest
-    /// snapshot, and applies the log after it. Then it calls [`into_journal`](Self::into_journal).
-    ///
-    /// # Errors
-    /// A file is missing or damaged, or the disk is full or failed. Nothing is lost.
-    pub fn rebuild(
-        self,
-        mut index: Index,
+    /// snapshot, and applies the log after it. It changes no file.
+    pub(crate) fn read_map(
+        &self,
+        index: &Index,
         base: Snapshot,
-        identity: Identity,
-    ) -> anyhow::Result<(Opened, Store)> {
+    ) -> anyhow::Result<(Snapshot, Store)> {
         let (snapshots, context) = (self.snapshots(), unusable(&self.shown));
         let snapshot = match base.size {
-            CUT_SIZE => snapshots.newest(&index).context(context.clone())?,
+            CUT_SIZE => snapshots.newest(index).context(context.clone())?,
             _ => base,
         };
         let applied = snapshot.last.index.value();
@@ -170,9 +166,24 @@ impl DataDirectory {
         if let Contents::Current(journal) = &self.contents {
             let replayed = journal
                 .reader(index.format)
-                .replay(&index, applied, &mut store);
-            replayed.context(context.clone())?;
+                .replay(index, applied, &mut store);
+            replayed.context(context)?;
         }
+        Ok((snapshot, store))
+    }
+
+    /// Builds the map as of `base`, and then calls [`into_journal`](Self::into_journal).
+    ///
+    /// # Errors
+    /// A file is missing or damaged, or the disk is full or failed. Nothing is lost.
+    pub fn rebuild(
+        self,
+        mut index: Index,
+        base: Snapshot,
+        identity: Identity,
+    ) -> anyhow::Result<(Opened, Store)> {
+        let (snapshots, context) = (self.snapshots(), unusable(&self.shown));
+        let (snapshot, store) = self.read_map(&index, base)?;
         // First, because a migration needs room.
         snapshots.clean_up(&snapshot);
         let is_migrated = matches!(self.contents, Contents::Released(_));

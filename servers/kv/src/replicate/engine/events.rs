@@ -59,13 +59,23 @@ impl Engine {
                     };
                     self.complaints.report(std::time::Instant::now(), &text);
                 }
-                Event::WindowFull
-                | Event::NoRoomToCampaign
-                | Event::TermsExhausted
-                | Event::DiskStalled
-                | Event::SnapshotFrameTooSmall
-                | Event::TransferFailed { .. } => warn!("{event:?}"),
-                Event::PersistFailed | Event::QuietChanged { .. } => debug!("{event:?}"),
+                Event::NoRoomToCampaign => info!("the election waits for room in the log window"),
+                Event::TermsExhausted => {
+                    error!("the term cannot grow any more: restore a backup as a new group");
+                }
+                Event::DiskStalled => {
+                    warn!("the disk has stalled, so this node does not lead: check the disk");
+                }
+                Event::SnapshotFrameTooSmall => {
+                    warn!("the list of members leaves no room for a snapshot chunk: remove some");
+                }
+                Event::TransferFailed { to } => {
+                    warn!("node {to} did not take over the leadership in time: see `kv status`");
+                }
+                // A full window is flow control: the leader sends again once there is room.
+                Event::WindowFull | Event::PersistFailed | Event::QuietChanged { .. } => {
+                    debug!("{event:?}");
+                }
                 Event::Removed => self.common.is_removed = true,
                 Event::Faulted(fault) => error!("{fault}"),
             }

@@ -10,6 +10,7 @@ use raft_core::MemberProgress;
 
 use crate::base::protocol::Protocol;
 use crate::base::version::Version;
+use crate::io::slots::Health;
 
 /// A node's part in its group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,6 +49,8 @@ pub struct RaftFacts {
     pub snapshot_len: u64,
     /// The latest version of an operation in the log.
     pub version: Version,
+    /// Whether clients should read from this node.
+    pub health: Health,
     /// The other members.
     pub peers: Vec<PeerFacts>,
 }
@@ -63,6 +66,8 @@ pub struct PeerFacts {
     pub client: Option<(Box<str>, u16)>,
     /// Whether it can be sent to.
     pub is_connected: bool,
+    /// Whether clients should read from it.
+    pub health: Health,
     /// How long ago the latest connection to it was made.
     pub connected: Option<Duration>,
     /// Connections to it that were made.

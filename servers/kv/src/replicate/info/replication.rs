@@ -6,6 +6,7 @@
 use core::fmt::{self, Write as _};
 
 use super::raft::{PeerFacts, RaftFacts};
+use crate::io::slots::Health;
 use resp::encode::Encoder;
 
 /// Another member may be behind by as long as that and still count as connected, as in `/readyz`.
@@ -29,11 +30,19 @@ impl RaftFacts {
 
     /// The others that can be reached, with their addresses and how far they are.
     fn replicas(&self) -> impl Iterator<Item = (&PeerFacts, &str, u16)> {
-        let reachable = self.peers.iter().filter(|peer| peer.is_connected);
-        reachable.filter_map(|peer| {
+        let is_reachable = |peer: &&PeerFacts| peer.is_connected && peer.health != Health::Failed;
+        self.peers.iter().filter(is_reachable).filter_map(|peer| {
             let (host, port) = peer.client.as_ref()?;
             Some((peer, &**host, *port))
         })
+    }
+
+    fn link(&self, master: &PeerFacts) -> &'static str {
+        match master.contact.is_some() && silence(master) < SILENCE_SECONDS_MAX {
+            true if self.health == Health::Loading => "sync",
+            true => "connected",
+            false => "connect",
+        }
     }
 
     /// Answers `ROLE`.
@@ -43,8 +52,9 @@ impl RaftFacts {
             encoder.array(3);
             encoder.bulk(b"master");
             encoder.integer(number(self.last));
-            encoder.array(self.replicas().count());
-            for (peer, host, port) in self.replicas() {
+            let online = || self.replicas().filter(|it| it.0.health == Health::Online);
+            encoder.array(online().count());
+            for (peer, host, port) in online() {
                 encoder.array(3);
                 encoder.bulk(host.as_bytes());
                 encoder.bulk(port.to_string().as_bytes());
@@ -53,7 +63,7 @@ impl RaftFacts {
             return;
         }
         let (state, host, port) = match self.master() {
-            Some((master, host, port)) => (link(master), host, port),
+            Some((master, host, port)) => (self.link(master), host, port),
             None => ("connect", "", 0),
         };
         encoder.array(5);
@@ -75,16 +85,21 @@ impl RaftFacts {
             write!(out, "connected_slaves:{}\r\n", self.replicas().count())?;
             for (number, (peer, host, port)) in self.replicas().enumerate() {
                 let (offset, lag) = (peer.matched().unwrap_or(0), silence(peer));
+                let state = match peer.health {
+                    Health::Online => "online",
+                    Health::Loading | Health::Failed => "send_bulk",
+                };
                 write!(
                     out,
-                    "slave{number}:ip={host},port={port},state=online,offset={offset},lag={lag}\r\n"
+                    "slave{number}:ip={host},port={port},state={state},offset={offset},lag={lag}\r\n"
                 )?;
             }
         } else {
             let (status, host, port, silence) = match self.master() {
-                Some((master, host, port)) => (link(master), host, port, silence(master)),
+                Some((master, host, port)) => (self.link(master), host, port, silence(master)),
                 None => ("connect", "", 0, 0),
             };
+            let is_syncing = u8::from(status == "sync");
             let status = match status {
                 "connected" => "up",
                 _ => "down",
@@ -95,7 +110,7 @@ impl RaftFacts {
             )?;
             write!(out, "master_link_status:{status}\r\n")?;
             write!(out, "master_last_io_seconds_ago:{silence}\r\n")?;
-            write!(out, "master_sync_in_progress:0\r\n")?;
+            write!(out, "master_sync_in_progress:{is_syncing}\r\n")?;
             write!(out, "slave_repl_offset:{offset}\r\n")?;
             write!(out, "slave_read_only:1\r\nconnected_slaves:0\r\n")?;
         }
@@ -106,13 +121,6 @@ impl RaftFacts {
 
 fn silence(peer: &PeerFacts) -> u64 {
     peer.contact.map_or(0, |since| since.as_secs())
-}
-
-fn link(master: &PeerFacts) -> &'static str {
-    match master.contact.is_some() && silence(master) < SILENCE_SECONDS_MAX {
-        true => "connected",
-        false => "connect",
-    }
 }
 
 #[cfg(test)]

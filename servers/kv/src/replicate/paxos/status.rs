@@ -31,6 +31,7 @@ impl Engine {
                 id,
                 host: host.to_owned(),
                 port,
+                health: self.common.health.of(id),
             })
         });
         Topology {
@@ -72,6 +73,7 @@ impl Engine {
             snapshot: snapshot.last.index.value(),
             snapshot_len: snapshot.size,
             version: self.common.links.version(),
+            health: self.common.health.of(self.common.settings.id),
             peers: self.peers(),
         }
     }
@@ -90,6 +92,7 @@ impl Engine {
                     (host.into(), port)
                 }),
                 is_connected: link.is_some_and(|link| link.is_connected()),
+                health: self.common.health.of(node.value()),
                 connected: link.and_then(|link| link.connected()),
                 connections: link.map_or(0, |link| link.connections()),
                 failures: link.map_or(0, |link| link.failures()),

@@ -161,7 +161,7 @@ impl Service<'_> {
             Cluster::CountKeys(_) | Cluster::Keys(..) if store.shard().is_none() => {
                 encoder.error("ERR only a shard sorts its keys by slot; see `kv cluster create`");
             }
-            Cluster::CountKeys(_) | Cluster::Keys(..) if self.engine.is_loading() => {
+            Cluster::CountKeys(_) | Cluster::Keys(..) if self.engine.lacks_data() => {
                 encoder.error(LOADING)
             }
             Cluster::CountKeys(slot) => encoder.count(store.slot_len(slot)),

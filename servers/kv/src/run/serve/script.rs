@@ -93,7 +93,7 @@ impl Service<'_> {
 
     /// Runs a script that only reads, on what this node has applied.
     fn run_here(&mut self, job: &Job, key: Option<&[u8]>) -> Served {
-        if self.engine.is_loading() {
+        if self.engine.lacks_data() {
             return self.tell(|encoder| encoder.error(crate::replicate::common::LOADING));
         }
         if !self.node.effort.has_time() {

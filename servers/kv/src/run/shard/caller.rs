@@ -4,7 +4,7 @@ use tokio::time::timeout;
 
 use super::Answer;
 use super::link::Link;
-use super::request::{Envelope, Request, Response, encode, unreadable};
+use super::request::{Envelope, Request, Response, UNREADABLE, encode, unreadable};
 use crate::replicate::gate::WAITING_TIME_MAX;
 use crate::run::node::Node;
 use crate::state::operation::Layout;
@@ -114,6 +114,7 @@ impl<'a> Caller<'a> {
                     why = "it has no leader".into();
                 }
                 Response::Failed { error } => {
+                    self.link = error.starts_with(UNREADABLE.as_bytes()).then_some(link);
                     return Err(text(error).replace(char::is_control, " "));
                 }
             }

@@ -2,6 +2,9 @@
 //!
 //! The leader asks, and its followers learn through the log. A node without a leader asks for
 //! itself, so that it still sends clients to the right nodes of the other shards.
+//!
+//! The other shards' [health](crate::replicate::health) is asked for at the same times. It reaches
+//! the followers with the leader's reports.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -12,16 +15,21 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{sleep, timeout};
 
 use super::caller::Caller;
-use super::request::Request;
+use super::request::{Request, UNREADABLE};
 use super::{Answer, TICK, is_in_charge, mover, propose, view};
 use crate::io::clients::Client;
+use crate::io::slots::Health;
 use crate::run::node::Node;
-use crate::state::operation::ShardChange;
+use crate::state::operation::{Layout, ShardChange};
 use crate::state::store::{Shard, View};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// While nothing changes, a leader begins at most this many exchanges in an interval.
 const EXCHANGES_MAX: usize = 8;
+/// The nodes of a shard have failed when none has answered for this long.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// Exchanges may fail for this long without a warning, as they do while a shard starts or elects.
+const QUIET_TIME: Duration = Duration::from_secs(10);
 
 /// The pause between two exchanges with one of the `others`, if nothing has changed.
 fn idle_interval(others: usize) -> Duration {
@@ -68,6 +76,7 @@ async fn follow(node: Rc<Node>, id: u16) {
             },
         )
     };
+    let (mut answered, mut failing_since) = (Instant::now(), None);
     while let Some(others) = others(&node).filter(|others| others.contains(&id)) {
         note(
             match node.look(|engine| engine.common().gate.is_cut_off.get()) {
@@ -75,7 +84,7 @@ async fn follow(node: Rc<Node>, id: u16) {
                 false => None,
             },
         );
-        let mut pause = INTERVAL;
+        let (mut pause, since) = (INTERVAL, failing_since.take());
         if node.look(is_in_charge) {
             mover::tell_parked(&node, &mut caller).await;
             match exchange(&node, &mut caller).await {
@@ -83,14 +92,42 @@ async fn follow(node: Rc<Node>, id: u16) {
                 Ok(theirs) if theirs.is_recovering => {}
                 Ok(_) => pause = idle_interval(others.len()),
                 Err(why) => {
-                    let text = format!("no view of shard {id}: {why}");
-                    node.sharding.complaints.report(Instant::now(), &text);
+                    let since = failing_since.insert(since.unwrap_or_else(Instant::now));
+                    if since.elapsed() > QUIET_TIME {
+                        let text = format!("no view of shard {id}: {why}; see `kv cluster status`");
+                        node.sharding.complaints.report(Instant::now(), &text);
+                    }
                 }
             }
         }
+        ask_health(&node, &mut caller, id, &mut answered).await;
         let _ = timeout(pause, news.changed()).await;
     }
     note(None);
+    node.look(|engine| engine.common().health.note(id, None));
+}
+
+/// Asks another shard for the health of its nodes, unless this node's leader does.
+async fn ask_health(node: &Node, caller: &mut Caller<'_>, id: u16, answered: &mut Instant) {
+    if node.look(|engine| engine.common().health.is_told()) {
+        *answered = Instant::now();
+        return;
+    }
+    let members = match caller.call(Request::Health).await {
+        Err(why) if !why.starts_with(UNREADABLE) => {
+            let members =
+                node.look(|engine| Some(engine.store().shard()?.peer(id)?.members.clone()));
+            let Some(members) = members.filter(|_| answered.elapsed() > SILENCE_MAX) else {
+                return;
+            };
+            Some(members.iter().map(|it| (it.0, Health::Failed)).collect())
+        }
+        answer => {
+            *answered = Instant::now();
+            answer.ok().and_then(|it| Layout::take(&mut &it[..]).ok())
+        }
+    };
+    node.look(|engine| engine.common().health.note(id, members));
 }
 
 /// Tells another shard this one's view, and learns from the answer.

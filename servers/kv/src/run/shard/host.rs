@@ -38,7 +38,8 @@ pub(super) async fn listen(node: Rc<Node>, mut guests: Receiver<TcpStream>) {
         let (node, counted) = (Rc::clone(&node), Rc::clone(&links));
         handshakes.push_back(spawn_local(async move {
             match in_time(admit(&node, stream)).await {
-                Ok((link, frame)) => drop(spawn_local(serve(node, link, frame, counted))),
+                Ok(Some((link, frame))) => drop(spawn_local(serve(node, link, frame, counted))),
+                Ok(None) => {}
                 Err(why) => {
                     let text = format!("it says that it is a shard, but {why}");
                     node.sharding
@@ -50,22 +51,30 @@ pub(super) async fn listen(node: Rc<Node>, mut guests: Receiver<TcpStream>) {
     }
 }
 
-/// The handshake lasts until a first request has named this cluster.
-async fn admit(node: &Node, stream: TcpStream) -> anyhow::Result<(Link, Vec<u8>)> {
+/// The handshake lasts until a first request has named this cluster. `None` if this node cannot
+/// tell yet, as is normal while it starts or joins.
+async fn admit(node: &Node, stream: TcpStream) -> anyhow::Result<Option<(Link, Vec<u8>)>> {
     let mut link = Link::accept(stream, node.tls()).await?;
     let cluster = node.look(|engine| Some(engine.store().shard()?.cluster()));
     if let Some(frame) = link.receive_for(cluster).await? {
-        return Ok((link, frame));
+        return Ok(Some((link, frame)));
     }
     let refusal = node.look(|engine| match cluster {
-        Some(_) => failure(&refusal(engine, "ERR", "belongs to another cluster")),
-        None if is_in_charge(engine) => failure(&refusal(engine, "ERR", "is no shard")),
+        Some(_) => Some(failure(&refusal(
+            engine,
+            "ERR",
+            "belongs to another cluster",
+        ))),
         // It may not have applied the entry that made its group a shard.
-        None => not_leader(engine),
+        None if !is_in_charge(engine) || engine.store().shard().is_some() => None,
+        None => Some(failure(&refusal(engine, "ERR", "is no shard"))),
     });
-    link.send(&refusal).await?;
+    let is_foreign = refusal.is_some();
+    link.send(&refusal.unwrap_or_else(|| node.look(not_leader)))
+        .await?;
     link.close().await;
-    anyhow::bail!("this node does not belong to its cluster")
+    anyhow::ensure!(!is_foreign, "this node does not belong to its cluster");
+    Ok(None)
 }
 
 async fn serve(
@@ -114,7 +123,7 @@ async fn respond(node: &Node, mut frame: &[u8]) -> Answer<Vec<u8>> {
         }
         _ => Err(refusal(engine, "ERR", "is another shard")),
     })?;
-    if !is_able {
+    if !is_able && !matches!(envelope.request, Request::Health) {
         return Ok(node.look(not_leader));
     }
     let body = &answer(node, envelope.request).await?;
@@ -130,6 +139,7 @@ async fn answer(node: &Node, request: Request<'_>) -> Answer<Vec<u8>> {
             }
             Ok(view(node)?.to_bytes())
         }
+        Request::Health => Ok(node.look(|engine| encode(&engine.common().health.members()))),
         Request::Survey => {
             barrier(node).await?;
             Ok(view(node)?.to_bytes())

@@ -30,6 +30,8 @@ pub(super) enum Request<'a> {
         need: Need,
         piece: Option<ShardChange<'a>>,
     },
+    /// Asks any member for the health of its group. Earlier releases cannot read it.
+    Health,
 }
 
 /// What the target needs to hold the keys of a move.
@@ -67,6 +69,7 @@ layout!(enum Request<'a> {
     3 Arrival { of }
     4 Publish { group, messages }
     5 Offer { need, piece }
+    6 Health {}
 });
 layout!(struct Need { source, number, bytes, version });
 layout!(enum Response<'a> {

@@ -100,6 +100,13 @@ fn describe(view: &View, engine: &dyn Replica, line: &mut dyn FnMut(&str, &dyn D
     line("move", &outgoing.unwrap_or_default());
     line("parked", &list(parked.iter().map(|(of, _)| of.slots)));
     line("arriving", &view.incoming.len());
+    let copies = engine
+        .store()
+        .shard()
+        .into_iter()
+        .flat_map(Shard::undecided);
+    let copies = copies.map(|of| format!("{}={}", of.source, spell(of.slots)));
+    line("copies", &Vec::from_iter(copies).join(" "));
     let map = gate::map(engine);
     let address = |node: &slots::Node| match node.host.contains(':') {
         true => format!("[{}]:{}", node.host, node.port),

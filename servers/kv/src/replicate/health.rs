@@ -1,0 +1,192 @@
+//! Failure detection for clients: which nodes are online, still loading, or have failed.
+//!
+//! Each node reports its own state to the other members twice a second, and at once when it
+//! changes. A member that is silent for three seconds has failed. The leader adds its verdicts, and
+//! what it has learned from the other shards, so all nodes of a group tell clients the same. A node
+//! that gets no such report judges for itself. None of this is stored, and safety does not rest on it.
+//!
+//! Time is counted in ticks, so a process that was suspended hears its peers before it judges them.
+//!
+//! ```text
+//! ff ff ff ff | own health u8 | from a leader: its members' health, and that of each other shard
+//! ```
+
+use core::cell::RefCell;
+use std::collections::BTreeMap;
+
+use quorum::NodeId;
+
+use super::info::RaftFacts;
+use super::replica::Replica;
+use crate::base::version::Version;
+use crate::io::slots::Health;
+use crate::state::operation::{DecodeError, Layout, layout};
+
+/// No frame of Raft or Paxos begins like this. Nodes before [`Version::SEVENTH`] are sent none.
+const PREFIX: [u8; 4] = [0xff; 4];
+const REPORT_TICKS: u32 = 5;
+const SILENT_TICKS_MAX: u32 = 30;
+
+/// The health of each node of a group.
+pub(crate) type Members = Vec<(u64, Health)>;
+/// The sender's health. A leader adds that of its members, and of the other shards by their ids.
+type Report = (Health, Option<(Members, Vec<(u16, Members)>)>);
+
+layout!(enum Health { 0 Online {} 1 Loading {} 2 Failed {} });
+
+/// What one node knows of the health of all nodes.
+#[derive(Debug, Default)]
+pub(crate) struct Monitor(RefCell<Inner>);
+
+#[derive(Debug, Default)]
+struct Inner {
+    /// What each other member has last reported, and how many ticks ago.
+    reports: BTreeMap<u64, (Health, u32)>,
+    members: Members,
+    shards: BTreeMap<u16, Members>,
+    /// For how many more ticks the leader's verdicts hold.
+    lease: u32,
+    /// The latest report that was sent, and how many connections had been made by then.
+    sent: (Vec<u8>, u64),
+    ticks: u32,
+    start: Start,
+}
+
+/// What a node had when its process started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Start {
+    /// All data, because it was the only member.
+    Alone,
+    /// No log: it has just joined.
+    Empty,
+    #[default]
+    Member,
+}
+
+/// A node that the verdicts do not name yet has just joined.
+fn find(members: &Members, node: u64) -> Health {
+    let found = members.iter().find(|(id, _)| *id == node);
+    found.map_or(Health::Loading, |(_, health)| *health)
+}
+
+impl Monitor {
+    /// The process starts.
+    pub(crate) fn begin(&self, facts: &RaftFacts) {
+        self.0.borrow_mut().start = match facts {
+            _ if facts.members == 1 && facts.is_voter => Start::Alone,
+            RaftFacts { last: 0, .. } => Start::Empty,
+            _ => Start::Member,
+        };
+    }
+
+    pub(super) fn start(&self) -> Start {
+        self.0.borrow().start
+    }
+
+    /// The health of a member of this group.
+    pub(crate) fn of(&self, node: u64) -> Health {
+        find(&self.0.borrow().members, node)
+    }
+
+    /// That of a node of another shard. A shard that has not said counts as online.
+    pub(crate) fn abroad(&self, shard: u16, node: u64) -> Health {
+        let shards = &self.0.borrow().shards;
+        (shards.get(&shard)).map_or(Health::Online, |members| find(members, node))
+    }
+
+    /// What other shards are told.
+    pub(crate) fn members(&self) -> Members {
+        self.0.borrow().members.clone()
+    }
+
+    /// Whether the leader tells this node of the other shards.
+    pub(crate) fn is_told(&self) -> bool {
+        self.0.borrow().lease > 0
+    }
+
+    /// Notes what another shard has said; `None` if it cannot say, or is gone.
+    pub(crate) fn note(&self, shard: u16, members: Option<Members>) {
+        let shards = &mut self.0.borrow_mut().shards;
+        match members {
+            Some(members) => shards.insert(shard, members),
+            None => shards.remove(&shard),
+        };
+    }
+}
+
+/// Takes a peer's frame if it is a report, and says whether it was one.
+pub(crate) fn hear(engine: &dyn Replica, from: NodeId, frame: &[u8]) -> bool {
+    let Some(mut rest) = frame.strip_prefix(&PREFIX) else {
+        return false;
+    };
+    let common = engine.common();
+    let Ok((health, verdicts)) = Report::take(&mut rest) else {
+        common.metrics.bad_frames.inc();
+        return true;
+    };
+    let inner = &mut *common.health.0.borrow_mut();
+    // A node that can only send falls behind.
+    if common.is_connected(from) {
+        inner.reports.insert(from.value(), (health, 0));
+    }
+    if let Some((members, shards)) = verdicts.filter(|_| engine.other_leader() == Some(from)) {
+        inner.shards = shards.into_iter().collect();
+        inner.lease = SILENT_TICKS_MAX;
+        let own = common.settings.id;
+        let health = find(&inner.members, own);
+        inner.members = members;
+        inner.set(own, health);
+    }
+    true
+}
+
+/// Judges the members, and sends this node's report if it is due. Called ten times a second.
+pub(crate) fn tick(engine: &dyn Replica) {
+    let common = engine.common();
+    let own = match engine.is_loading() || !engine.has_caught_up() {
+        _ if !engine.leads() && common.storage_trouble().is_some() => Health::Failed,
+        true => Health::Loading,
+        false => Health::Online,
+    };
+    let inner = &mut *common.health.0.borrow_mut();
+    let mut others = engine.members();
+    others.retain(|node| node.value() != common.settings.id);
+    (inner.reports).retain(|node, _| others.contains(&NodeId::new(*node)));
+    for node in others {
+        let report = inner.reports.entry(node.value());
+        let report = report.or_insert((Health::Loading, 0));
+        *report = match common.links.find(node).and_then(|link| link.reads()) {
+            // It sends no reports, but its connection ends when it answers no pings.
+            Some(reads) if reads < Version::SEVENTH => (Health::Online, 0),
+            _ if report.1 >= SILENT_TICKS_MAX => (Health::Failed, report.1),
+            _ => (report.0, report.1 + 1),
+        };
+    }
+    inner.lease = inner.lease.saturating_sub(1);
+    if engine.leads() || inner.lease == 0 {
+        let reports = inner.reports.iter();
+        inner.members = reports.map(|(node, report)| (*node, report.0)).collect();
+        inner.lease = 0;
+    }
+    inner.set(common.settings.id, own);
+
+    let verdicts = || (inner.members.clone(), Vec::from_iter(inner.shards.clone()));
+    let (report, mut frame): (Report, _) = ((own, engine.leads().then(verdicts)), PREFIX.to_vec());
+    report.put(&mut frame);
+    let links = || common.links.iter().map(|(_, link)| link);
+    let sent = (frame, links().map(|link| link.connections()).sum());
+    inner.ticks = (inner.ticks + 1) % REPORT_TICKS;
+    if inner.ticks == 0 || sent != inner.sent {
+        for link in links().filter(|link| link.reads() >= Some(Version::SEVENTH)) {
+            link.push_urgent(&[&sent.0]);
+        }
+        inner.sent = sent;
+    }
+}
+
+impl Inner {
+    fn set(&mut self, node: u64, health: Health) {
+        self.members.retain(|(id, _)| *id != node);
+        self.members.push((node, health));
+    }
+}

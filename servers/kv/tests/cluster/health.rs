@@ -1,0 +1,149 @@
+//! What clients and logs are told of dead, hung, empty and healthy nodes.
+
+use std::path::Path;
+
+use super::{add, cluster, fill, folder, group};
+use crate::forward::talk;
+use crate::support::{Node, ask_leader, for_both, form_group, leader, signal, wait_for};
+
+for_both! {
+    hung_and_dead_nodes_were_listed_as_healthy;
+    an_empty_node_answered_reads;
+    a_normal_start_join_and_move_logged_warnings;
+}
+
+pub(super) fn nodes<const COUNT: usize>(root: &Path, name: &str, protocol: &str) -> [Node; COUNT] {
+    let root = folder(root, name);
+    let mut nodes = core::array::from_fn(|index| Node::new(&root, index as u64 + 1));
+    form_group(protocol, &mut nodes);
+    nodes
+}
+
+/// Whether a node is in `CLUSTER SLOTS`, and what `NODES` and `SHARDS` say of it.
+fn verdict(asked: &Node, of: &Node) -> Option<String> {
+    let (mut client, port) = (asked.connect(), of.client.port());
+    let mut ask = |question| client.call(&["CLUSTER", question]);
+    let is_listed = ask("SLOTS").contains(&format!("\n:{port}\n"));
+    let nodes = ask("NODES");
+    let line = nodes.lines().find(|it| it.contains(&format!(":{port}@")))?;
+    let words: Vec<_> = line.split(' ').collect();
+    let (has_failed, link) = (words[2].ends_with(",fail"), words[7]);
+    let shards = ask("SHARDS");
+    let (_, rest) = shards.split_once(&format!("\nport\n:{port}\n"))?;
+    let health = rest.split_once("health\n")?.1.lines().next()?;
+    Some(format!("{is_listed} {has_failed} {link} {health}"))
+}
+
+const ONLINE: &str = "true false connected online";
+const FAILED: &str = "false true disconnected fail";
+
+#[track_caller]
+fn await_verdict<'a>(asked: impl IntoIterator<Item = &'a Node>, of: &Node, expected: &str) {
+    for node in asked {
+        wait_for(expected, || verdict(node, of).filter(|it| it == expected));
+    }
+}
+
+fn hung_and_dead_nodes_were_listed_as_healthy(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let mut a: [_; 3] = nodes(root.path(), "a", protocol);
+    let b: [_; 2] = nodes(root.path(), "b", protocol);
+    for line in ["create", &add(&b[0]), "move --slots 0-99 --to 2"] {
+        cluster(&a[0], line);
+    }
+    let leading = wait_for("a leader", || leader(&a));
+    a.rotate_left(leading);
+    signal(&a[2], "STOP");
+    await_verdict(a[..2].iter().chain(&b), &a[2], FAILED);
+    wait_for("one replica", || {
+        let count = a[leader(&a[..2])?].field("connected_slaves");
+        count.filter(|it| it == "1")
+    });
+    signal(&a[2], "CONT");
+    await_verdict(a.iter().chain(&b), &a[2], ONLINE);
+
+    drop(b);
+    for node in &a {
+        wait_for("failed slots", || {
+            let text = talk(&mut node.connect(), "CLUSTER INFO; CLUSTER NODES");
+            let parts = [
+                "slots_ok:16284",
+                "slots_fail:100",
+                "master,fail",
+                "slave,fail",
+            ];
+            parts.iter().all(|it| text.contains(it)).then_some(())
+        });
+    }
+}
+
+fn an_empty_node_answered_reads(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let first = [Node::alone(root.path(), protocol)];
+    ask_leader(&first, &["SET", "a", "1"]);
+    let mut new = Node::new(root.path(), 2);
+    new.join(&first[0]);
+    let is_listed = wait_for("its address", || verdict(&first[0], &new));
+    assert!(is_listed.starts_with("false"), "{is_listed}");
+    signal(&first[0], "STOP");
+    // A restart does not fill it either.
+    for _ in 0..2 {
+        new.kill();
+        new.start();
+        let mut client = new.connect();
+        for line in [
+            "DBSIZE",
+            "READONLY; GET a",
+            "XREAD BLOCK 0 STREAMS s 0",
+            "EVAL_RO return(redis.call(ARGV[1],KEYS[1])) 1 a get",
+            "MULTI; GET a; EXEC",
+        ] {
+            let answer = talk(&mut client, line);
+            assert!(answer.contains("-LOADING"), "{line}: {answer}");
+        }
+        assert_eq!(new.field("loading").unwrap(), "1");
+    }
+    signal(&first[0], "CONT");
+    await_verdict(&first, &new, ONLINE);
+    assert_eq!(talk(&mut new.connect(), "READONLY; GET a"), "+OK; $1 1");
+}
+
+fn a_normal_start_join_and_move_logged_warnings(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let [mut a, mut b] = ["a", "b"].map(|name| group(root.path(), name, protocol));
+    fill(&a);
+    // Several windows of the node that joins.
+    let value = "x".repeat(200_000);
+    for _ in 0..60 {
+        ask_leader(core::slice::from_ref(&a), &["SET", "a", &value]);
+    }
+    for line in ["create", &add(&b), "balance"] {
+        cluster(&a, line);
+    }
+    a.end();
+    b.end();
+    a.start();
+    a.connect();
+    b.start();
+    let mut new = Node::new(&root.path().join("a"), 2);
+    new.window = Some("4");
+    new.join(&a);
+    new.start();
+    await_verdict([&b], &new, ONLINE);
+    cluster(&b, "move --slots 0-999 --to 2");
+    // These are true if the machine is slow, or allows few files.
+    let excuses = [
+        "cannot connect to",
+        "does not answer",
+        "stalled",
+        "no progress",
+        "files may be",
+    ];
+    for log in [a.log(), b.log(), new.log()] {
+        let mut warnings = log
+            .lines()
+            .filter(|it| it.contains("WARN") || it.contains("ERROR"));
+        let warning = warnings.find(|line| !excuses.iter().any(|it| line.contains(it)));
+        assert_eq!(warning, None, "{log}");
+    }
+}
