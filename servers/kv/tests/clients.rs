@@ -118,6 +118,14 @@ fn job_queues_lose_no_job_while_leaders_are_killed(protocol: &str) {
 
 #[test]
 #[ignore = "cargo xtask clients"]
+fn bullmq_loses_no_job_on_three_shards_while_leaders_are_killed_and_its_slot_moves() {
+    let (has_passed, said) = count_lost_jobs("--kills 2 --libraries bullmq-shards");
+    println!("{said}");
+    assert!(has_passed);
+}
+
+#[test]
+#[ignore = "cargo xtask clients"]
 fn a_lost_job_is_noticed() {
     let (has_passed, said) = count_lost_jobs("--kills 0 --libraries list --plant-loss");
     assert!(!has_passed && said.contains("jobs were lost"), "{said}");

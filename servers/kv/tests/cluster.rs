@@ -4,6 +4,7 @@ mod clients;
 mod failover;
 mod health;
 mod loss;
+mod messages;
 mod room;
 
 use std::path::Path;

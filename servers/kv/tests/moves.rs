@@ -3,6 +3,7 @@
 mod maps;
 mod random;
 mod recovery;
+mod relays;
 mod staging;
 
 use std::collections::BTreeSet;
@@ -292,10 +293,13 @@ fn history() -> Maps {
 #[ignore = "writes the fixtures, which never change"]
 fn fixtures_of_shards_are_written() {
     let (maps, folder) = (history(), std::env::var("SPECIMENS").unwrap());
-    let parked = staging::history();
-    let stores = maps.stores.iter().chain(&parked.stores);
-    let logs = maps.logs.iter().chain(&parked.logs);
-    for ((store, log), id) in stores.zip(logs).zip(["1", "2", "3", "parked"]) {
+    let (parked, relayed) = (staging::history(), relays::history());
+    let stores = maps
+        .stores
+        .iter()
+        .chain([&parked.stores[0], &relayed.stores[0]]);
+    let logs = maps.logs.iter().chain([&parked.logs[0], &relayed.logs[0]]);
+    for ((store, log), id) in stores.zip(logs).zip(["1", "2", "3", "parked", "relayed"]) {
         let framed = log
             .iter()
             .flat_map(|entry| [&(entry.len() as u16).to_le_bytes()[..], entry].concat());
@@ -319,6 +323,10 @@ fn stored_logs_lead_to_the_stored_maps_and_their_move_goes_on() {
         maps.load(id, &read("map"));
         assert!(*maps.store(id) == replayed);
     };
+    let mut maps = Maps::default();
+    load(&mut maps, 1, "relayed");
+    relays::check(&mut maps);
+
     let mut maps = staging::history();
     load(&mut maps, 1, "parked");
     maps.finish_parked(1);

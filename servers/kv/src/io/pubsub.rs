@@ -12,18 +12,18 @@
 mod history;
 mod matching;
 mod name;
+mod outgoing;
 mod sharded;
 mod subscriber;
 mod topic;
 
-use core::cell::RefCell;
+use core::cell::{RefCell, RefMut};
 use core::ops::Range;
 use std::collections::HashMap;
 use std::rc::Rc;
 
 use raft_core::LogIndex;
 use resp::encode::{Encoder, push_decimal};
-use tokio::sync::mpsc::UnboundedSender;
 
 use crate::base::glob;
 use crate::state::answer::Reply;
@@ -34,7 +34,7 @@ use history::{History, Record};
 use matching::Matching;
 pub use name::Name;
 use name::{KEYEVENT, KEYSPACE, Table};
-pub use sharded::Publication;
+pub(crate) use outgoing::{Cursor, Outgoing};
 pub use subscriber::{SUBSCRIBED_BYTES_MAX, Subscriber};
 pub use topic::UNREAD_BYTES_MAX;
 use topic::{Batch, Listener, Topic};
@@ -50,7 +50,7 @@ const PART_BYTES: usize = 256 * 1024;
 
 /// The subscriptions of one node.
 #[derive(Debug)]
-pub struct Hub(RefCell<Inner>);
+pub struct Hub(RefCell<Inner>, RefCell<Outgoing>);
 
 #[derive(Debug)]
 struct Inner {
@@ -61,7 +61,6 @@ struct Inner {
     text: Vec<u8>,
     /// The shard that places name.
     shard: Option<u16>,
-    relay: Option<UnboundedSender<Publication>>,
 }
 
 /// Things by their names.
@@ -74,14 +73,19 @@ struct Tables([Named<Named<Rc<Topic>>>; Table::COUNT], Matching);
 impl Hub {
     /// Creates the hub of a node whose log window holds `window_len` bytes.
     pub fn new(window_len: usize) -> Rc<Self> {
-        Rc::new(Self(RefCell::new(Inner {
+        let inner = Inner {
             tables: Tables::default(),
             history: History::new(window_len / HISTORY_SHARE),
             batch: Batch::default(),
             text: Vec::new(),
             shard: None,
-            relay: None,
-        })))
+        };
+        Rc::new(Self(RefCell::new(inner), RefCell::default()))
+    }
+
+    /// The messages for other shards.
+    pub(crate) fn outgoing(&self) -> RefMut<'_, Outgoing> {
+        self.1.borrow_mut()
     }
 
     /// An entry was applied to the map, whose [news](Store::news) say what it did.
@@ -100,6 +104,8 @@ impl Hub {
                 }
                 Item::Left(slots) => inner.leave(entry, |slot| slots.contains(slot)),
                 Item::Arrived(slots) => inner.arrive(entry, slots),
+                Item::Relayed { has_gap: false } => {}
+                Item::Relayed { has_gap: true } => inner.cut_off(published(false)),
                 Item::Cleared => {
                     let record = inner.history.push(entry, "flushall", None);
                     inner.tell_watchers(&record);
@@ -123,16 +129,7 @@ impl Hub {
         let place = Place::behind(last);
         inner.history.restart(place);
         inner.tell_watchers(&notice(place, "missed"));
-        inner.batch.flush();
-        let plain = [Table::NoticeChannels, Table::Channels, Table::Shards];
-        let patterns = [Table::NoticePatterns, Table::Patterns];
-        for topic in inner
-            .tables
-            .find([plain.as_slice(), &patterns].concat().as_slice(), None)
-        {
-            let listeners = topic.listeners.borrow();
-            listeners.values().for_each(|it| it.outbox.cut_off());
-        }
+        inner.cut_off(&[published(false), published(true)].concat());
     }
 
     /// Tells the watchers that this node may lack changes after `now`.
@@ -279,6 +276,15 @@ impl Hub {
 }
 
 impl Inner {
+    /// Closes the connections of the subscribers in these tables, which may have missed a message.
+    fn cut_off(&mut self, tables: &[Table]) {
+        self.batch.flush();
+        for topic in self.tables.find(tables, None) {
+            let listeners = topic.listeners.borrow();
+            listeners.values().for_each(|it| it.outbox.cut_off());
+        }
+    }
+
     fn tell_watchers(&mut self, record: &Record<'_>) {
         const TABLES: &[Table] = &[Table::Keys, Table::KeyPatterns];
         if self.tables.is_empty(TABLES) {

@@ -16,7 +16,7 @@ use crate::base::timestamp::Now;
 use crate::base::version::Version;
 use crate::state::answer::{Inquiry, Reply};
 use crate::state::command::Write;
-use crate::state::operation::Strings;
+use crate::state::operation::{Change, Strings};
 use crate::state::store::Cost;
 use crate::state::types::stream::BATCH_LEN_MAX;
 
@@ -53,6 +53,9 @@ impl Admission<'_> {
     pub(crate) fn write(mut self, write: &Write<'_>, reply: Reply) -> Taken {
         if self.engine.other_leader().is_some() {
             return self.engine.write(write, reply, self.outbox, self.protocol);
+        }
+        if self.engine.store().shard().is_some() && self.must_wait_for_relay(write) {
+            return Taken::NoRoom;
         }
         let (ref write, cost) = self.fit(*write);
         if long::must_raise_bounds_for(&cost, self.engine) {
@@ -126,6 +129,29 @@ impl Admission<'_> {
             &Rc::default(),
             self.protocol,
         )
+    }
+
+    /// A write that publishes waits for slow shards, and for the version that numbers messages.
+    fn must_wait_for_relay(&mut self, write: &Write<'_>) -> bool {
+        let is_full = self.engine.hub().outgoing().is_full();
+        if !is_full && self.engine.store().version() >= Version::SEVENTH {
+            return false;
+        }
+        let is_relayed = |it| {
+            matches!(
+                it,
+                Change::Publish {
+                    is_sharded: false,
+                    ..
+                }
+            )
+        };
+        let publishes = match *write {
+            Write::Publish { is_sharded, .. } => !is_sharded,
+            Write::Transaction(transaction) => transaction.changes().any(is_relayed),
+            _ => false,
+        };
+        publishes && (is_full || long::must_raise_bounds(self.engine))
     }
 
     /// The time of the applied map, which is good enough for an estimate.

@@ -241,7 +241,7 @@ impl Node {
         self.postponed.take().into_iter().for_each(Waker::wake);
     }
 
-    fn wake_stalled(&self) {
+    pub(super) fn wake_stalled(&self) {
         let mut stalled = core::mem::take(&mut *self.stalled.borrow_mut());
         // The first one may take all the room again, so each is the first in turn.
         let turn = stalled.len().min(1);

@@ -67,7 +67,6 @@ pub(crate) struct Sharding {
 pub(super) fn start(node: &Rc<Node>, guests: mpsc::Receiver<TcpStream>) {
     spawn_local(host::listen(Rc::clone(node), guests));
     spawn_local(operate::run(Rc::clone(node)));
-    spawn_local(relay::run(Rc::clone(node)));
     spawn_local(gossip::run(Rc::clone(node)));
 }
 

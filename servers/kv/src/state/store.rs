@@ -280,6 +280,10 @@ impl Store {
                 message,
                 is_sharded,
             } => {
+                if let Some(shard) = &mut self.shard {
+                    let counts = !is_sharded && self.version >= Version::SEVENTH;
+                    shard.relays.published = shard.relays.published.saturating_add(counts.into());
+                }
                 self.news.add(Item::Published {
                     channel,
                     message,

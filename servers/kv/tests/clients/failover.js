@@ -1,8 +1,9 @@
-// The Sentinel client of ioredis, in the rounds of failover.py: node failover.js ADDRESS...
+// The Sentinel clients of ioredis and node-redis, in the rounds of failover.py: node failover.js ADDRESS...
 const assert = require("node:assert");
 const readline = require("node:readline");
 const { setTimeout: sleep } = require("node:timers/promises");
 const Redis = require("ioredis");
+const { createSentinel } = require("redis");
 
 // As with Redis, a Sentinel client sees errors until the failover is done.
 async function again(call) {
@@ -21,14 +22,20 @@ async function main() {
     const [host, port] = address.split(":");
     return { host, port: Number(port) };
   });
-  const client = new Redis({ sentinels, name: "mymaster" });
-  client.on("error", () => {});
+  const clients = {
+    ioredis: new Redis({ sentinels, name: "mymaster" }),
+    "node-redis": createSentinel({ sentinelRootNodes: sentinels, name: "mymaster" }),
+  };
+  Object.values(clients).forEach((client) => client.on("error", () => {}));
+  await clients["node-redis"].connect();
   for await (const line of readline.createInterface({ input: process.stdin })) {
-    assert.equal((await again(() => client.get("ioredis"))) ?? "0", line);
-    await again(() => client.set("ioredis", Number(line) + 1));
+    for (const [key, client] of Object.entries(clients)) {
+      assert.equal((await again(() => client.get(key))) ?? "0", line);
+      await again(() => client.set(key, String(Number(line) + 1)));
+    }
     console.log(line);
   }
-  client.disconnect();
+  process.exit();
 }
 
 main();

@@ -10,9 +10,7 @@ import time
 from contextlib import ExitStack
 from dataclasses import dataclass
 
-from redis.sentinel import Sentinel
-
-from servers import HOST, Kv, Network, Process, RedisWithSentinel, ask, wait_for
+from servers import Kv, Network, Process, RedisWithSentinel, Shards, ask, wait_for
 
 HERE = pathlib.Path(__file__).resolve().parent
 # The items of lists and sorted sets and the fields of hashes, at one moment.
@@ -40,6 +38,8 @@ class Library:
 
 
 CELERY = ("python -m with_celery", "python -m celery -A with_celery worker --concurrency 1")
+BULLMQ = ("node with_bullmq.js", "node with_bullmq.js worker")
+BULLMQ_KEYS = "bull:jobs:wait bull:jobs:active bull:jobs:delayed bull:jobs:prioritized"
 LIBRARIES = {
     "list": Library("python -m with_list", "", "", "list"),
     "celery": Library(*CELERY, "celery:celery celery:unacked", drops=True),
@@ -50,11 +50,8 @@ LIBRARIES = {
         "rq:queue:default",
         "rq:queue:default:intermediate rq:wip:default",
     ),
-    "bullmq": Library(
-        "node with_bullmq.js",
-        "node with_bullmq.js worker",
-        "bull:jobs:wait bull:jobs:active bull:jobs:delayed bull:jobs:prioritized",
-    ),
+    "bullmq": Library(*BULLMQ, BULLMQ_KEYS),
+    "bullmq-shards": Library(*BULLMQ, BULLMQ_KEYS.replace("bull", "{bull}")),
     "dramatiq": Library(
         "python -m with_dramatiq",
         "python -m dramatiq with_dramatiq --processes 1 --threads 2",
@@ -71,7 +68,7 @@ class Application:
 
     def __init__(self, stack, home, name, group, rate):
         self.name, self.library, self.home, self.restarts = name, LIBRARIES[name], home / name, 0
-        self.client = Sentinel([(HOST, port) for port in group.sentinels], decode_responses=True).master_for("mymaster")
+        self.client = group.client()
         self.home.mkdir()
         self.done, self.done_at = 0, time.monotonic()
         settings = {"NAME": name, "RATE": str(rate), "SENTINELS": " ".join(map(str, group.sentinels))}
@@ -136,6 +133,8 @@ def run(arguments, stack, home):
     network = Network() if arguments.partition else None
     if arguments.server == "redis":
         group = RedisWithSentinel(stack, home, network)
+    elif arguments.libraries == ["bullmq-shards"]:
+        group = Shards(stack, home, arguments.server, arguments.protocol, "bull")
     else:
         group = Kv(stack, home, arguments.server, network, arguments.protocol, options=["--forward"] * arguments.forward)
     applications = [Application(stack, home, name, group, arguments.rate) for name in arguments.libraries]
@@ -170,7 +169,7 @@ def run(arguments, stack, home):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("server", help="the path of kv, or `redis`")
-    parser.add_argument("--libraries", nargs="+", choices=LIBRARIES, default=list(LIBRARIES))
+    parser.add_argument("--libraries", nargs="+", choices=LIBRARIES, default=[name for name in LIBRARIES if name != "bullmq-shards"])
     parser.add_argument("--protocol", choices=["raft", "paxos"], default="raft")
     parser.add_argument("--forward", action="store_true", help="start kv with --forward")
     parser.add_argument("--kills", type=int, default=10)
@@ -180,6 +179,8 @@ def main():
     parser.add_argument("--plant-loss", action="store_true", help="delete the items of `list`, which has to fail the run")
     parser.add_argument("--keep", type=pathlib.Path, help="an empty directory in which data and logs stay")
     arguments = parser.parse_args()
+    if "bullmq-shards" in arguments.libraries and (len(arguments.libraries) > 1 or arguments.server == "redis" or arguments.partition):
+        parser.error("bullmq-shards runs alone, with kv and without --partition")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     with ExitStack() as stack:
         home = pathlib.Path(arguments.keep or stack.enter_context(tempfile.TemporaryDirectory())).resolve()

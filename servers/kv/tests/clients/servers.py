@@ -12,6 +12,7 @@ from contextlib import suppress
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
+from redis.sentinel import Sentinel
 
 HOST = "127.0.0.1"
 # A bound socket keeps the system from giving its port away while a server is down.
@@ -38,7 +39,7 @@ def wait_for(what, condition, seconds=300):
         try:
             if value := condition():
                 return value
-        except redis.RedisError as caught:
+        except (redis.RedisError, redis.exceptions.RedisClusterException) as caught:
             error = caught
         time.sleep(0.1)
     raise TimeoutError(f"waited in vain for {what}") from error
@@ -103,6 +104,9 @@ class Network:
 class Group:
     """Has `nodes`, their client `ports`, and the ports of its `sentinels`."""
 
+    def client(self):
+        return Sentinel([(HOST, port) for port in self.sentinels], decode_responses=True).master_for("mymaster")
+
     def leader(self):
         for index, node in enumerate(self.nodes):
             if node.child.returncode is None and ask(self.ports[index], "INFO")["role"] == "master":
@@ -143,6 +147,35 @@ class Kv(Group):
 
     def restart(self, node, _leader):
         node.start()
+
+
+class Shards:
+    """Three groups of kv. Each failover hits the shard that has the slot of `tag`, which then moves on."""
+
+    def __init__(self, stack, home, program, protocol, tag):
+        self.program, self.groups, self.owner = program, [], 0
+        for name in "abc":
+            (home / name).mkdir()
+            self.groups.append(Kv(stack, home / name, program, protocol=protocol))
+        self.ports = self.sentinels = [port for group in self.groups for port in group.ports]
+        self.slot = redis.crc.key_slot(tag.encode())
+        self.order("create")
+        for group in self.groups[1:]:
+            self.order("add", "--group", f"{HOST}:{group.ports[0]}")
+        self.order("balance")
+        self.order("move", "--slots", self.slot, "--to", 1)
+
+    def order(self, *words):
+        words = [self.program, "cluster", *words, "--member", f"{HOST}:{self.ports[0]}"]
+        subprocess.run([str(word) for word in words], check=True, stdout=subprocess.DEVNULL)
+
+    def client(self):
+        return wait_for("the cluster", lambda: redis.RedisCluster(HOST, self.ports[0], decode_responses=True))
+
+    def fail_over(self, network):
+        self.groups[self.owner].fail_over(network)
+        self.owner = (self.owner + 1) % len(self.groups)
+        self.order("move", "--slots", self.slot, "--to", self.owner + 1)
 
 
 class RedisWithSentinel(Group):

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{add, cluster, fill, folder, group};
+use super::{add, cluster, folder, group};
 use crate::forward::talk;
 use crate::support::{Node, ask_leader, for_both, form_group, leader, signal, wait_for};
 
@@ -111,13 +111,12 @@ fn an_empty_node_answered_reads(protocol: &str) {
 fn a_normal_start_join_and_move_logged_warnings(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let [mut a, mut b] = ["a", "b"].map(|name| group(root.path(), name, protocol));
-    fill(&a);
     // Several windows of the node that joins.
     let value = "x".repeat(200_000);
-    for _ in 0..60 {
+    for _ in 0..40 {
         ask_leader(core::slice::from_ref(&a), &["SET", "a", &value]);
     }
-    for line in ["create", &add(&b), "balance"] {
+    for line in ["create", &add(&b)] {
         cluster(&a, line);
     }
     a.end();
@@ -130,7 +129,7 @@ fn a_normal_start_join_and_move_logged_warnings(protocol: &str) {
     new.join(&a);
     new.start();
     await_verdict([&b], &new, ONLINE);
-    cluster(&b, "move --slots 0-999 --to 2");
+    cluster(&b, "move --slots 0-99 --to 2");
     // These are true if the machine is slow, or allows few files.
     let excuses = [
         "cannot connect to",

@@ -1,56 +1,15 @@
-//! Notifies subscribers when slots move, and collects the messages for other shards.
+//! Notifies subscribers when slots move.
 
 use std::rc::Rc;
 
 use hashring::handoff::Slots;
 use raft_core::LogIndex;
-use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::name::Table;
 use super::{Hub, Inner, Place, Topic, describe, notice};
-use crate::state::store::{Item, Shard, Store, slot_of};
-
-/// A committed `PUBLISH` of a client of this node.
-#[derive(Debug)]
-pub struct Publication {
-    /// Its entry.
-    pub index: u64,
-    /// Its channel.
-    pub channel: Box<[u8]>,
-    /// Its text.
-    pub message: Box<[u8]>,
-}
+use crate::state::store::{Shard, Store, slot_of};
 
 impl Hub {
-    /// What is [passed on](Self::pass_on) from now on. The caller must not let it pile up.
-    pub fn publications(&self) -> UnboundedReceiver<Publication> {
-        let (sender, receiver) = unbounded_channel();
-        self.0.borrow_mut().relay = Some(sender);
-        receiver
-    }
-
-    /// The messages of the entry that was just applied are for the other shards too.
-    pub fn pass_on(&self, entry: LogIndex, store: &Store) {
-        let (Some(relay), Some(_)) = (&self.0.borrow().relay, store.shard()) else {
-            return;
-        };
-        for item in store.news() {
-            if let Item::Published {
-                channel,
-                message,
-                is_sharded: false,
-            } = item
-            {
-                let (index, channel, message) = (entry.value(), channel.into(), message.into());
-                let _ = relay.send(Publication {
-                    index,
-                    channel,
-                    message,
-                });
-            }
-        }
-    }
-
     /// The map was loaded as of an entry. Watchers of keys that it has no slot for hear `moved`.
     pub fn follow(&self, last: LogIndex, store: &Store) {
         let inner = &mut *self.0.borrow_mut();

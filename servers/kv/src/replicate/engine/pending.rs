@@ -94,9 +94,16 @@ impl Pending {
         now: Clock,
     ) {
         store.expect_news();
-        match self.decide(id) {
-            Some(write) => self.answer(&write, operation, store, now),
+        let write = self.decide(id);
+        match &write {
+            Some(write) => self.answer(write, operation, store, now),
             None => store.replay(operation),
+        }
+        if store.shard().is_some() {
+            // A message that came from another shard has a plain outcome.
+            let is_own =
+                write.is_some_and(|it| matches!(it.reply, Reply::Count(_) | Reply::Foreseen(_)));
+            self.hub.outgoing().add(id.index, store, is_own);
         }
         self.hub.hear(id.index, store);
     }
@@ -112,10 +119,6 @@ impl Pending {
         let told = write
             .reply
             .apply(operation, store, protocol, &mut self.replies);
-        // A message that came from another shard has a plain outcome.
-        if matches!(write.reply, Reply::Count(_) | Reply::Foreseen(_)) {
-            self.hub.pass_on(write.id.index, store);
-        }
         self.commit_time
             .observe(now.saturating_duration_since(write.since).as_secs_f64());
         match told {

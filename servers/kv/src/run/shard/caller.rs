@@ -10,6 +10,9 @@ use crate::run::node::Node;
 use crate::state::operation::Layout;
 use crate::state::store::{Peer, Shard, View};
 
+/// How the error begins if no leader was found. `Publish` has then not arrived.
+pub(super) const UNREACHABLE: &str = "TRYAGAIN cannot reach";
+
 /// A node's id and peer address.
 type Contact = (u64, String);
 
@@ -97,7 +100,7 @@ impl<'a> Caller<'a> {
                     why = error;
                     match request {
                         // It may have arrived, and only the others are harmless to repeat.
-                        Request::Publish { .. } => break,
+                        Request::Publish { .. } => return Err(format!("UNCERTAIN {why}")),
                         _ => continue,
                     }
                 }
@@ -121,7 +124,7 @@ impl<'a> Caller<'a> {
         }
         let name = shard.map_or("the other shard".into(), |id| format!("shard {id}"));
         Err(format!(
-            "TRYAGAIN cannot reach {name}: {}",
+            "{UNREACHABLE} {name}: {}",
             why.replace(char::is_control, " ")
         ))
     }

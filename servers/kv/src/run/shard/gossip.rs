@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use super::caller::Caller;
 use super::request::{Request, UNREADABLE};
-use super::{Answer, TICK, is_in_charge, mover, propose, view};
+use super::{Answer, TICK, is_in_charge, mover, propose, relay, view};
 use crate::io::clients::Client;
 use crate::io::slots::Health;
 use crate::run::node::Node;
@@ -56,7 +56,7 @@ pub(super) async fn run(node: Rc<Node>) {
             for id in others {
                 tasks
                     .entry(id)
-                    .or_insert_with(|| spawn_local(follow(Rc::clone(&node), id)));
+                    .or_insert_with(|| spawn_local(attend(Rc::clone(&node), id)));
             }
             if core::mem::replace(&mut led, node.look(is_in_charge)) != led {
                 node.sharding.news.send_replace(());
@@ -64,6 +64,10 @@ pub(super) async fn run(node: Rc<Node>) {
         }
         sleep(TICK).await;
     }
+}
+
+async fn attend(node: Rc<Node>, id: u16) {
+    tokio::join!(follow(Rc::clone(&node), id), relay::send(node, id));
 }
 
 async fn follow(node: Rc<Node>, id: u16) {

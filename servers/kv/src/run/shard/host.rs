@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 use std::collections::VecDeque;
+use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -37,7 +38,13 @@ pub(super) async fn listen(node: Rc<Node>, mut guests: Receiver<TcpStream>) {
         };
         let (node, counted) = (Rc::clone(&node), Rc::clone(&links));
         handshakes.push_back(spawn_local(async move {
-            match in_time(admit(&node, stream)).await {
+            let admitting = async {
+                match admit(&node, stream).await {
+                    Err(error) if is_hang_up(&error) => Ok(None),
+                    admitted => admitted,
+                }
+            };
+            match in_time(admitting).await {
                 Ok(Some((link, frame))) => drop(spawn_local(serve(node, link, frame, counted))),
                 Ok(None) => {}
                 Err(why) => {
@@ -49,6 +56,12 @@ pub(super) async fn listen(node: Rc<Node>, mut guests: Receiver<TcpStream>) {
             }
         }));
     }
+}
+
+/// A caller gives up on a node that is slow to start, and tries again.
+fn is_hang_up(error: &anyhow::Error) -> bool {
+    let kind = error.downcast_ref().map(std::io::Error::kind);
+    matches!(kind, Some(UnexpectedEof | ConnectionReset | BrokenPipe))
 }
 
 /// The handshake lasts until a first request has named this cluster. `None` if this node cannot
@@ -131,7 +144,7 @@ async fn respond(node: &Node, mut frame: &[u8]) -> Answer<Vec<u8>> {
 }
 
 async fn answer(node: &Node, request: Request<'_>) -> Answer<Vec<u8>> {
-    use ShardChange::{Admit, Drop, Piece, Take};
+    use ShardChange::{Admit, Drop, Piece, Relay, Take};
     match request {
         Request::Exchange { view: theirs } => {
             if let Some(theirs) = theirs {
@@ -157,6 +170,13 @@ async fn answer(node: &Node, request: Request<'_>) -> Answer<Vec<u8>> {
             None => arrivals::accept(node, need).await,
         }
         .map(|()| Vec::new()),
+        Request::Commit {
+            change: change @ Relay { .. },
+        } => relay::accept(node, change).await.map(|()| Vec::new()),
+        Request::Expected { group } => {
+            Ok(node
+                .look(|engine| encode(&engine.store().shard().and_then(|it| it.expected(group)))))
+        }
         Request::Commit { .. } => Err("ERR a shard decides that for itself".into()),
         Request::Arrival { of } => arrivals::confirm(node, &of),
         Request::Publish { group, messages } => relay::deliver(node, group, messages)

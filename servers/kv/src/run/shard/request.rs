@@ -18,11 +18,11 @@ pub(super) enum Request<'a> {
     Exchange { view: Option<&'a [u8]> },
     /// Asks for a view that has all that was committed before.
     Survey,
-    /// Asks to commit `Admit`, `Piece`, `Take` or `Drop`.
+    /// Asks to commit `Admit`, `Piece`, `Take`, `Drop` or `Relay`.
     Commit { change: ShardChange<'a> },
     /// Asks for the leader's client address if the pieces are ready, and for nothing until then.
     Arrival { of: Move },
-    /// Passes on messages, each as its entry, its channel and its text.
+    /// Passes on messages that have no numbers, each as its entry, its channel and its text.
     Publish { group: u64, messages: &'a [u8] },
     /// Asks to reserve what a batch needs, and then to commit a piece of it. Each piece comes this
     /// way, so that a new leader reserves too. A node of version 6 finds it [`UNREADABLE`].
@@ -32,6 +32,8 @@ pub(super) enum Request<'a> {
     },
     /// Asks any member for the health of its group. Earlier releases cannot read it.
     Health,
+    /// Asks for the number of the next message that the shard expects of a group, if it has any.
+    Expected { group: u64 },
 }
 
 /// What the target needs to hold the keys of a move.
@@ -70,6 +72,7 @@ layout!(enum Request<'a> {
     4 Publish { group, messages }
     5 Offer { need, piece }
     6 Health {}
+    7 Expected { group }
 });
 layout!(struct Need { source, number, bytes, version });
 layout!(enum Response<'a> {

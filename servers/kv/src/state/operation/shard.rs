@@ -87,6 +87,14 @@ pub enum ShardChange<'a> {
     /// Sets a decided move aside until its `Done`. It may only follow an entry of
     /// [`Version::SEVENTH`](crate::base::version::Version::SEVENTH).
     Park { number: u64 },
+    /// Publishes another shard's messages, each a channel and a text. `origin` is their group and
+    /// the number of the first. Unless numbers tell, `has_gap` says that earlier ones are missing.
+    /// It too may only follow an entry of that version.
+    Relay {
+        origin: Option<(u64, u64)>,
+        has_gap: bool,
+        messages: &'a [u8],
+    },
 }
 
 impl<'a> ShardChange<'a> {
@@ -130,6 +138,7 @@ layout!(enum ShardChange<'a> {
     16 Recover { group }
     17 Adopt { slots }
     18 Park { number }
+    19 Relay { origin, has_gap, messages }
 });
 layout!(enum Phase { 0 Frozen {} 1 Given {} 2 Thawed {} });
 layout!(struct Plan { slots, target, rate, allows_large });

@@ -27,6 +27,11 @@ pub enum Item<'a> {
     Left(Slots),
     /// These slots belong to this shard now.
     Arrived(Slots),
+    /// Its messages come from another shard.
+    Relayed {
+        /// Earlier ones are missing.
+        has_gap: bool,
+    },
     /// It published a message.
     Published {
         /// Where.
@@ -45,6 +50,7 @@ enum Kept {
     Cleared,
     Left(Slots),
     Arrived(Slots),
+    Relayed(bool),
     Published(Range<usize>, Range<usize>, bool),
 }
 
@@ -72,6 +78,7 @@ impl News {
         let kept = match item {
             Item::Changed { key, event } => Kept::Changed(self.keep(key), event),
             Item::Cleared => Kept::Cleared,
+            Item::Relayed { has_gap } => Kept::Relayed(has_gap),
             Item::Left(slots) => Kept::Left(slots),
             Item::Arrived(slots) => Kept::Arrived(slots),
             Item::Published {
@@ -127,6 +134,7 @@ impl Store {
                 event,
             },
             Kept::Cleared => Item::Cleared,
+            Kept::Relayed(has_gap) => Item::Relayed { has_gap: *has_gap },
             Kept::Left(slots) => Item::Left(*slots),
             Kept::Arrived(slots) => Item::Arrived(*slots),
             Kept::Published(channel, message, is_sharded) => Item::Published {

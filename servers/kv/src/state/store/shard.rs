@@ -9,6 +9,7 @@ mod gate;
 mod parked;
 mod pieces;
 mod plans;
+mod relays;
 mod saved;
 mod view;
 
@@ -30,6 +31,7 @@ pub use pieces::Arrival;
 use pieces::Pieces;
 use plans::Plans;
 pub use plans::{LARGE_BYTES, Step, ranges};
+use relays::Relays;
 pub use view::{Peer, View};
 
 /// The most shards of a cluster.
@@ -59,6 +61,7 @@ pub struct Shard {
     /// Another group was recovered in the place of this one.
     is_replaced: bool,
     changes: u64,
+    pub(super) relays: Relays,
 }
 
 /// Whether `KV_PLANTED_BUG` asks for this bug, to show that tests find it.
@@ -89,6 +92,7 @@ impl Shard {
             has_recovered: false,
             is_replaced: false,
             changes: 0,
+            relays: Relays::default(),
         }
     }
 

@@ -27,6 +27,7 @@
 //!   the clock says whether the map is a shard (1), followed if so by what `Shard::save` writes.
 //!   From [`Version::SEVENTH`] on, the checksum is preceded by the length (4) and the bytes of an
 //!   operation whose last part has not been applied, if there is one.
+//!   The flag may then also be 2: the numbers of relayed messages follow the shard.
 //!
 //! The checksum detects corruption, not tampering: a snapshot comes from the local disk or a peer.
 //! Loading still trusts no length, so the worst that a forged one can do is be refused.
@@ -265,9 +266,11 @@ pub(super) fn save<'a>(
         later => sink.push(&[&[VERSION_TYPES, later.number()]])?,
     }
     if version >= Version::SIXTH {
-        sink.push(&[&[u8::from(shard.is_some())]])?;
+        let relays = shard.and_then(|shard| shard.relays.to_bytes());
+        sink.push(&[&[u8::from(shard.is_some()) + u8::from(relays.is_some())]])?;
         let write = &mut |bytes: &[u8]| sink.push(&[bytes]);
         shard.map_or(Ok(()), |shard| shard.save(version, write))?;
+        sink.push(&[&relays.unwrap_or_default()])?;
     }
     sink.push(&[&clock.saturating_add(shift).0.to_le_bytes()])?;
     sink.push(&[&length::<u64>(sorted.len())?.to_le_bytes()])?;
@@ -356,8 +359,17 @@ fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Stor
         version: operations,
         ..Store::default()
     };
-    if operations >= Version::SIXTH && input.take().ok()? {
-        store.shard = Some(Box::new(Shard::load(input, operations).ok()?));
+    let flag: u8 = match operations >= Version::SIXTH {
+        true => input.take().ok().filter(|flag| *flag <= 2)?,
+        false => 0,
+    };
+    if flag > 0 {
+        let shard = store
+            .shard
+            .insert(Box::new(Shard::load(input, operations).ok()?));
+        if flag == 2 {
+            shard.relays = input.take().ok()?;
+        }
         store.entries = Table::by_slot();
     }
     let (clock, entries_len): (Timestamp, u64) = input.take().ok()?;

@@ -3,10 +3,15 @@ const assert = require("node:assert");
 const { appendFileSync, existsSync } = require("node:fs");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { FlowProducer, Queue, QueueEvents, Worker } = require("bullmq");
+const { Cluster } = require("ioredis");
 
 const sentinels = process.env.SENTINELS.split(" ").map((port) => ({ host: "127.0.0.1", port: Number(port) }));
-const connection = { sentinels, name: "mymaster" };
 const report = (error) => console.error(error.message);
+// With shards, the hash tag keeps all keys of a queue in one slot.
+const server =
+  process.env.NAME === "bullmq-shards"
+    ? { connection: new Cluster(sentinels).on("error", report), prefix: "{bull}" }
+    : { connection: { sentinels, name: "mymaster" } };
 
 async function work(job) {
   if (job.name === "total") {
@@ -17,9 +22,9 @@ async function work(job) {
 
 async function produce() {
   const [queue, events, flows] = [
-    new Queue("jobs", { connection }),
-    new QueueEvents("jobs", { connection, lastEventId: "0" }),
-    new FlowProducer({ connection }),
+    new Queue("jobs", server),
+    new QueueEvents("jobs", { ...server, lastEventId: "0" }),
+    new FlowProducer(server),
   ].map((client) => client.on("error", report));
   const total = (number, more) => ({ name: "total", queueName: "jobs", data: { number }, ...more });
   const flow = await flows.add(total(1, { children: [total(2), total(3)] }));
@@ -35,7 +40,7 @@ async function produce() {
 
 if (process.argv[2] === "worker") {
   const soon = { lockDuration: 2000, stalledInterval: 1000, runRetryDelay: 500, drainDelay: 1 };
-  new Worker("jobs", work, { connection, concurrency: 4, maxStalledCount: 100, ...soon }).on("error", report);
+  new Worker("jobs", work, { ...server, concurrency: 4, maxStalledCount: 100, ...soon }).on("error", report);
 } else {
   produce();
 }

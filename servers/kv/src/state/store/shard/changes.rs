@@ -203,6 +203,16 @@ impl Store {
                 )?;
                 shard.park(number)?;
             }
+            ShardChange::Relay {
+                origin,
+                has_gap,
+                messages,
+            } => {
+                let taken = shard
+                    .relays
+                    .take_batch((origin, has_gap), messages, &mut self.news);
+                require(taken.is_ok(), "ERR the messages are malformed")?;
+            }
             ShardChange::Recover { group } => shard.recover(group, self.clock),
             ShardChange::Adopt { slots } => {
                 require(!shard.is_removed(), REMOVED)?;

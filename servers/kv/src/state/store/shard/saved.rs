@@ -5,7 +5,7 @@ use std::io;
 
 use hashring::handoff::{Inbound, Run};
 
-use super::{Machine, Peer, Pieces, Shard};
+use super::{Machine, Peer, Pieces, Relays, Shard};
 use crate::base::version::Version;
 use crate::state::operation::{DecodeError, Layout};
 use crate::state::store::input::Input;
@@ -61,6 +61,7 @@ impl Shard {
                 true => input.take()?,
                 false => Vec::new(),
             },
+            relays: Relays::default(),
             pieces: BTreeMap::new(),
         };
         for open in shard.handoff.transfers() {

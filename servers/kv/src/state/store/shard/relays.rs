@@ -1,0 +1,74 @@
+//! Numbers a shard's published messages, so that the other shards take each one once.
+//!
+//! The counts are replicated, so they outlive the leaders on both sides: a batch may be repeated,
+//! and a missing one is noticed.
+
+use super::Shard;
+use crate::state::operation::{DecodeError, Layout, layout};
+use crate::state::store::Item;
+use crate::state::store::news::News;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::state::store) struct Relays {
+    /// How many messages this shard's clients have published, from version 7 of operations on.
+    pub(in crate::state::store) published: u64,
+    /// For each other group, the number of its next message.
+    expected: Vec<(u64, u64)>,
+}
+
+layout!(struct Relays { published, expected });
+
+impl Relays {
+    /// Its part of a saved map, which has none until there is something to count.
+    pub(in crate::state::store) fn to_bytes(&self) -> Option<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.put(&mut bytes);
+        (*self != Self::default()).then_some(bytes)
+    }
+
+    /// Applies [`Relay`](crate::state::operation::ShardChange::Relay).
+    pub(super) fn take_batch(
+        &mut self,
+        (origin, mut has_gap): (Option<(u64, u64)>, bool),
+        mut bytes: &[u8],
+        news: &mut News,
+    ) -> Result<(), DecodeError> {
+        let (mut messages, mut repeated) = (Vec::<(&[u8], &[u8])>::new(), 0);
+        while !bytes.is_empty() {
+            messages.push(Layout::take(&mut bytes)?);
+        }
+        if let Some((group, first)) = origin {
+            let end = first.saturating_add(messages.len() as u64);
+            match self.expected.iter_mut().find(|(known, _)| *known == group) {
+                Some((_, next)) => {
+                    (has_gap, repeated) = (first > *next, next.saturating_sub(first));
+                    *next = end.max(*next);
+                }
+                None => self.expected.push((group, end)),
+            }
+        }
+        news.add(Item::Relayed { has_gap });
+        let repeated = usize::try_from(repeated).unwrap_or(usize::MAX);
+        for (channel, message) in messages.into_iter().skip(repeated) {
+            news.add(Item::Published {
+                channel,
+                message,
+                is_sharded: false,
+            });
+        }
+        Ok(())
+    }
+}
+
+impl Shard {
+    /// The number of the next message that a client of this shard publishes.
+    pub fn published(&self) -> u64 {
+        self.relays.published
+    }
+
+    /// The number of the next message of another group, once that has relayed any.
+    pub fn expected(&self, group: u64) -> Option<u64> {
+        let mut all = self.relays.expected.iter();
+        all.find(|(known, _)| *known == group).map(|it| it.1)
+    }
+}
