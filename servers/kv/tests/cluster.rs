@@ -2,7 +2,10 @@
 
 mod clients;
 mod failover;
+mod health;
 mod loss;
+mod messages;
+mod room;
 
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use resp::Protocol;
 use resp::encode::Encoder;
 
+use super::long;
 use super::quota::{OUT_OF_MEMORY, Quota, Verdict};
 use super::replica::{Replica, Taken};
 use crate::base::budget::{EXCEEDED, ITEM, STEPS_MAX};
@@ -15,7 +16,7 @@ use crate::base::timestamp::Now;
 use crate::base::version::Version;
 use crate::state::answer::{Inquiry, Reply};
 use crate::state::command::Write;
-use crate::state::operation::Strings;
+use crate::state::operation::{Change, Strings};
 use crate::state::store::Cost;
 use crate::state::types::stream::BATCH_LEN_MAX;
 
@@ -53,7 +54,13 @@ impl Admission<'_> {
         if self.engine.other_leader().is_some() {
             return self.engine.write(write, reply, self.outbox, self.protocol);
         }
+        if self.engine.store().shard().is_some() && self.must_wait_for_relay(write) {
+            return Taken::NoRoom;
+        }
         let (ref write, cost) = self.fit(*write);
+        if long::must_raise_bounds_for(&cost, self.engine) {
+            return Taken::NoRoom;
+        }
         if cost.consumer_len > CONSUMER_BYTES_MAX {
             return self.refuse(&format!(
                 "ERR the name of a consumer may have at most {CONSUMER_BYTES_MAX} bytes"
@@ -81,7 +88,7 @@ impl Admission<'_> {
         }
         let place = self.outbox.waiting();
         let taken = self.outbox.promise(steps, || {
-            self.engine.write(write, reply, self.outbox, self.protocol)
+            long::write(self.engine, write, reply, self.outbox, self.protocol)
         });
         if self.outbox.is_reserved(place) {
             self.quota.reserve(&cost, self.engine);
@@ -122,6 +129,29 @@ impl Admission<'_> {
             &Rc::default(),
             self.protocol,
         )
+    }
+
+    /// A write that publishes waits for slow shards, and for the version that numbers messages.
+    fn must_wait_for_relay(&mut self, write: &Write<'_>) -> bool {
+        let is_full = self.engine.hub().outgoing().is_full();
+        if !is_full && self.engine.store().version() >= Version::SEVENTH {
+            return false;
+        }
+        let is_relayed = |it| {
+            matches!(
+                it,
+                Change::Publish {
+                    is_sharded: false,
+                    ..
+                }
+            )
+        };
+        let publishes = match *write {
+            Write::Publish { is_sharded, .. } => !is_sharded,
+            Write::Transaction(transaction) => transaction.changes().any(is_relayed),
+            _ => false,
+        };
+        publishes && (is_full || long::must_raise_bounds(self.engine))
     }
 
     /// The time of the applied map, which is good enough for an estimate.

@@ -65,6 +65,11 @@ pub trait Replica: Debug {
         self.common().is_loading
     }
 
+    /// Whether reads that this node would answer alone get `LOADING`.
+    fn lacks_data(&self) -> bool {
+        self.is_loading() || self.common().is_unfilled()
+    }
+
     /// Who it is in its group.
     fn identity(&self) -> Identity;
 
@@ -140,6 +145,13 @@ pub trait Replica: Debug {
         }
         self.links().require(version);
         None
+    }
+
+    /// The latest version that the log has or can get, going by the members that are connected.
+    fn readable(&self) -> Version {
+        let (links, members) = (&self.common().links, self.members());
+        let reads = members.iter().filter_map(|node| links.find(*node)?.reads());
+        reads.fold(Version::LATEST, Ord::min).max(links.version())
     }
 
     /// Takes a write, whose client hears that reply once it is applied.

@@ -38,7 +38,9 @@ use crate::io::transport::Link;
 use crate::io::transport::handshake::Hello;
 use crate::replicate::blocking::Demands;
 use crate::replicate::gate;
+use crate::replicate::health;
 use crate::replicate::info::Usage;
+use crate::replicate::long;
 use crate::replicate::quota::Quota;
 use crate::replicate::replica::Replica;
 use crate::run::shard::{Sharding, status};
@@ -89,6 +91,7 @@ impl Node {
         let (id, group) = (engine.identity().node, engine.group());
         // From now on a leap of the wall clock is noticed.
         engine.time();
+        engine.common().health.begin(&engine.facts().raft);
         engine.hub().skip_to(engine.applied());
         engine.hub().follow(engine.applied(), engine.store());
         Rc::new(Self {
@@ -238,7 +241,7 @@ impl Node {
         self.postponed.take().into_iter().for_each(Waker::wake);
     }
 
-    fn wake_stalled(&self) {
+    pub(super) fn wake_stalled(&self) {
         let mut stalled = core::mem::take(&mut *self.stalled.borrow_mut());
         // The first one may take all the room again, so each is the first in turn.
         let turn = stalled.len().min(1);
@@ -258,11 +261,18 @@ impl Node {
     /// Hands on whole frames of a peer, each behind its length.
     pub fn receive(&self, peer: NodeId, frames: &[u8]) {
         let mut engine = self.engine.borrow_mut();
-        if let Some(link) = engine.links().find(peer) {
-            link.hear();
-        }
-        for frame in peer::frames(frames).filter(|frame| !frame.is_empty()) {
-            self.fail(engine.receive(peer, frame));
+        let mut is_heard = false;
+        // A report of health does not show that its sender still leads or follows.
+        for frame in peer::frames(frames) {
+            if health::hear(&**engine, peer, frame) {
+                continue;
+            }
+            if !core::mem::replace(&mut is_heard, true) {
+                engine.links().find(peer).inspect(|link| link.hear());
+            }
+            if !frame.is_empty() {
+                self.fail(engine.receive(peer, frame));
+            }
         }
         drop(engine);
         self.notify();
@@ -399,6 +409,7 @@ impl Node {
             self.look(|engine| engine.metrics().turns.inc());
             let pumped = self.engine.borrow_mut().pump();
             let has_room = pumped?;
+            let has_advanced = long::advance(&mut **self.engine.borrow_mut());
             turns.end();
             self.look(gate::follow);
             let applied = self.look(|engine| engine.applied());
@@ -415,7 +426,7 @@ impl Node {
                 self.wake_postponed();
             }
             // A commit makes room too: no more may wait for it than the smallest window of a voter takes.
-            if has_room || is_exhausted || has_applied {
+            if has_room || is_exhausted || has_applied || has_advanced {
                 self.wake_stalled();
             }
             let (is_behind, have_members_changed) = {
@@ -431,7 +442,7 @@ impl Node {
                 self.publish_members(has_caught_up);
                 self.dial_members();
             }
-            if is_behind {
+            if is_behind || has_advanced {
                 self.is_due.set(true);
                 yield_now().await;
             }

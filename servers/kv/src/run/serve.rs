@@ -29,6 +29,7 @@ use crate::state::command::{
     self, Client as ClientCommand, Command, PubSub, Read, Script as ScriptCommand, Session,
     Transaction, Write, table,
 };
+use crate::state::store::{STRING_BYTES_MAX, string_bytes_max};
 use crate::state::transaction::{QUEUED_BYTES_MAX, Queue, WATCHED_MAX};
 use hashring::handoff::Access;
 use resp::Protocol;
@@ -94,6 +95,9 @@ impl Service<'_> {
         if !self.session.is_authenticated() && !matches!(command, Command::Session(_)) {
             return self.tell(ClientSession::refuse);
         }
+        if let Some(text) = admit::excess(&command, args, request) {
+            return self.refuse(&text);
+        }
         if self.client.is_subscriber()
             && self.session.protocol() == Protocol::Resp2
             && let Some(served) = self.restrict(&command)
@@ -120,7 +124,9 @@ impl Service<'_> {
             }
             Command::Session(Session::Quit | Session::Reset) => self.answer_now(&command),
             command if self.session.transaction.queue.is_some() => self.queue(&command, request),
-            Command::Read(Read::Follow(follow, Some(block))) => {
+            Command::Read(Read::Follow(follow, Some(block)))
+                if !self.engine.common().is_unfilled() =>
+            {
                 self.block(Blocked::follow(&follow, block, self.session))
             }
             Command::Write(Write::ReadGroup(_, Some(block))) => {
@@ -201,7 +207,7 @@ impl Service<'_> {
                 let question = Inquiry::One(args.to_owned());
                 served(self.admission().read(question, key))
             }
-            _ if engine.is_loading() => self.tell(|encoder| encoder.error(LOADING)),
+            _ if engine.lacks_data() => self.tell(|encoder| encoder.error(LOADING)),
             _ => self.tell(|encoder| answer::read(engine.store(), read, engine.time(), encoder)),
         }
     }
@@ -255,7 +261,11 @@ impl Service<'_> {
                 encoder.bulk(now.subsec_micros().to_string().as_bytes());
             }
             Command::ConfigGet(names) => {
-                command::settings::answer(*names, self.node.quota.max(), encoder)
+                let numbers = [
+                    ("maxmemory", self.node.quota.max()),
+                    ("proto-max-bulk-len", string_bytes_max(engine.readable())),
+                ];
+                command::settings::answer(*names, &numbers, encoder)
             }
             Command::SetMaxMemory(bytes) => {
                 self.node.quota.configure(Some(*bytes));
@@ -358,7 +368,7 @@ impl Service<'_> {
             return self.tell(|encoder| encoder.simple("QUEUED"));
         }
         self.refuse(&format!(
-            "ERR a transaction has at most {QUEUED_BYTES_MAX} bytes"
+            "ERR a transaction has at most {QUEUED_BYTES_MAX} bytes, besides {STRING_BYTES_MAX} of strings"
         ))
     }
 
@@ -448,8 +458,8 @@ impl Service<'_> {
         } else if script.has_reads() && !is_local {
             let question = Inquiry::Each(script);
             self.admission().read(question, None)
-        } else if script.has_reads() && self.engine.is_loading() {
-            Taken::NoRoom
+        } else if script.has_reads() && self.engine.lacks_data() {
+            return self.tell(|encoder| encoder.error(LOADING));
         } else {
             let store = self.engine.store();
             self.tell(|encoder| script.answer(store, now, encoder));

@@ -34,7 +34,9 @@ mod shard;
 mod slot;
 mod snapshot;
 pub(crate) mod sorted;
+mod staged;
 mod table;
+mod tidy;
 mod value;
 mod watch;
 
@@ -49,6 +51,7 @@ pub use crate::state::types::Value;
 
 pub use address::Address;
 pub(crate) use changes::count;
+pub use changes::{STRING_BYTES_MAX, VALUE_BYTES_MAX, string_bytes_max};
 pub use cost::Cost;
 pub(crate) use cost::{Estimate, ITEM_BYTES_MIN, is_long, total_len};
 use entry::Entry;
@@ -69,6 +72,8 @@ pub use snapshot::{Frozen, LoadError};
 pub(crate) use sorted::Sorted;
 use table::Table;
 pub(crate) use table::discard;
+pub(crate) use tidy::DELETED_MAX;
+use tidy::Untidy;
 pub(crate) use value::Effect;
 pub use value::WrongType;
 pub use watch::Mark;
@@ -76,9 +81,6 @@ use watch::Watches;
 
 /// How many expired keys one operation removes from memory.
 pub const SWEEP_MAX: usize = 16;
-
-/// The longest value that `Append` makes. It never changes, as all replicas have to agree on it.
-pub const VALUE_BYTES_MAX: usize = 1024 * 1024;
 
 /// How long a key stays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,6 +118,9 @@ pub struct Store {
     version: Version,
     watches: Watches,
     news: News,
+    /// The first parts of an operation.
+    staged: Vec<u8>,
+    untidy: Untidy,
     shard: Option<Box<Shard>>,
 }
 
@@ -167,8 +172,11 @@ impl Store {
         operation: &Operation<'_>,
         observer: &mut impl Observer,
     ) -> Outcome {
-        self.clock = self.clock.max(operation.stamp);
         self.version = self.version.max(operation.change.version());
+        if let Some(outcome) = self.stage(audience, &operation.change, observer) {
+            return outcome;
+        }
+        self.clock = self.clock.max(operation.stamp);
         self.sweep();
         let slot = match self
             .shard()
@@ -256,7 +264,7 @@ impl Store {
             Change::ReadGroup(now, ref read) => self.read_group(now, read, audience),
             Change::Value(key, change) => self.change_value(key, change),
             Change::Shard(ref change) => self.change_shard(change),
-            Change::EnforceBudget => Outcome::Done,
+            Change::EnforceBudget | Change::RaiseBounds => Outcome::Done,
             Change::Clear => {
                 let (entries, clock) = (&self.entries, self.clock);
                 let is_there =
@@ -272,6 +280,10 @@ impl Store {
                 message,
                 is_sharded,
             } => {
+                if let Some(shard) = &mut self.shard {
+                    let counts = !is_sharded && self.version >= Version::SEVENTH;
+                    shard.relays.published = shard.relays.published.saturating_add(counts.into());
+                }
                 self.news.add(Item::Published {
                     channel,
                     message,
@@ -303,7 +315,7 @@ impl Store {
                 Outcome::Done
             }
             // There is none within another.
-            Change::Transaction(_) => Outcome::Refused,
+            Change::Transaction(_) | Change::Part(_) => Outcome::Refused,
             #[cfg(feature = "trial")]
             Change::Trial => Outcome::Done,
         }

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 use std::collections::VecDeque;
+use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -13,11 +14,11 @@ use tokio::time::timeout;
 use super::caller::in_time;
 use super::link::Link;
 use super::request::{Envelope, Request, Response, encode, unreadable};
-use super::{Answer, barrier, gossip, is_in_charge, propose, relay, view};
+use super::{Answer, arrivals, barrier, gossip, is_in_charge, propose, relay, view};
 use crate::replicate::replica::Replica;
 use crate::run::node::Node;
 use crate::state::operation::{Layout, ShardChange};
-use crate::state::store::{Arrival, View};
+use crate::state::store::View;
 
 /// One more ends the oldest, so strangers cannot keep shards out.
 const HANDSHAKES_MAX: usize = 64;
@@ -37,8 +38,15 @@ pub(super) async fn listen(node: Rc<Node>, mut guests: Receiver<TcpStream>) {
         };
         let (node, counted) = (Rc::clone(&node), Rc::clone(&links));
         handshakes.push_back(spawn_local(async move {
-            match in_time(admit(&node, stream)).await {
-                Ok((link, frame)) => drop(spawn_local(serve(node, link, frame, counted))),
+            let admitting = async {
+                match admit(&node, stream).await {
+                    Err(error) if is_hang_up(&error) => Ok(None),
+                    admitted => admitted,
+                }
+            };
+            match in_time(admitting).await {
+                Ok(Some((link, frame))) => drop(spawn_local(serve(node, link, frame, counted))),
+                Ok(None) => {}
                 Err(why) => {
                     let text = format!("it says that it is a shard, but {why}");
                     node.sharding
@@ -50,22 +58,36 @@ pub(super) async fn listen(node: Rc<Node>, mut guests: Receiver<TcpStream>) {
     }
 }
 
-/// The handshake lasts until a first request has named this cluster.
-async fn admit(node: &Node, stream: TcpStream) -> anyhow::Result<(Link, Vec<u8>)> {
+/// A caller gives up on a node that is slow to start, and tries again.
+fn is_hang_up(error: &anyhow::Error) -> bool {
+    let kind = error.downcast_ref().map(std::io::Error::kind);
+    matches!(kind, Some(UnexpectedEof | ConnectionReset | BrokenPipe))
+}
+
+/// The handshake lasts until a first request has named this cluster. `None` if this node cannot
+/// tell yet, as is normal while it starts or joins.
+async fn admit(node: &Node, stream: TcpStream) -> anyhow::Result<Option<(Link, Vec<u8>)>> {
     let mut link = Link::accept(stream, node.tls()).await?;
     let cluster = node.look(|engine| Some(engine.store().shard()?.cluster()));
     if let Some(frame) = link.receive_for(cluster).await? {
-        return Ok((link, frame));
+        return Ok(Some((link, frame)));
     }
     let refusal = node.look(|engine| match cluster {
-        Some(_) => failure(&refusal(engine, "ERR", "belongs to another cluster")),
-        None if is_in_charge(engine) => failure(&refusal(engine, "ERR", "is no shard")),
+        Some(_) => Some(failure(&refusal(
+            engine,
+            "ERR",
+            "belongs to another cluster",
+        ))),
         // It may not have applied the entry that made its group a shard.
-        None => not_leader(engine),
+        None if !is_in_charge(engine) || engine.store().shard().is_some() => None,
+        None => Some(failure(&refusal(engine, "ERR", "is no shard"))),
     });
-    link.send(&refusal).await?;
+    let is_foreign = refusal.is_some();
+    link.send(&refusal.unwrap_or_else(|| node.look(not_leader)))
+        .await?;
     link.close().await;
-    anyhow::bail!("this node does not belong to its cluster")
+    anyhow::ensure!(!is_foreign, "this node does not belong to its cluster");
+    Ok(None)
 }
 
 async fn serve(
@@ -114,7 +136,7 @@ async fn respond(node: &Node, mut frame: &[u8]) -> Answer<Vec<u8>> {
         }
         _ => Err(refusal(engine, "ERR", "is another shard")),
     })?;
-    if !is_able {
+    if !is_able && !matches!(envelope.request, Request::Health) {
         return Ok(node.look(not_leader));
     }
     let body = &answer(node, envelope.request).await?;
@@ -122,7 +144,7 @@ async fn respond(node: &Node, mut frame: &[u8]) -> Answer<Vec<u8>> {
 }
 
 async fn answer(node: &Node, request: Request<'_>) -> Answer<Vec<u8>> {
-    use ShardChange::{Admit, Drop, Piece, Take};
+    use ShardChange::{Admit, Drop, Piece, Relay, Take};
     match request {
         Request::Exchange { view: theirs } => {
             if let Some(theirs) = theirs {
@@ -130,25 +152,33 @@ async fn answer(node: &Node, request: Request<'_>) -> Answer<Vec<u8>> {
             }
             Ok(view(node)?.to_bytes())
         }
+        Request::Health => Ok(node.look(|engine| encode(&engine.common().health.members()))),
         Request::Survey => {
             barrier(node).await?;
             Ok(view(node)?.to_bytes())
         }
         Request::Commit {
-            change: change @ (Admit { .. } | Piece { .. } | Take { .. } | Drop { .. }),
+            change: change @ (Admit { .. } | Take { .. } | Drop { .. }),
         } => propose(node, change).await.map(|()| Vec::new()),
-        Request::Commit { .. } => Err("ERR a shard decides that for itself".into()),
-        Request::Arrival { of } => {
-            node.look(
-                |engine| match engine.store().shard().map(|own| own.arrival(&of)) {
-                    Some(Arrival::Ready) => Ok(engine.settings().client().into_bytes()),
-                    Some(Arrival::Pending) => Ok(Vec::new()),
-                    Some(Arrival::Failed) | None => {
-                        Err("ERR the target cannot use the pieces".into())
-                    }
-                },
-            )
+        Request::Commit {
+            change: piece @ Piece { .. },
+        } => arrivals::store(node, piece, None)
+            .await
+            .map(|()| Vec::new()),
+        Request::Offer { need, piece } => match piece {
+            Some(piece) => arrivals::store(node, piece, Some(need)).await,
+            None => arrivals::accept(node, need).await,
         }
+        .map(|()| Vec::new()),
+        Request::Commit {
+            change: change @ Relay { .. },
+        } => relay::accept(node, change).await.map(|()| Vec::new()),
+        Request::Expected { group } => {
+            Ok(node
+                .look(|engine| encode(&engine.store().shard().and_then(|it| it.expected(group)))))
+        }
+        Request::Commit { .. } => Err("ERR a shard decides that for itself".into()),
+        Request::Arrival { of } => arrivals::confirm(node, &of),
         Request::Publish { group, messages } => relay::deliver(node, group, messages)
             .await
             .map(|()| Vec::new()),

@@ -3,7 +3,7 @@
 use super::Block;
 use crate::base::timestamp::{Now, Timestamp};
 use crate::state::operation::{
-    Answer, Change, Comparison, Condition, ExpireCondition, Expiry, Operation, ShardChange,
+    Answer, Change, Comparison, Condition, ExpireCondition, Expiry, Operation, Part, ShardChange,
     Strings, Transaction, ValueChange,
 };
 use crate::state::types::TypedChange;
@@ -82,6 +82,10 @@ pub enum Write<'a> {
     Value(&'a [u8], ValueChange<'a>),
     /// What the leader writes before the first entry that could exceed its budget.
     EnforceBudget,
+    /// What the leader writes before the first entry that could exceed the bounds of version 6.
+    RaiseBounds,
+    /// A part of a write that is too long for one entry.
+    Part(Part<'a>),
     /// A change to this group's part in a cluster.
     Shard(ShardChange<'a>),
     /// `FLUSHALL`, `FLUSHDB`.
@@ -141,8 +145,15 @@ impl<'a> Write<'a> {
         match self {
             Self::Typed(_, change) | Self::Blocking(_, change, _) => change.only_deletes(),
             Self::Delete(_) | Self::DeleteIf { .. } | Self::Take(_) | Self::Clear => true,
+            // A deletion may have to wait for it.
+            Self::RaiseBounds => true,
             _ => false,
         }
+    }
+
+    /// The bytes that it gives to strings or compares with them.
+    pub fn string_bytes(&self) -> usize {
+        self.change(Now::default()).string_bytes()
     }
 
     /// The operation to replicate if the leader accepts the command at `now`.
@@ -194,6 +205,8 @@ impl<'a> Write<'a> {
             Self::ReadGroup(read, _) => Change::ReadGroup(now.time, read),
             Self::Value(key, change) => Change::Value(key, change),
             Self::EnforceBudget => Change::EnforceBudget,
+            Self::RaiseBounds => Change::RaiseBounds,
+            Self::Part(part) => Change::Part(part),
             Self::Shard(change) => Change::Shard(change),
             Self::Clear => Change::Clear,
             Self::Publish {
@@ -240,7 +253,8 @@ impl<'a> Write<'a> {
             Self::Publish { channel, .. } => Some(channel),
             Self::SetMany(strings) | Self::SetManyNew(strings) => strings.iter().next(),
             Self::Delete(strings) => strings.iter().next(),
-            Self::Clear | Self::Transaction(_) | Self::EnforceBudget | Self::Shard(_) => None,
+            Self::Clear | Self::Transaction(_) | Self::Shard(_) => None,
+            Self::EnforceBudget | Self::RaiseBounds | Self::Part(_) => None,
             #[cfg(feature = "trial")]
             Self::Trial => None,
         }

@@ -25,6 +25,9 @@
 //! - Version 5 is written from [`Version::FIFTH`] on. It adds tags for lists, sets and sorted sets,
 //!   and has the number of other keys even if that is 0. From [`Version::SIXTH`] on, a flag before
 //!   the clock says whether the map is a shard (1), followed if so by what `Shard::save` writes.
+//!   From [`Version::SEVENTH`] on, the checksum is preceded by the length (4) and the bytes of an
+//!   operation whose last part has not been applied, if there is one.
+//!   The flag may then also be 2: the numbers of relayed messages follow the shard.
 //!
 //! The checksum detects corruption, not tampering: a snapshot comes from the local disk or a peer.
 //! Loading still trusts no length, so the worst that a forged one can do is be refused.
@@ -101,6 +104,7 @@ pub struct Frozen {
     clock: Timestamp,
     version: Version,
     addresses: BTreeMap<u64, Address>,
+    staged: Vec<u8>,
 }
 
 impl Frozen {
@@ -112,8 +116,10 @@ impl Frozen {
         save(
             self.entries.iter(),
             (self.version, self.clock),
+            0,
             &self.addresses,
             self.shard.as_deref(),
+            &self.staged,
             out,
         )
     }
@@ -129,8 +135,10 @@ impl Store {
         save(
             self.entries.iter(),
             state,
+            0,
             &self.addresses,
-            self.shard(),
+            self.shard.clone().as_deref(),
+            &self.staged,
             out,
         )
     }
@@ -144,6 +152,7 @@ impl Store {
             clock: self.clock,
             version: self.version,
             addresses: self.addresses.clone(),
+            staged: self.staged.clone(),
         }
     }
 
@@ -156,7 +165,7 @@ impl Store {
     /// Takes the map out, to make room for another one. What a node needs to reach its peers and to redirect clients stays.
     pub fn vacate(&mut self) -> Self {
         let vacant = Self {
-            shard: self.shard.clone(),
+            shard: self.shard().map(|shard| Box::new(shard.without_pieces())),
             clock: self.clock,
             addresses: self.addresses.clone(),
             version: self.version,
@@ -181,11 +190,10 @@ impl Store {
     /// # Errors
     /// The outer one is that of `source`, and the inner one as for [`load`](Self::load).
     pub fn read(source: &mut dyn Read, len: u64) -> io::Result<Result<Self, LoadError>> {
-        let loaded = read(source, len, parse)?;
-        loaded
-            .iter()
-            .filter_map(Self::shard)
-            .for_each(Shard::prepare);
+        let mut loaded = read(source, len, parse)?;
+        if let Some(shard) = loaded.as_mut().ok().and_then(|it| it.shard.as_mut()) {
+            shard.prepare();
+        }
         Ok(loaded)
     }
 
@@ -231,11 +239,14 @@ fn read<T>(
     })
 }
 
+/// `shift` is added to the clock and to each time, in milliseconds.
 pub(super) fn save<'a>(
     entries: impl Iterator<Item = &'a Entry>,
     (version, clock): (Version, Timestamp),
+    shift: i64,
     addresses: &BTreeMap<u64, Address>,
     shard: Option<&Shard>,
+    staged: &[u8],
     out: &mut impl Write,
 ) -> io::Result<()> {
     let live = entries.filter(|entry| entry.is_live(clock));
@@ -255,19 +266,23 @@ pub(super) fn save<'a>(
         later => sink.push(&[&[VERSION_TYPES, later.number()]])?,
     }
     if version >= Version::SIXTH {
-        sink.push(&[&[u8::from(shard.is_some())]])?;
-        shard.map_or(Ok(()), |shard| shard.save(&mut |bytes| sink.push(&[bytes])))?;
+        let relays = shard.and_then(|shard| shard.relays.to_bytes());
+        sink.push(&[&[u8::from(shard.is_some()) + u8::from(relays.is_some())]])?;
+        let write = &mut |bytes: &[u8]| sink.push(&[bytes]);
+        shard.map_or(Ok(()), |shard| shard.save(version, write))?;
+        sink.push(&[&relays.unwrap_or_default()])?;
     }
-    sink.push(&[&clock.0.to_le_bytes()])?;
+    sink.push(&[&clock.saturating_add(shift).0.to_le_bytes()])?;
     sink.push(&[&length::<u64>(sorted.len())?.to_le_bytes()])?;
     sink.push(&[&length::<u32>(addresses.len())?.to_le_bytes()])?;
     for (_, entry) in sorted {
         let (key, value) = (entry.key(), entry.value().string().unwrap_or_default());
+        let expiry = entry.expiry().map(|at| at.saturating_add(shift));
         sink.push(&[
             &length::<u32>(key.len())?.to_le_bytes(),
             &length::<u32>(value.len())?.to_le_bytes(),
             // An expiry of 0 has always passed, so no live entry has one.
-            &entry.expiry().unwrap_or_default().0.to_le_bytes(),
+            &expiry.unwrap_or_default().0.to_le_bytes(),
             key,
             value,
         ])?;
@@ -286,7 +301,12 @@ pub(super) fn save<'a>(
         sink.push(&[&length::<u64>(collections.len())?.to_le_bytes()])?;
     }
     for entry in collections {
-        save_collection(entry, &mut sink)?;
+        let mut shifted = (shift != 0).then(|| entry.clone());
+        shifted.iter_mut().for_each(|it| it.shift_times(shift));
+        save_collection(shifted.as_ref().unwrap_or(entry), &mut sink)?;
+    }
+    if !staged.is_empty() {
+        sink.push(&[&length::<u32>(staged.len())?.to_le_bytes(), staged])?;
     }
     sink.finish()
 }
@@ -339,8 +359,17 @@ fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Stor
         version: operations,
         ..Store::default()
     };
-    if operations >= Version::SIXTH && input.take().ok()? {
-        store.shard = Some(Box::new(Shard::load(input).ok()?));
+    let flag: u8 = match operations >= Version::SIXTH {
+        true => input.take().ok().filter(|flag| *flag <= 2)?,
+        false => 0,
+    };
+    if flag > 0 {
+        let shard = store
+            .shard
+            .insert(Box::new(Shard::load(input, operations).ok()?));
+        if flag == 2 {
+            shard.relays = input.take().ok()?;
+        }
         store.entries = Table::by_slot();
     }
     let (clock, entries_len): (Timestamp, u64) = input.take().ok()?;
@@ -369,6 +398,12 @@ fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Stor
         for _ in 0..input.take::<u64>().ok()? {
             add(parse_collection(input).ok()?)?;
         }
+    }
+    if operations >= Version::SEVENTH && !input.is_empty() {
+        let len = input.take().ok()?;
+        store.staged = input
+            .item(|rest| take_slice(rest, len).map(Vec::from))
+            .ok()?;
     }
     (store.clock, store.addresses) = (clock, addresses);
     (input.is_empty() && store.entries.is_distinct()).then_some(store)
