@@ -55,6 +55,6 @@ fn each_invariant_finds_its_fault_alone() {
 #[test]
 fn the_document_has_the_table_of_invariants() {
     let table = proof_kit::law::table(&laws());
-    let page = include_str!("../../docs/search.md");
-    assert!(page.contains(&table), "docs/search.md lacks\n{table}");
+    let page = include_str!("../../docs/model-checking.md");
+    assert!(page.contains(&table), "docs/model-checking.md lacks\n{table}");
 }

@@ -70,7 +70,7 @@ fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
 "#;
 
 /// Builds and runs the vectors, and then once more with one of them spoiled, which has to be noticed.
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     if !Path::new(RUSTC).exists() || !Path::new(SOURCE).exists() || !tools::found("lld-22") {
         tools::debian(&PACKAGES)?;
     }

@@ -15,8 +15,8 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 
 use crate::cluster;
-use crate::ledger::{self, Size};
 use crate::live;
+use crate::size_report::{self, Size};
 use crate::sysroot::{self, Sysroot};
 use crate::tools::{self, Context};
 
@@ -67,7 +67,7 @@ const BOARDS: [Board; 6] = [
 ];
 
 /// Builds the suite for each board, runs it there and prints a table.
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     context.needs_file(&format!("{FIRMWARE}/Cargo.toml"))?;
     let sysroot = Sysroot::prepare(context)?;
     let _reserved = Sysroot::reserve(context)?;
@@ -100,7 +100,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     println!("   flash: code and constants; RAM: variables, and the stack where it was deepest");
     on_target::run(context, &sysroot)?;
     journals::run(context, &sysroot)?;
-    ledger::compare_instructions(context, &sysroot)?;
+    size_report::compare_instructions(context, &sysroot)?;
     cluster::run(context, &sysroot)?;
     lamps::run(context, &sysroot)?;
     live::run(context, &sysroot)

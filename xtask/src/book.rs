@@ -47,7 +47,7 @@ fn read(context: &Context) -> Result<Files> {
     Ok(files)
 }
 
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     let files = read(context)?;
     let libraries = workspace::libraries(context)?.into_iter();
     let readmes: Vec<_> = libraries.map(|it| it.folder + "/README.md").collect();

@@ -35,8 +35,8 @@ const RUST: &str = "[package]\nname = \"everyday\"\nedition = \"2024\"\n[workspa
     redis = { version = \"=1.8.5\", default-features = false, features = [\"cluster\"] }\n\
     [profile.dev]\ndebug = false\n[[bin]]\nname = \"everyday\"\n";
 
-/// The gate.
-pub(crate) fn gate(context: &Context) -> Result<()> {
+/// The step.
+pub(crate) fn step(context: &Context) -> Result<()> {
     let home = context.target.join("clients");
     fs::create_dir_all(&home)?;
     let scripts = context.root.join(SCRIPTS);

@@ -62,7 +62,7 @@ const USAGE: &str = "`cargo xtask compat` compares, `--write` adds what is new, 
                      `--examples` runs the examples of every release";
 
 /// The CI step.
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     let libraries = workspace::libraries(context)?;
     let released = listed(&context.root.join(LISTS))?;
     each_has_a_list(&libraries, &released)?;
@@ -135,7 +135,7 @@ fn usable_alone(context: &Context, libraries: &[Package]) -> Result<()> {
 /// The command; without arguments it is the CI step.
 pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     match arguments {
-        [] => gate(context),
+        [] => step(context),
         [write] if write == "--write" => write_lists(context),
         [word] if word == "--examples" => {
             examples::run(context, &workspace::libraries(context)?, 0)

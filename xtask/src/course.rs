@@ -28,7 +28,7 @@ enum Call<'a> {
     Test(&'a str, &'a str),
 }
 
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     let page = fs::read_to_string(context.root.join(PAGE))?;
     let calls = calls(&page)?;
     ensure!(!calls.is_empty(), "{PAGE} has no commands");

@@ -34,7 +34,7 @@ pub(crate) fn build(context: &Context) -> Result<()> {
     context.run(test(context)?.arg("--no-run"))
 }
 
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     let home = context.target.join("files-clients");
     fs::create_dir_all(&home)?;
     let probe = "for (const it of ['client-s3', 'lib-storage', 's3-request-presigner']) require('@aws-sdk/' + it)";

@@ -21,7 +21,7 @@ const FLAGS: &str = "--cfg fuzzing -Cpasses=sancov-module \
                      -Cllvm-args=-sanitizer-coverage-trace-compares \
                      -Cllvm-args=-simplifycfg-branch-fold-threshold=0";
 
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     // libFuzzer is built from its source.
     tools::program("c++", "g++")?;
     // Without libFuzzer the programs replay files.

@@ -1,11 +1,11 @@
-//! The gates `clippy` and `doc`: what the compiler's tools warn of. Both check the crates in the same way, so that happens once.
+//! The steps `clippy` and `doc`: what the compiler's tools warn of. Both check the crates in the same way, so that happens once.
 
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use crate::gates;
+use crate::steps;
 use crate::tools::{self, Context, Scratch};
 use crate::unit;
 
@@ -29,7 +29,7 @@ pub(crate) fn clippy(context: &Context) -> Result<()> {
     context.run(&mut check(&["-p", "conformance"]))?;
     // With their default features; all others but the core crates would be the same once more.
     context.run(&mut check(&["--lib", "-p", "raft-driver", "-p", "device"]))?;
-    context.run(check(&["--lib", "--no-default-features"]).args(gates::packages()))?;
+    context.run(check(&["--lib", "--no-default-features"]).args(steps::packages()))?;
     other_systems(context)
 }
 

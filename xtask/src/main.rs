@@ -8,26 +8,26 @@ mod boards;
 mod book;
 mod clients;
 mod cluster;
+mod compat;
 mod course;
 mod files;
 mod fuzz;
-mod gates;
 mod install;
-mod lanes;
-mod ledger;
 mod lints;
 mod live;
 mod mishaps;
-mod museum;
 mod mutants;
 mod mutate;
+mod mutation;
 mod outside;
+mod parallel;
 mod playground;
-mod promises;
 mod proof;
 mod scripts;
+mod size_report;
 mod soak;
 mod source;
+mod steps;
 mod style;
 mod sysroot;
 mod templates;
@@ -40,11 +40,11 @@ mod workspace;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use gates::{GATES, Gate};
-use lanes::{Outcome, Report};
+use parallel::{Outcome, Report};
+use steps::{STEPS, Step};
 use tools::{Context, Skip};
 
-/// What is no gate, because it takes as long as one lets it, and arguments of its own.
+/// What is no step, because it takes as long as one lets it, and arguments of its own.
 struct Command {
     word: &'static str,
     what: &'static str,
@@ -64,8 +64,8 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         word: "ledger",
-        what: "flash, RAM and instructions on a microcontroller, compared with docs/ledger.md: [--write]",
-        run: ledger::main,
+        what: "flash, RAM and instructions on a microcontroller, compared with docs/flash-and-ram.md: [--write]",
+        run: size_report::main,
     },
     Command {
         word: "mishaps",
@@ -75,7 +75,7 @@ const COMMANDS: &[Command] = &[
     Command {
         word: "museum",
         what: "hand-written mutants, and the checks that catch them: [--mutant N] [--checker NAME] [--ablate] [--write]",
-        run: museum::main,
+        run: mutation::main,
     },
     Command {
         word: "mutants",
@@ -95,7 +95,7 @@ const COMMANDS: &[Command] = &[
     Command {
         word: "promises",
         what: "the public API and command lines, compared with the released ones: [--write | --examples]",
-        run: promises::main,
+        run: compat::main,
     },
     Command {
         word: "upgrade",
@@ -119,13 +119,13 @@ const ALIASES: [(&str, &str); 6] = [
     ("package", "outside"),
 ];
 
-fn usual_name(word: &str) -> &str {
+fn shown_name(word: &str) -> &str {
     let alias = ALIASES.iter().find(|(_, released)| *released == word);
     alias.map_or(word, |(usual, _)| usual)
 }
 
 fn is_same(one: &str, other: &str) -> bool {
-    usual_name(one) == usual_name(other)
+    shown_name(one) == shown_name(other)
 }
 
 fn main() -> ExitCode {
@@ -134,7 +134,7 @@ fn main() -> ExitCode {
     for argument in std::env::args().skip(1) {
         match argument.as_str() {
             "--verbose" | "-v" => verbose = true,
-            lanes::ONE_OF_SEVERAL => is_one_of_several = true,
+            parallel::ONE_OF_SEVERAL => is_one_of_several = true,
             _ => words.push(argument),
         }
     }
@@ -157,7 +157,7 @@ fn main() -> ExitCode {
             }
         };
     }
-    let Some(gates) = chosen(&words) else {
+    let Some(steps) = chosen(&words) else {
         help();
         return ExitCode::from(2);
     };
@@ -165,9 +165,9 @@ fn main() -> ExitCode {
         println!("Left to `cargo xtask long`: {}.", long_steps());
     }
     let start = Instant::now();
-    let reports = match gates[..] {
-        [gate] => Ok(vec![run(&context, gate)]),
-        _ => lanes::run(&context, &gates),
+    let reports = match steps[..] {
+        [step] => Ok(vec![run(&context, step)]),
+        _ => parallel::run(&context, &steps),
     };
     let reports = match reports {
         Ok(reports) => reports,
@@ -184,23 +184,23 @@ fn main() -> ExitCode {
 }
 
 fn long_steps() -> String {
-    gates::LONG.map(usual_name).join(", ")
+    steps::LONG.map(shown_name).join(", ")
 }
 
-/// The gates that the words name, in the order of the table; `None` when a word is unknown or there is none.
-fn chosen(words: &[String]) -> Option<Vec<&'static Gate>> {
-    let names = |word: &str, gate: &Gate| match word {
+/// The steps that the words name, in the order of the table; `None` when a word is unknown or there is none.
+fn chosen(words: &[String]) -> Option<Vec<&'static Step>> {
+    let names = |word: &str, step: &Step| match word {
         "test" => true,
-        "checks" => gate.word != "unit" && !gates::LONG.contains(&gate.word),
-        "long" => gates::LONG.contains(&gate.word),
-        _ => is_same(gate.word, word),
+        "checks" => step.word != "unit" && !steps::LONG.contains(&step.word),
+        "long" => steps::LONG.contains(&step.word),
+        _ => is_same(step.word, word),
     };
-    let is_known = |word: &String| GATES.iter().any(|gate| names(word, gate));
+    let is_known = |word: &String| STEPS.iter().any(|step| names(word, step));
     if words.is_empty() || !words.iter().all(is_known) {
         return None;
     }
-    let is_named = |gate: &&Gate| words.iter().any(|word| names(word, gate));
-    Some(GATES.iter().filter(is_named).collect())
+    let is_named = |step: &&Step| words.iter().any(|word| names(word, step));
+    Some(STEPS.iter().filter(is_named).collect())
 }
 
 fn help() {
@@ -211,31 +211,31 @@ fn help() {
         "checks"
     );
     eprintln!("  {:<11} the long steps: {}", "long", long_steps());
-    for gate in GATES {
-        eprintln!("  {:<11} {}", usual_name(gate.word), gate.what);
+    for step in STEPS {
+        eprintln!("  {:<11} {}", shown_name(step.word), step.what);
     }
     eprintln!("\ncargo xtask COMMAND ARGUMENTS\n");
     for command in COMMANDS {
-        eprintln!("  {:<11} {}", usual_name(command.word), command.what);
+        eprintln!("  {:<11} {}", shown_name(command.word), command.what);
     }
 }
 
-fn run(context: &Context, gate: &'static Gate) -> Report {
-    println!("== {}: {}", usual_name(gate.word), gate.what);
+fn run(context: &Context, step: &'static Step) -> Report {
+    println!("== {}: {}", shown_name(step.word), step.what);
     let (start, before) = (Instant::now(), tools::work_so_far());
-    let (outcome, remark) = judge((gate.run)(context), context.ci);
+    let (outcome, remark) = judge((step.run)(context), context.ci);
     if let Some(remark) = remark {
         println!("   {remark}");
     }
     Report {
-        word: gate.word,
+        word: step.word,
         took: start.elapsed(),
         worked: tools::work_so_far().saturating_sub(before),
         outcome,
     }
 }
 
-/// What the result of a gate means, and what there is to say about it.
+/// What the result of a step means, and what there is to say about it.
 fn judge(result: anyhow::Result<()>, ci: bool) -> (Outcome, Option<String>) {
     let Err(error) = result else {
         return (Outcome::Passed, None);
@@ -252,14 +252,14 @@ fn judge(result: anyhow::Result<()>, ci: bool) -> (Outcome, Option<String>) {
 
 /// Prints the table and the counting line, and says whether the run as a whole may be called good.
 ///
-/// What the processors worked tells what a gate costs; minutes also depend on what ran beside it.
+/// What the processors worked tells what a step costs; minutes also depend on what ran beside it.
 fn close(reports: &[Report], took: Duration) -> ExitCode {
     let minutes = |time: Duration| time.as_secs_f64() / 60.0;
     println!("\n{:<11} minutes  CPU min  result", "step");
     for report in reports {
         println!(
             "{:<11} {:>7.1}  {:>7.1}  {}",
-            usual_name(report.word),
+            shown_name(report.word),
             minutes(report.took),
             minutes(report.worked),
             report.outcome.word()
@@ -317,7 +317,7 @@ mod tests {
          outside campaign ledger mutants on-target upgrade storm clients course promises playground";
 
     #[test]
-    fn released_and_usual_names_are_accepted() {
+    fn released_and_shown_names_are_accepted() {
         for word in RELEASED.split(' ').chain(ALIASES.map(|(usual, _)| usual)) {
             let is_command = COMMANDS.iter().any(|command| is_same(command.word, word));
             assert!(is_command || chosen(&[word.to_owned()]).is_some(), "{word}");
@@ -328,14 +328,14 @@ mod tests {
     fn words_choose_gates_in_the_order_of_the_table() {
         let words = |words: &[&str]| {
             let words: Vec<String> = words.iter().map(ToString::to_string).collect();
-            chosen(&words).map(|gates| gates.iter().map(|gate| gate.word).collect::<Vec<_>>())
+            chosen(&words).map(|steps| steps.iter().map(|step| step.word).collect::<Vec<_>>())
         };
         assert_eq!(words(&["unit", "fmt"]), Some(vec!["fmt", "unit"]));
-        assert_eq!(words(&["test"]).map(|all| all.len()), Some(GATES.len()));
+        assert_eq!(words(&["test"]).map(|all| all.len()), Some(STEPS.len()));
         let mut all_but_unit = words(&["test"]).unwrap();
         all_but_unit.retain(|word| *word != "unit");
         assert_eq!(words(&["checks", "long"]), Some(all_but_unit));
-        assert_eq!(words(&["long"]), Some(gates::LONG.to_vec()));
+        assert_eq!(words(&["long"]), Some(steps::LONG.to_vec()));
         assert_eq!(words(&["fmt", "nonsense"]), None);
         assert_eq!(words(&[]), None);
     }

@@ -23,7 +23,7 @@ const PROGRAMS: [&str; 8] = [
 const SKIPPED: i32 = 3;
 
 /// The part of the table that the commit chooses.
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     let mut git = Command::new("git");
     git.args(["rev-parse", "HEAD"]).current_dir(&context.root);
     // A copy of the source without its history runs the first part.
@@ -36,7 +36,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
 /// Without arguments, the same as the CI step.
 pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     let result = match arguments {
-        [] => gate(context),
+        [] => step(context),
         _ => run(context, arguments),
     };
     match result {

@@ -2,7 +2,7 @@
 //!
 //! cargo-mutants replaces each body and each operator by another one and runs the tests: a mutant that no test notices
 //! says what the tests do not look at. Building the tests anew for each of a thousand mutants takes a day here, so only
-//! its list is taken. The mutants are composed behind one selector, as those of the [museum](crate::museum), and
+//! its list is taken. The mutants are composed behind one selector, as those of the [hand-written ones](crate::mutation), and
 //! built once; then one takes as long as the tests run. Mutants that do not compile are found by the compiler's
 //! errors and left out, as cargo-mutants does.
 //!
@@ -14,7 +14,7 @@ use std::fs;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use crate::museum::{Arms, Copy, Edit, Findings, Kind, Mutant, TESTS, Trial, hash};
+use crate::mutation::{Arms, Copy, Edit, Findings, Kind, Mutant, TESTS, Trial, hash};
 use crate::tools::{self, Context};
 
 const USAGE: &str = "cargo xtask mutants [--shard I/N] [--only TEXT]... [--list]";

@@ -10,8 +10,8 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use crate::museum::{Copy, by_test};
 use crate::mutants::{PAGE, install, is_explained};
+use crate::mutation::{Copy, by_test};
 use crate::tools::{self, Context};
 
 const USAGE: &str = "cargo xtask mutate [CRATE]... [--shard I/N] [--list] [--hand-written]";

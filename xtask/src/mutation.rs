@@ -32,7 +32,7 @@ pub(crate) use scratch::Copy;
 pub(crate) use trial::{Arms, TESTS, Trial};
 
 const MUTANTS: &str = "simulator/museum";
-const PAGE: &str = "docs/museum.md";
+const PAGE: &str = "docs/mutation-testing.md";
 const RESULTS: &str = "simulator/mutation-results.tsv";
 const USAGE: &str = "cargo xtask mutation [--mutant N]... [--checker NAME]... [--trials K] [--seconds-max S] [--jobs J] [--ablate] [--write] [--known] [--smoke]";
 
@@ -93,11 +93,11 @@ impl Arguments {
     }
 }
 
-/// The command; without arguments it is the gate.
+/// The command; without arguments it is the step.
 pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
     let arguments = Arguments::parse(words)?;
     if arguments.is_smoke {
-        return gate(context);
+        return step(context);
     }
     let all = mutant::read_all(&context.root, MUTANTS)?;
     let copy = Copy::make(context, "museum", &all)?;
@@ -243,8 +243,8 @@ const GATE_SECONDS: u64 = 30;
 /// How long it looks at the code as it is, in seconds: several times what it takes to notice a mutant.
 const CONTROL_SECONDS: u64 = 1;
 
-/// The gate: every mutant fits, the code as it is is not accused, and the checkers notice what they noticed quickly.
-pub(crate) fn gate(context: &Context) -> Result<()> {
+/// The step: every mutant fits, the code as it is is not accused, and the checkers notice what they noticed quickly.
+pub(crate) fn step(context: &Context) -> Result<()> {
     let mutants = mutant::read_all(&context.root, MUTANTS)?;
     let copy = Copy::make(context, "museum", &mutants)?;
     let arms = Arms {

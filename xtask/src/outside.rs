@@ -46,7 +46,7 @@ enum Source {
     Packages,
 }
 
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     let user = User::new(context)?;
     user.front_page_shows_the_driver()?;
     package::check(&user)?;

@@ -1,9 +1,9 @@
-//! Three gates at a time, because many of them wait or compute on one processor, and none should be idle.
+//! Three steps at a time, because many of them wait or compute on one processor, and none should be idle.
 //!
-//! Each runs as a process of its own, whose output is printed when it ends, so that the lines of two gates never mix.
+//! Each runs as a process of its own, whose output is printed when it ends, so that the lines of two steps never mix.
 //! The first lane builds in the workspace's folder, where cargo lets in one build at a time, and has the tests with deadlines.
 //! The others have folders of their own, and get what the lanes before them leave of the processors. A lane that has no
-//! gates left takes those of another.
+//! steps left takes those of another.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -14,13 +14,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-use crate::gates::Gate;
+use crate::steps::Step;
 use crate::tools::{self, Context, Scratch};
 
-/// Tells a process that it runs one gate of several: its last line is a [`Report`], and others close the run.
+/// Tells a process that it runs one step of several: its last line is a [`Report`], and others close the run.
 pub(crate) const ONE_OF_SEVERAL: &str = "--one-of-several";
 
-/// The gates of the lanes after the first, in their order, and what `nice` is told for them.
+/// The steps of the lanes after the first, in their order, and what `nice` is told for them.
 ///
 /// `simulate`, `proof` and `boards` need programs of the first lane, so they come when those are built. `bare-metal` is the last
 /// of all, because its many small programs keep every processor busy.
@@ -57,7 +57,7 @@ impl Outcome {
     }
 }
 
-/// What became of a gate.
+/// What became of a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Report {
     pub(crate) word: &'static str,
@@ -67,16 +67,16 @@ pub(crate) struct Report {
     pub(crate) outcome: Outcome,
 }
 
-/// The line by which a gate's process says it.
+/// The line by which a step's process says it.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.outcome.word(), self.worked.as_millis())
     }
 }
 
-/// Runs the gates, and reports in the order in which they are given.
-pub(crate) fn run(context: &Context, gates: &[&'static Gate]) -> Result<Vec<Report>> {
-    let waiting = Mutex::new(lanes(gates));
+/// Runs the steps, and reports in the order in which they are given.
+pub(crate) fn run(context: &Context, steps: &[&'static Step]) -> Result<Vec<Report>> {
+    let waiting = Mutex::new(lanes(steps));
     let next = |lane: usize| {
         let mut waiting = waiting.lock().ok()?;
         let mut lanes = [lane].into_iter().chain(0..LANES);
@@ -85,8 +85,8 @@ pub(crate) fn run(context: &Context, gates: &[&'static Gate]) -> Result<Vec<Repo
     let scratch = Scratch::new("lanes")?;
     let program = copy_of(&std::env::current_exe()?, &scratch)?;
     let work = |lane| {
-        let gates = std::iter::from_fn(|| next(lane));
-        let reports = gates.map(|gate| run_apart(context, gate, &mut command(&program, gate)));
+        let steps = std::iter::from_fn(|| next(lane));
+        let reports = steps.map(|step| run_apart(context, step, &mut command(&program, step)));
         reports.collect::<Vec<_>>()
     };
     let mut reports: Vec<_> = std::thread::scope(|scope| {
@@ -94,7 +94,7 @@ pub(crate) fn run(context: &Context, gates: &[&'static Gate]) -> Result<Vec<Repo
         let ended = lanes.map(|lane| lane.join().expect("a lane only starts and waits"));
         ended.into_iter().flatten().collect()
     });
-    let place = |report: &Report| gates.iter().position(|gate| gate.word == report.word);
+    let place = |report: &Report| steps.iter().position(|step| step.word == report.word);
     reports.sort_by_key(place);
     Ok(reports)
 }
@@ -106,28 +106,28 @@ fn copy_of(program: &Path, scratch: &Scratch) -> Result<PathBuf> {
     Ok(copy)
 }
 
-/// The lane of a gate and its place there; the first lane keeps the order that it is given.
-fn place(gate: &Gate) -> (usize, usize) {
+/// The lane of a step and its place there; the first lane keeps the order that it is given.
+fn place(step: &Step) -> (usize, usize) {
     let mut apart = (1..).zip(APART);
     let found = apart.find_map(|(lane, (_, words))| {
-        Some((lane, words.iter().position(|word| *word == gate.word)?))
+        Some((lane, words.iter().position(|word| *word == step.word)?))
     });
     found.unwrap_or_default()
 }
 
-fn lanes(gates: &[&'static Gate]) -> [VecDeque<&'static Gate>; LANES] {
-    let mut gates = gates.to_vec();
-    gates.sort_by_key(|gate| place(gate));
+fn lanes(steps: &[&'static Step]) -> [VecDeque<&'static Step>; LANES] {
+    let mut steps = steps.to_vec();
+    steps.sort_by_key(|step| place(step));
     let mut lanes: [VecDeque<_>; LANES] = Default::default();
-    for gate in gates {
-        lanes[place(gate).0].push_back(gate);
+    for step in steps {
+        lanes[place(step).0].push_back(step);
     }
     lanes
 }
 
-/// This program, with the share of the processors that the gate has in its own lane.
-fn command(program: &Path, gate: &Gate) -> Command {
-    match place(gate).0.checked_sub(1) {
+/// This program, with the share of the processors that the step has in its own lane.
+fn command(program: &Path, step: &Step) -> Command {
+    match place(step).0.checked_sub(1) {
         Some(apart) if tools::found("nice") => {
             let mut nice = Command::new("nice");
             nice.args(["-n", APART[apart].0]).arg(program);
@@ -137,11 +137,11 @@ fn command(program: &Path, gate: &Gate) -> Command {
     }
 }
 
-/// Runs a gate as a process of its own, which `command` begins.
-fn run_apart(context: &Context, gate: &'static Gate, command: &mut Command) -> Report {
-    println!("-- {} begins", gate.word);
+/// Runs a step as a process of its own, which `command` begins.
+fn run_apart(context: &Context, step: &'static Step, command: &mut Command) -> Report {
+    println!("-- {} begins", step.word);
     let start = Instant::now();
-    command.args([gate.word, ONE_OF_SEVERAL]);
+    command.args([step.word, ONE_OF_SEVERAL]);
     if context.verbose {
         command.arg("--verbose");
     }
@@ -150,14 +150,14 @@ fn run_apart(context: &Context, gate: &'static Gate, command: &mut Command) -> R
     let (output, (outcome, worked)) = ended(&output);
     println!("{output}");
     Report {
-        word: gate.word,
+        word: step.word,
         took: start.elapsed(),
         worked,
         outcome,
     }
 }
 
-/// What a gate's process printed, and what its last line says; one that did not get there has failed.
+/// What a step's process printed, and what its last line says; one that did not get there has failed.
 fn ended(output: &str) -> (&str, (Outcome, Duration)) {
     let text = output.trim_end();
     let (before, last) = text.rsplit_once('\n').unwrap_or(("", text));
@@ -176,20 +176,20 @@ fn ended(output: &str) -> (&str, (Outcome, Duration)) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gates::GATES;
+    use crate::steps::STEPS;
 
     #[test]
-    fn every_gate_is_in_one_lane() {
-        let gates: Vec<_> = GATES.iter().collect();
-        let words = |lane: VecDeque<&Gate>| lane.iter().map(|gate| gate.word).collect::<Vec<_>>();
-        let [first, apart @ ..] = lanes(&gates).map(words);
+    fn every_step_is_in_one_queue() {
+        let steps: Vec<_> = STEPS.iter().collect();
+        let words = |lane: VecDeque<&Step>| lane.iter().map(|step| step.word).collect::<Vec<_>>();
+        let [first, apart @ ..] = lanes(&steps).map(words);
         assert_eq!(apart, APART.map(|(_, words)| words));
-        assert_eq!(first.len() + apart.concat().len(), gates.len());
+        assert_eq!(first.len() + apart.concat().len(), steps.len());
         assert!(first.starts_with(&["fmt", "style", "clippy", "unit"]));
     }
 
     #[test]
-    fn program_was_built_anew_while_a_gate_still_needed_it() {
+    fn program_was_rebuilt_while_a_step_still_needed_it() {
         let scratch = Scratch::new("built-anew").unwrap();
         let program = scratch.script("built", "the first").unwrap();
         let copy = copy_of(&program, &scratch).unwrap();

@@ -1,4 +1,4 @@
-//! The playground: one HTML file in which visitors break a group, and the gate that visits it.
+//! The playground: one HTML file in which visitors break a group, and the step that visits it.
 //!
 //! The group of `learn/playground` is compiled for browsers and stands in the page itself, so the file opens from disk and needs
 //! no network.
@@ -55,7 +55,7 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
         }
     }
     if is_visited {
-        return gate(context);
+        return step(context);
     }
     let page = build(context, Finish::Small)?;
     let size = fs::metadata(&page)?.len() / 1000;
@@ -72,7 +72,7 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
 enum Finish {
     /// A small file, for visitors.
     Small,
-    /// A file soon, for a gate: half of the work, and twice as large.
+    /// A file soon, for a step: half of the work, and twice as large.
     Quick,
 }
 
@@ -139,7 +139,7 @@ fn answer(stream: TcpStream, page: &[u8]) -> std::io::Result<()> {
 }
 
 /// Opens the page from disk in a browser, where a visitor kills the leader, writes, and goes back in time.
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     // A missing browser skips the step before the build.
     browser()?;
     let page = build(context, Finish::Quick)?;

@@ -25,7 +25,7 @@ const BANNED: [&str; 6] = [
 ];
 
 /// The soak test sets `SOAK` to get other seeds.
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     for file in context.files()?.iter().filter(|it| it.ends_with(".lean")) {
         let text = fs::read_to_string(context.root.join(file))?;
         let word = banned_word(&text);

@@ -184,7 +184,7 @@ impl Installed {
 }
 
 /// Checks the linters, and then every script that is not exempt.
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     let mut files = context.files()?;
     // Git also lists a file whose deletion is not committed yet.
     files.retain(|path| context.root.join(path).exists());

@@ -1,6 +1,6 @@
 //! What the core crates cost on a microcontroller, compared with a page that people read, and that none of them can panic.
 //!
-//! The page is exact: who makes a function dearer or cheaper sees it in the same change, as a line of `docs/ledger.md`.
+//! The page is exact: who makes a function dearer or cheaper sees it in the same change, as a line of `docs/flash-and-ram.md`.
 //! Figures depend on the compiler, so the page names it. For another one they are limits.
 
 mod function;
@@ -23,7 +23,7 @@ use crate::tools::Context;
 use page::Table;
 pub(crate) use program::Size;
 
-const PAGE: &str = "docs/ledger.md";
+const PAGE: &str = "docs/flash-and-ram.md";
 const COMMAND: &str = "cargo xtask size-report --write";
 
 const INTRODUCTION: &str = "\

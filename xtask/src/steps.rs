@@ -1,4 +1,4 @@
-//! The gates: each is a word, a sentence and a function.
+//! The steps: each is a word, a sentence and a function.
 
 use std::process::Command;
 
@@ -8,18 +8,18 @@ use crate::big_endian;
 use crate::boards;
 use crate::book;
 use crate::clients;
+use crate::compat;
 use crate::course;
 use crate::files;
 use crate::fuzz;
-use crate::ledger;
 use crate::lints;
 use crate::mishaps;
-use crate::museum;
+use crate::mutation;
 use crate::outside;
 use crate::playground;
-use crate::promises;
 use crate::proof;
 use crate::scripts;
+use crate::size_report;
 use crate::style;
 use crate::sysroot::{self, Sysroot};
 use crate::templates;
@@ -29,152 +29,152 @@ use crate::upgrade;
 use crate::workspace;
 
 /// One check of the repository.
-pub(crate) struct Gate {
+pub(crate) struct Step {
     pub(crate) word: &'static str,
     pub(crate) what: &'static str,
     pub(crate) run: fn(&Context) -> Result<()>,
 }
 
-/// Every gate, cheap ones first.
-pub(crate) const GATES: &[Gate] = &[
-    Gate {
+/// Every step, cheap ones first.
+pub(crate) const STEPS: &[Step] = &[
+    Step {
         word: "fmt",
         what: "the code is formatted",
         run: fmt,
     },
-    Gate {
+    Step {
         word: "style",
         what: "the rules that no other tool checks",
-        run: style::gate,
+        run: style::step,
     },
-    Gate {
+    Step {
         word: "clippy",
         what: "no warnings, without and with all features; node-io for Windows and macOS too",
         run: lints::clippy,
     },
-    Gate {
+    Step {
         word: "unit",
         what: "`cargo test`: all tests, with all features",
-        run: unit::gate,
+        run: unit::step,
     },
-    Gate {
+    Step {
         word: "features",
         what: "the tests of clocks and raft-core without their optional parts",
         run: unit::without_features,
     },
-    Gate {
+    Step {
         word: "upgrade",
         what: "rolling upgrades of kv, the drivers and mesh from earlier releases lose no write",
-        run: upgrade::gate,
+        run: upgrade::step,
     },
-    Gate {
+    Step {
         word: "storm",
         what: "kv stays linearizable under two faults at a time",
         run: storm,
     },
-    Gate {
+    Step {
         word: "files",
         what: "the file store: its tests, and the everyday work of five S3 clients and a browser",
-        run: files::gate,
+        run: files::step,
     },
-    Gate {
+    Step {
         word: "mishaps",
         what: "servers lose no write after operators' mishaps: a part of docs/mishaps.md, chosen by the commit",
-        run: mishaps::gate,
+        run: mishaps::step,
     },
-    Gate {
+    Step {
         word: "clients",
         what: "client libraries for Python, JavaScript and Rust do their everyday work with kv servers",
-        run: clients::gate,
+        run: clients::step,
     },
-    Gate {
+    Step {
         word: "scripts",
         what: "Python and JavaScript files pass ruff, mypy and eslint",
-        run: scripts::gate,
+        run: scripts::step,
     },
-    Gate {
+    Step {
         word: "course",
         what: "the commands of the course and the manual work",
-        run: course::gate,
+        run: course::step,
     },
-    Gate {
+    Step {
         word: "doc",
         what: "the documentation has no warnings",
         run: lints::doc,
     },
-    Gate {
+    Step {
         word: "book",
         what: "links work, no page or code block is forgotten, and mdBook builds the manual",
-        run: book::gate,
+        run: book::step,
     },
-    Gate {
+    Step {
         word: "promises",
         what: "every released item and flag is still there, with the same signature",
-        run: promises::gate,
+        run: compat::step,
     },
-    Gate {
+    Step {
         word: "bare-metal",
-        what: "the core crates compile without alloc, cannot panic, and take what docs/ledger.md says",
+        what: "the core crates compile without alloc, cannot panic, and take what docs/flash-and-ram.md says",
         run: bare_metal,
     },
-    Gate {
+    Step {
         word: "templates",
         what: "the firmware templates build and link against their HALs, outside the repository",
-        run: templates::gate,
+        run: templates::step,
     },
-    Gate {
+    Step {
         word: "big-endian",
         what: "bytes and answers are the same on a 32-bit big-endian CPU",
-        run: big_endian::gate,
+        run: big_endian::step,
     },
-    Gate {
+    Step {
         word: "boards",
-        what: "the core crates run on six CPUs in QEMU, with the instruction counts of docs/ledger.md",
-        run: boards::gate,
+        what: "the core crates run on six CPUs in QEMU, with the instruction counts of docs/flash-and-ram.md",
+        run: boards::step,
     },
-    Gate {
+    Step {
         word: "ntp",
         what: "the NTP client recovers a known error from a real server",
         run: ntp,
     },
-    Gate {
+    Step {
         word: "playground",
         what: "the playground works in a browser, with the same histories as a native build",
-        run: playground::gate,
+        run: playground::step,
     },
-    Gate {
+    Step {
         word: "simulate",
         what: "deterministic simulation and model checking of Raft, Paxos and the driver",
         run: simulate,
     },
-    Gate {
+    Step {
         word: "proof",
         what: "the Lean proofs of Raft and Multi-Paxos hold, and their models allow what simulated nodes do",
-        run: proof::gate,
+        run: proof::step,
     },
-    Gate {
+    Step {
         word: "museum",
         what: "mutation testing: each hand-written mutant is still caught",
-        run: museum::gate,
+        run: mutation::step,
     },
-    Gate {
+    Step {
         word: "loom",
         what: "what threads and interrupt handlers share, in every interleaving",
         run: loom,
     },
-    Gate {
+    Step {
         word: "fuzz",
         what: "the committed corpora, then some new inputs",
-        run: fuzz::gate,
+        run: fuzz::step,
     },
-    Gate {
+    Step {
         word: "outside",
         what: "every library packages, and its README's first example runs outside the repository",
-        run: outside::gate,
+        run: outside::step,
     },
 ];
 
-/// The gates whose builds do not fit into CI's time. The soak test runs them.
+/// The steps whose builds do not fit into CI's time. The soak test runs them.
 pub(crate) const LONG: [&str; 7] = [
     "features",
     "templates",
@@ -302,7 +302,7 @@ fn bare_metal(context: &Context) -> Result<()> {
     context.run(cargo.current_dir(context.root.join(TEMPLATE)))?;
     println!("   and so does the board template of `device`");
     alloc_is_absent(context, &sysroot)?;
-    ledger::compare_memory(context, &sysroot)
+    size_report::compare_memory(context, &sysroot)
 }
 
 /// The negative control: unless a crate that wants `alloc` fails, the builds above prove nothing.

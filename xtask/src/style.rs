@@ -13,9 +13,9 @@ use std::fs;
 
 use anyhow::{Result, bail};
 
-use crate::gates::CORE_CRATES;
-use crate::museum;
+use crate::mutation;
 use crate::source;
+use crate::steps::CORE_CRATES;
 use crate::tools::Context;
 use crate::workspace;
 
@@ -60,7 +60,7 @@ struct File {
     text: String,
 }
 
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     let mut files = Vec::new();
     for path in context.files()? {
         // Binary files, and files deleted but not yet committed, have no text to check.
@@ -79,7 +79,7 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
         &files,
         &foreign_source::links(context)?,
     ));
-    findings.extend(museum::misfits(context)?);
+    findings.extend(mutation::misfits(context)?);
     for finding in &findings {
         println!("   {finding}");
     }

@@ -32,7 +32,7 @@ pub(crate) const TARGETS: [&str; 7] = [
     WEB,
 ];
 
-/// One target of each kind that the crates tell apart: without compare-and-swap, with it, and with atomics of 64 bits. The gate
+/// One target of each kind that the crates tell apart: without compare-and-swap, with it, and with atomics of 64 bits. The step
 /// `boards` builds them for the other processors.
 pub(crate) const KINDS: [&str; 3] = [CORTEX_M0, RISC_V_ATOMIC, WEB];
 
@@ -57,7 +57,7 @@ impl Sysroot {
     /// Finds a compiler that can build for every target and makes the sysroot, unless it is there already.
     pub(crate) fn prepare(context: &Context) -> Result<Self> {
         let directory = context.root.join(".toolchain");
-        // Another gate may be about to make it as well.
+        // Another step may be about to make it as well.
         let _alone = tools::alone(&context.root)?;
         let mut libraries = installed_libraries()?;
         if libraries.is_none()

@@ -45,7 +45,7 @@ const TEMPLATES: [Template; 3] = [
     },
 ];
 
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     let sysroot = Sysroot::prepare(context)?;
     let (folder, output) = (context.root.join(FOLDER), context.target.join("templates"));
     let commands = copy_commands(&fs::read_to_string(folder.join("README.md"))?);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 
-/// Where the gates work and how they talk.
+/// Where the steps work and how they talk.
 pub(crate) struct Context {
     /// The repository's root.
     pub(crate) root: PathBuf,
@@ -114,7 +114,7 @@ impl Context {
         Ok(())
     }
 
-    /// Skips the gate while a file that it runs does not exist.
+    /// Skips the step while a file that it runs does not exist.
     pub(crate) fn needs_file(&self, path: &str) -> Result<()> {
         if self.root.join(path).exists() {
             return Ok(());
@@ -123,7 +123,7 @@ impl Context {
     }
 }
 
-/// Why a gate could not run here and how to change that. Travels as an error, ends as a skip.
+/// Why a step could not run here and how to change that. Travels as an error, ends as a skip.
 #[derive(Debug)]
 pub(crate) struct Skip(String);
 
@@ -135,7 +135,7 @@ impl fmt::Display for Skip {
 
 impl std::error::Error for Skip {}
 
-/// Ends a gate as skipped. The reason reads `why; how to get it`.
+/// Ends a step as skipped. The reason reads `why; how to get it`.
 pub(crate) fn skip<T>(reason: impl Into<String>) -> Result<T> {
     Err(Skip(reason.into()).into())
 }
@@ -276,7 +276,7 @@ pub(crate) fn debian(packages: &[&str]) -> Result<()> {
     for command in [&mut update, &mut install] {
         command.env("DEBIAN_FRONTEND", "noninteractive");
     }
-    // Another gate may have fetched the lists of packages a moment ago.
+    // Another step may have fetched the lists of packages a moment ago.
     if succeeds(&mut install) {
         return Ok(());
     }
@@ -293,7 +293,7 @@ pub(crate) fn debian(packages: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Waits until no other gate holds this file or directory, and holds it until the result is dropped.
+/// Waits until no other step holds this file or directory, and holds it until the result is dropped.
 pub(crate) fn alone(path: &Path) -> Result<File> {
     let file = File::open(path).with_context(|| path.display().to_string())?;
     file.lock()?;
@@ -330,7 +330,7 @@ fn cannot_start(command: &Command) -> String {
     format!("cannot start `{}`", line(command))
 }
 
-/// Writes a file that can be run, making the directories that lead to it. It appears whole: another gate may be about to run it.
+/// Writes a file that can be run, making the directories that lead to it. It appears whole: another step may be about to run it.
 pub(crate) fn script(path: &Path, text: &str) -> Result<()> {
     if let Some(directory) = path.parent() {
         std::fs::create_dir_all(directory)?;

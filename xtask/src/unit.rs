@@ -11,7 +11,7 @@ use crate::tools::Context;
 pub(crate) const SMALL_EXAMPLE: &str = "append_header";
 
 /// The README's test command. `test-support/all-features` turns every feature on for it.
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     context.stream(&mut context.cargo(&["test"]))
 }
 

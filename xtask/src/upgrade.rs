@@ -77,7 +77,7 @@ const QUICK: &str = "231";
 pub(crate) const ALL: &str = "123 132 213 231 312 321";
 
 /// One order for each program, from the latest release.
-pub(crate) fn gate(context: &Context) -> Result<()> {
+pub(crate) fn step(context: &Context) -> Result<()> {
     run(context, QUICK, CI_SINCE)
 }
 

@@ -1,6 +1,6 @@
 //! `raft_driver::Node` was released without its last parameter `P`, which defaults to Raft.
 //!
-//! `xtask/src/promises/defaulted.rs` compares its API without the bounds on `P`. That is sound only
+//! `xtask/src/compat/defaulted.rs` compares its API without the bounds on `P`. That is sound only
 //! if the default meets them wherever the released bounds hold, which this module proves.
 
 use std::fmt::Debug;

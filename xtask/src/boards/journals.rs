@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 
 use super::emulator::emulator;
 use super::{FIRMWARE, HANG, emulated};
-use crate::ledger::Size;
+use crate::size_report::Size;
 use crate::sysroot::{CORTEX_M4, Sysroot};
 use crate::tools::{Context, Scratch};
 

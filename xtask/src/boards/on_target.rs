@@ -4,7 +4,7 @@
 //! name says how to judge it, and whose value is the function to call. The board is told that address as a word, and answers with
 //! its exit code. `probe-rs` does the same with a real board.
 //!
-//! [`main`] is what cargo calls to run a program of tests, so `cargo test` works by hand as it does in the gate.
+//! [`main`] is what cargo calls to run a program of tests, so `cargo test` works by hand as it does in the step.
 
 use std::fs;
 use std::io;

@@ -15,14 +15,14 @@ use super::findings::{Findings, hash};
 use super::mutant::{Kind, Mutant};
 use super::page::Page;
 use super::table::{self, Ablation, Row};
-use super::trial::{Arms, Finding, STORY, TESTS, Trial};
+use super::trial::{Arms, Finding, SHRINK, TESTS, Trial};
 use super::{Arguments, is_as_expected};
 
 /// Checkers that look at the proof room itself, and find nothing wrong with the protocol.
 const HARNESS_CHECKERS: [&str; 2] = ["coverage", "seeded"];
 
 /// Checkers that do the same in every trial.
-const SEEDLESS: [&str; 4] = [TESTS, STORY, "search", "paxos"];
+const SEEDLESS: [&str; 4] = [TESTS, SHRINK, "search", "paxos"];
 
 /// What everybody gets at first, in seconds.
 const SHORT_SECONDS: u64 = 2;
@@ -198,7 +198,7 @@ impl<'a> Lab<'a> {
         }
         let trial = Trial {
             mutant: mutant.number,
-            checker: STORY,
+            checker: SHRINK,
             number: 0,
             seconds: self.arguments.seconds_max,
             dropped: &[],

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use super::compose::{compose, unconst};
 use super::findings::{Subject, hash};
 use super::mutant::Mutant;
-use crate::gates::CORE_CRATES;
+use crate::steps::CORE_CRATES;
 use crate::tools::{self, Context};
 
 /// The variable by which a process learns which mutant it is.

@@ -23,7 +23,7 @@ const BUSY: u32 = 20;
 pub(crate) const TESTS: &str = "tests";
 
 /// Not a checker: makes what the worlds notice short.
-pub(crate) const STORY: &str = "story";
+pub(crate) const SHRINK: &str = "story";
 
 /// How one asks an explorer for the one small world in which it noticed a mutant, as the page says.
 pub(super) fn world<'a>(checker: &str, cell: &'a str) -> Option<[&'a str; 2]> {
@@ -71,7 +71,7 @@ impl Arms {
         }
         let mut command = Command::new(&self.simulator);
         match trial.checker {
-            STORY => command.args(["museum", "--story"]),
+            SHRINK => command.args(["museum", "--story"]),
             checker => command.args(["museum", "--checker", checker]),
         };
         command

@@ -22,7 +22,7 @@ pub(super) fn choose(
     cargo: &mut Command,
     directory: PathBuf,
 ) -> Result<PathBuf> {
-    // Another gate may be about to add targets as well.
+    // Another step may be about to add targets as well.
     let _alone = tools::alone(&context.root)?;
     let mut add = Command::new("rustup");
     add.args(["target", "add", WEB]);

@@ -79,7 +79,7 @@ fn is_of_name(c: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::pieces::piece;
+    use crate::size_report::pieces::piece;
 
     #[test]
     fn functions_have_the_names_by_which_they_are_called() {

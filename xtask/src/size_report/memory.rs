@@ -27,7 +27,7 @@ const MEANING: &str = "\
 Bytes. RAM is the state itself, on the target where it takes more. Flash is the code and the constants of all functions in a
 row, helpers for 64-bit arithmetic included: those that one usually needs, and in a row of their own the rest. Stack is what a
 call takes at most, with all that it calls; the last column says which call. None of the functions can panic, whatever its
-arguments: `xtask/src/ledger/pieces` lists them.";
+arguments: `xtask/src/size_report/pieces` lists them.";
 /// The list of functions in a program.
 const TABLE: &str = "FUNCTIONS";
 

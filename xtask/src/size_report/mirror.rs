@@ -11,7 +11,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result};
 
 use crate::boards::FIRMWARE;
-use crate::gates::CORE_CRATES;
+use crate::steps::CORE_CRATES;
 use crate::sysroot::Sysroot;
 use crate::tools::{Context, Scratch};
 

@@ -12,8 +12,8 @@ use anyhow::{Result, bail};
 use super::function;
 use super::page::Table;
 use super::pieces::pieces;
-use crate::gates::CORE_CRATES;
 use crate::source;
+use crate::steps::CORE_CRATES;
 use crate::tools::Context;
 
 const MEANING: &str = "\
@@ -122,7 +122,7 @@ pub(super) fn exceptions(context: &Context) -> Result<Table> {
     }
     if !missing.is_empty() {
         bail!(
-            "{} public functions are missing in xtask/src/ledger/pieces",
+            "{} public functions are missing in xtask/src/size_report/pieces",
             missing.len()
         );
     }

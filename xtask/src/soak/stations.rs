@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::simulator;
 use crate::tools::Context;
 use crate::workspace::{self, Package};
-use crate::{files, fuzz, gates, mishaps, upgrade};
+use crate::{files, fuzz, mishaps, steps, upgrade};
 
 /// Builds what the slice with this number needs. `None` means that there are no more slices.
 type Prepare = dyn Fn(&Context, u64) -> Result<Option<Slice>>;
@@ -84,7 +84,7 @@ pub(super) fn all(context: &Context) -> Result<Vec<Station>> {
         Ok((number == 0).then(|| xtask(context, &["compat", "--examples"])))
     }));
     stations.push(Station::new("long", |context, number| {
-        let step = gates::LONG.get(usize::try_from(number)?);
+        let step = steps::LONG.get(usize::try_from(number)?);
         Ok(step.map(|step| xtask(context, &[step])))
     }));
     stations.push(Station::new("proof", |context, number| {

@@ -115,8 +115,10 @@ fn comments(source: &str) -> String {
         Some((code, text)) if code.matches('"').count() % 2 == 0 => text,
         _ => "",
     };
-    source.lines().map(comment).collect::<Vec<_>>().join("
-")
+    source.lines().map(comment).collect::<Vec<_>>().join(
+        "
+",
+    )
 }
 
 #[cfg(test)]
@@ -140,7 +142,8 @@ mod tests {
 
     #[test]
     fn names_and_established_terms_are_accepted() {
-        let text = "`kv\nstorm`, [museum.md](#museum), <!-- laws -->, a flaw, retry storms";
+        let text =
+            "`kv\nstorm`, [mutation-testing.md](#museum), <!-- laws -->, a flaw, retry storms";
         assert!(findings("a.md", text).is_empty());
     }
 

@@ -13,7 +13,7 @@ test -s bug.svg
 @replace tickets => tickets -- simulate --seeds 20
 @run tickets
 
-@page docs/oracles.md
+@page docs/invariants.md
 @replace 10000 => 20
 @replace forges-grants => forges-grants && exit 1 || test $? = 1
 @run forges-grants

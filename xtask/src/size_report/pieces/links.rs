@@ -1,7 +1,7 @@
 //! Of `links`: its two state machines, the sealed one with its cipher.
 //!
 //! The async wrappers are in no piece, because the compiler links a panic for polling a finished
-//! future. `ledger::runner` checks those that the runner uses.
+//! future. `size_report::runner` checks those that the runner uses.
 
 use super::{Piece, piece};
 

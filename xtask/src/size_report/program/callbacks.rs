@@ -24,7 +24,7 @@ impl Functions {
 
     /// A chain of calls from `entry`, or from any function that a pointer can lead to, to a function
     /// with `goal` in its name. It passes through none with `except` in its name.
-    pub(in crate::ledger) fn chain(
+    pub(in crate::size_report) fn chain(
         &self,
         entry: u32,
         goal: &str,
@@ -51,7 +51,7 @@ impl Functions {
 
     /// Like [`depth`](Self::depth), over the chains without a function that has one of `without` in
     /// its name. It assumes that no callback is entered again before it has returned.
-    pub(in crate::ledger) fn depth_without(
+    pub(in crate::size_report) fn depth_without(
         &self,
         entry: u32,
         without: &[&str],
