@@ -49,6 +49,8 @@ pub(crate) struct Log<F, Mode> {
     /// The number of the last segment that was begun. Its labels may be unreadable for now.
     highest: u32,
     attempts: Attempts,
+    /// The pages that `live` skips although they work.
+    cleared: u8,
 }
 
 impl<F, Mode> Log<F, Mode> {
@@ -59,6 +61,7 @@ impl<F, Mode> Log<F, Mode> {
             tail: Tail::Unknown,
             highest: 0,
             attempts: Attempts::new(BadPages::NONE),
+            cleared: 0,
         }
     }
 
@@ -74,7 +77,7 @@ impl<F, Mode> Log<F, Mode> {
         Wear {
             // One more for the round that has begun, and one for the first labels.
             erases: erased.checked_div(layout.pages).unwrap_or(0) + 2,
-            bad_pages: live.bad.count,
+            bad_pages: live.bad.count.saturating_sub(self.cleared.into()),
         }
     }
 
@@ -316,6 +319,9 @@ both!(
                 Version::Two => wait!(self.seal(old, Seal::Retired, new.number)),
             };
             retired?;
+            // The driver has just worked, so one busy spell cannot explain a further refusal.
+            let still_bad = wait!(self.retest(&new)).count;
+            self.cleared = u8::try_from(new.bad.count.saturating_sub(still_bad)).unwrap_or(0);
             (self.live, self.tail) = (new, Tail::Clean);
             Ok(())
         }

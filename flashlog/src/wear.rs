@@ -21,7 +21,8 @@ pub struct Wear {
     /// How often each page has been erased since the journal was created. It is an estimate: it
     /// misses most erases of interrupted calls, and some of those by earlier releases.
     pub erases: u32,
-    /// The pages that are skipped, at most four. The records must fit in half of the others.
+    /// The pages that are skipped as defective, at most four. The records must fit in half of the
+    /// others. A page that has only met a busy driver does not count.
     pub bad_pages: u32,
 }
 

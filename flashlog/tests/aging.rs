@@ -144,11 +144,23 @@ fn a_busy_driver_costs_no_page_for_good() {
     for (from, count) in (0..20).flat_map(|from| (1..20).map(move |count| (from, count))) {
         let (_case, mut history) = (Case((from, count)), started(8));
         let _ = history.call(Call::Append(500), Some(Fault::Refused(from, count)));
-        skipped += bad_pages(&history);
+        let free = history.board.free();
         run(&mut history, &[Call::Open]);
+        skipped += u32::from(history.board.free() > free);
         assert_eq!(bad_pages(&history), 0);
     }
     assert!(skipped > 100, "{skipped}");
+}
+
+#[test]
+fn a_busy_driver_passed_for_worn_flash() {
+    for (from, count) in (0..20).flat_map(|from| (1..20).map(move |count| (from, count))) {
+        let (_case, mut history) = (Case((from, count)), started(8));
+        for call in ROUND {
+            let _ = history.call(call, Some(Fault::Refused(from, count)));
+            assert!(history.board.wear().is_none_or(|it| it.bad_pages == 0));
+        }
+    }
 }
 
 #[test]

@@ -18,5 +18,6 @@ mod sim;
 mod starts;
 mod states;
 mod storage;
+mod technician;
 mod versions;
 mod wear;

@@ -147,7 +147,8 @@ pub enum Error<FlashError, LinkError> {
     Open(flashlog::OpenError<FlashError>),
     /// The journal holds something else than this group's settings.
     Restore(RestoreError),
-    /// A write to flash failed. Running again repeats it.
+    /// A write to flash failed. An error of the driver has lasted for about 32 retry intervals.
+    /// Running again repeats the write.
     Flash(flashlog::Error<FlashError>),
     /// The link has stopped. [Replace it](crate::Runner::link), and run again. From
     /// [`run_sealed`](crate::Runner::run_sealed), `StartReused` means that another running device

@@ -88,6 +88,7 @@ where
             journal,
             timer,
             start_number,
+            retries: 0,
         };
         Ok(Self { worker, link })
     }
@@ -103,7 +104,8 @@ where
     }
 
     /// Runs over the link as it is, without encryption or authentication, until the flash or the
-    /// link fails. It sleeps while there is nothing to do.
+    /// link fails. It sleeps while there is nothing to do. After an error of the flash driver it
+    /// repeats the write, with growing pauses, for about 32 retry intervals.
     ///
     /// The future can be dropped at any point, which loses at most one message. The next call goes
     /// on from there, also after an error.

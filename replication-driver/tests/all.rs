@@ -6,3 +6,4 @@ mod runner;
 mod sealed;
 mod simulation;
 mod specimens;
+mod technician;

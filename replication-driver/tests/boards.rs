@@ -14,6 +14,9 @@ use std::task::{Context, Poll, Wake, Waker};
 use replication_driver::links::{Error, Link, Timer};
 use replication_driver::{Duration, Instant, NodeId};
 
+/// A link whose id is this much higher is that of a second device with the same id.
+pub(crate) const TWIN: u64 = 256;
+
 struct Woken(AtomicBool);
 
 impl Wake for Woken {
@@ -41,7 +44,7 @@ pub(crate) struct Sent {
 #[derive(Default)]
 pub(crate) struct World {
     now: Cell<Instant>,
-    sleepers: RefCell<Vec<(Instant, Waker)>>,
+    sleepers: RefCell<BTreeMap<Instant, Vec<Waker>>>,
     tasks: RefCell<Vec<Task>>,
     inboxes: RefCell<BTreeMap<NodeId, Inbox>>,
     /// Every message, also if it was lost.
@@ -66,6 +69,19 @@ impl World {
     /// Drops all tasks, as a power cut does.
     pub(crate) fn cut_power(&self) {
         self.tasks.take();
+    }
+
+    pub(crate) fn deliver(&self, from: NodeId, to: NodeId, message: &[u8]) {
+        let mut inboxes = self.inboxes.borrow_mut();
+        for link in [to, NodeId::new(to.value() + TWIN)] {
+            let inbox = inboxes.entry(link).or_default();
+            inbox.messages.push_back((from, message.to_vec()));
+            inbox.waker.take().into_iter().for_each(Waker::wake);
+        }
+    }
+
+    pub(crate) fn clear_inbox(&self, link: NodeId) {
+        self.inboxes.borrow_mut().remove(&link);
     }
 
     /// Runs the tasks until `future` ends.
@@ -94,11 +110,10 @@ impl World {
     }
 
     fn advance(&self) {
-        let mut sleepers = self.sleepers.borrow_mut();
-        let next = sleepers.iter().map(|it| it.0).min();
-        self.now.set(next.expect("a task waits for ever"));
-        let due = sleepers.extract_if(.., |it| Some(it.0) == next);
-        due.for_each(|it| it.1.wake());
+        let next = self.sleepers.borrow_mut().pop_first();
+        let (now, wakers) = next.expect("a task waits for ever");
+        self.now.set(now);
+        wakers.into_iter().for_each(Waker::wake);
     }
 }
 
@@ -123,8 +138,11 @@ impl Timer for Board {
             if self.now() >= deadline {
                 return Poll::Ready(());
             }
-            let sleeper = (deadline, context.waker().clone());
-            self.0.sleepers.borrow_mut().push(sleeper);
+            let mut sleepers = self.0.sleepers.borrow_mut();
+            let wakers = sleepers.entry(deadline).or_default();
+            if !wakers.iter().any(|it| it.will_wake(context.waker())) {
+                wakers.push(context.waker().clone());
+            }
             Poll::Pending
         })
         .await;
@@ -144,7 +162,7 @@ impl Link for Board {
         let Board(world, me) = self;
         assert!(message.len() <= 96);
         world.link_error.get().map_or(Ok(()), Err)?;
-        let (from, bytes) = (*me, message.to_vec());
+        let (from, bytes) = (NodeId::new(me.value() % TWIN), message.to_vec());
         world.sent.borrow_mut().push(Sent {
             from,
             to,
@@ -155,10 +173,7 @@ impl Link for Board {
         // A hash, because a plain period could lose the same step of an exchange every time.
         let draw = replication_driver::clocks::Jitter::new(count).next_u64();
         if draw.checked_rem(world.loss_period.get()) != Some(0) {
-            let mut inboxes = world.inboxes.borrow_mut();
-            let inbox = inboxes.entry(to).or_default();
-            inbox.messages.push_back((*me, message.to_vec()));
-            inbox.waker.take().into_iter().for_each(Waker::wake);
+            world.deliver(from, to, message);
         }
         Ok(())
     }

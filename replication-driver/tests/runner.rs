@@ -21,7 +21,7 @@ pub(crate) const GROUP: u32 = 5;
 pub(crate) type Flash = Chip<1, 8, PAGE>;
 pub(crate) type Settings = Handle<'static, 32, 16, 4>;
 pub(crate) type Node = Runner<'static, Flash, Board, Board, 32, 16, 4>;
-type Failure = Error<NorFlashErrorKind, Infallible>;
+pub(crate) type Failure = Error<NorFlashErrorKind, Infallible>;
 
 pub(crate) fn flash() -> Flash {
     Chip::new(Kind::Ecc, 2)

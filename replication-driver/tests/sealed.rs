@@ -8,7 +8,7 @@ use replication_driver::flashlog::AsyncJournal;
 use replication_driver::links::sealed::OVERHEAD_BYTES;
 use replication_driver::*;
 
-use crate::boards::{Sent, World, beside, poll_times};
+use crate::boards::{Sent, TWIN, World, beside, poll_times};
 use crate::runner::{Flash, GROUP, Node, Settings, board, first_bytes, flash, open, open_with};
 use crate::specimens::lines;
 
@@ -276,6 +276,50 @@ fn two_devices_with_one_id_do_not_raise_their_start_numbers_for_ever() {
         Error::Link(links::Error::StartReused { .. })
     ));
     assert!(error.to_string().ends_with("give each device its own id"));
+}
+
+#[test]
+fn an_old_device_that_was_switched_on_again_stopped_its_replacement() {
+    let world = Rc::new(World::default());
+    let [_, replacement] =
+        [1, 2].map(|node| spawn(&world, open(board(&world, node), &flash()), node));
+    for round in 0..8 {
+        world.finish(board(&world, 0).sleep(1_300));
+        let mut old = open(board(&world, 2), &flash());
+        *old.link() = board(&world, 2 + TWIN);
+        world.clear_inbox(old.link().1);
+        let error = world.finish(old.run_sealed(KEY, 10 + round));
+        assert!(matches!(
+            error,
+            Error::Link(links::Error::StartReused { .. })
+        ));
+        world.finish(replacement.set(0, b"a")).unwrap();
+    }
+}
+
+#[test]
+fn a_busy_flash_driver_stopped_the_runner() {
+    for is_sealed in [false, true] {
+        let (world, chip) = (Rc::new(World::default()), flash());
+        let mut runner = open(board(&world, 1), &chip);
+        let settings = runner.handle();
+        let run = async {
+            match is_sealed {
+                true => runner.run_sealed(KEY, 0).await,
+                false => runner.run().await,
+            }
+        };
+        // Together these take more retries than one failure may.
+        let writes = async {
+            for round in 0..5 {
+                chip.cells().refused = 0..12;
+                settings.set(0, &[round]).await.unwrap();
+                assert!(chip.cells().refused.is_empty());
+            }
+        };
+        world.finish(beside(run, writes)).unwrap();
+        assert_eq!(settings.wear().map(|it| it.bad_pages), Some(0));
+    }
 }
 
 #[test]

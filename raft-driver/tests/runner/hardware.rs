@@ -1,11 +1,12 @@
 //! A simulated clock, a network that loses and reorders frames, and a flash that takes time.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 
+use harness::technician::SOCKETS;
 use raft_driver::flashlog::embedded_storage::nor_flash::{ErrorType, NorFlashErrorKind};
 use raft_driver::flashlog::embedded_storage_async::nor_flash::{NorFlash, ReadNorFlash};
 use raft_driver::links::{self, Link, Timer};
@@ -13,14 +14,15 @@ use raft_driver::{Instant, NodeId};
 
 use super::sim::Memory;
 
+/// Boards from `SOCKETS` on share their ids with the first ones.
 pub(super) fn id(board: usize) -> NodeId {
-    NodeId::new(board as u64 + 1)
+    NodeId::new((board % SOCKETS) as u64 + 1)
 }
 
 /// The sender, the time, the bytes and the receiver of a frame.
 type Sent = (usize, u64, Vec<u8>, NodeId);
 
-/// The network and the clock, in microseconds. The last two boards are spares.
+/// The network and the clock, in microseconds.
 #[derive(Default)]
 pub(super) struct Ether {
     pub(super) now: Cell<u64>,
@@ -37,7 +39,7 @@ pub(super) struct Ether {
     pub(super) random: Cell<u64>,
     pub(super) alarms: RefCell<BTreeMap<(u64, usize), Waker>>,
     alarms_made: Cell<usize>,
-    pub(super) ports: [RefCell<Port>; 5],
+    pub(super) ports: [RefCell<Port>; 2 * SOCKETS],
 }
 
 #[derive(Default)]
@@ -57,11 +59,19 @@ impl Drop for Alarm<'_> {
 }
 
 impl Ether {
-    /// Gives a frame of a board to the board with this id.
+    /// Gives a frame of a board to the boards with this id.
     pub(super) fn deliver(&self, (board, to): (usize, NodeId), frame: &[u8], key: (u64, usize)) {
-        let mut port = self.ports[to.value() as usize - 1].borrow_mut();
-        port.frames.insert(key, (id(board), frame.to_vec()));
-        port.waker.take().into_iter().for_each(Waker::wake);
+        for mut port in self.listeners(to) {
+            port.frames.insert(key, (id(board), frame.to_vec()));
+            port.waker.take().into_iter().for_each(Waker::wake);
+        }
+    }
+
+    fn listeners(&self, id: NodeId) -> impl Iterator<Item = RefMut<'_, Port>> {
+        let ports = self.ports[id.value() as usize - 1..]
+            .iter()
+            .step_by(SOCKETS);
+        ports.map(RefCell::borrow_mut).filter(|port| port.is_on)
     }
 
     pub(super) fn random(&self, bound: u64) -> u64 {
@@ -117,7 +127,7 @@ impl Link for Hardware {
         let number = ether.sent.borrow().len();
         (ether.sent.borrow_mut()).push((*board, ether.now.get(), message.to_vec(), to));
         ether.sleep(200).await;
-        let is_on = ether.ports[to.value() as usize - 1].borrow().is_on;
+        let is_on = ether.listeners(to).next().is_some();
         if is_on && ether.random(100) >= ether.loss_percent.get() {
             let at = ether.now.get() + ether.delay.get() + ether.random(2000);
             ether.deliver((*board, to), message, (at, number));

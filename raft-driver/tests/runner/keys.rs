@@ -17,7 +17,7 @@ type Node = Handle<'static, Old>;
 /// The mark needs more than the smallest flash.
 fn simulation(seed: u64) -> Sim {
     let mut sim = Sim::new(seed);
-    sim.chips = [(); 5].map(|()| Memory::new(Kind::Ecc, 6));
+    sim.chips = std::array::from_fn(|_| Memory::new(Kind::Ecc, 6));
     sim
 }
 

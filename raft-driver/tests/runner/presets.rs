@@ -45,7 +45,7 @@ impl Group {
     fn form(seed: u64, medium: Medium, boards: usize, preset: Preset) -> Self {
         let mut sim = Sim::new(seed);
         sim.seeds = (0..boards).map(id).collect::<Vec<NodeId>>().leak();
-        sim.chips = [(); 5].map(|()| Chip::new(Kind::Ecc, 16));
+        sim.chips = std::array::from_fn(|_| Chip::new(Kind::Ecc, 16));
         let channel = Rc::<RefCell<Channel>>::default();
         let carrying = channel::carry(channel.clone(), medium, sim.ether.clone());
         sim.spawn(NO_BOARD, carrying);

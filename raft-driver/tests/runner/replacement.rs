@@ -2,12 +2,12 @@
 
 use harness::flash_chips::{Chip, Kind};
 use raft_core::error::{ChangeError, ReconfigureError};
-use raft_driver::runner::{self, AsyncFlash, Error, Event, Handle, Resources};
+use raft_driver::runner::{Error, Event, Handle};
 use raft_driver::{Duration, NodeId};
 
 use super::hardware::id;
 use super::reports::events;
-use super::sim::{PAGES, RANGE, Sim, each_seed};
+use super::sim::{FIVE_SEEDS, PAGES, Sim, each_seed};
 use super::states::Old;
 
 /// The start number of the sender of a frame.
@@ -82,23 +82,12 @@ fn superseded_board_took_the_start_numbers_again_after_each_reset() {
     }
 }
 
-/// Starts a board whose `MEMBERS` is 5.
-fn start_large(sim: &mut Sim, board: usize) -> Handle<'static, Old> {
-    sim.cut_power(board);
-    let resources = Box::leak(Box::new(Resources::<Old, 1024, 300, 256, 5>::new()));
-    let (settings, hardware) = (sim.settings(board), sim.hardware(board));
-    let flash = AsyncFlash(hardware.clone(), RANGE);
-    let (node, mut runner) = runner::new(settings, flash, hardware.clone(), hardware, resources);
-    sim.spawn(board, async move { panic!("{}", runner.run().await) });
-    node
-}
-
 #[test]
 fn group_grew_past_the_limit_of_a_voter_that_was_down() {
     let mut sim = Sim::new(1);
     power_cycle(&mut sim);
     sim.cut_power(2);
-    let [first, second, spare] = [0, 1, 3].map(|board| start_large(&mut sim, board));
+    let [first, second, spare] = [0, 1, 3].map(|board| sim.start_large::<Old>(board));
     let mut seen = events(&mut sim, 0, first);
     seen.extend(events(&mut sim, 1, second));
     let (node, reason) = (id(3), ChangeError::Stranger(id(2)));
@@ -107,31 +96,24 @@ fn group_grew_past_the_limit_of_a_voter_that_was_down() {
 
     // Once the group has had five members, one of them is replaced beside a dead one. No command
     // comes in between, so the refused change itself has to make the leader compact its window.
-    start_large(&mut sim, 2);
+    sim.start_large::<Old>(2);
     assert!(sim.run_until(30_000, |_| spare.is_voter()));
-    let last = start_large(&mut sim, 4);
+    let last = sim.start_large::<Old>(4);
     assert!(sim.run_until(30_000, |_| last.is_voter()));
     sim.cut_power(2);
     sim.chips[4] = Chip::new(Kind::Ecc, PAGES);
-    let [.., last] = [0, 1, 3, 4].map(|board| start_large(&mut sim, board));
+    let [.., last] = [0, 1, 3, 4].map(|board| sim.start_large::<Old>(board));
     assert!(sim.run_until(30_000, |_| last.is_voter()));
 }
 
 #[test]
 fn dead_voter_kept_the_replacement_of_another_out() {
-    const SEEDS: [NodeId; 5] = [
-        NodeId::new(1),
-        NodeId::new(2),
-        NodeId::new(3),
-        NodeId::new(4),
-        NodeId::new(5),
-    ];
     let mut sim = Sim::new(1);
-    sim.seeds = &SEEDS;
+    sim.seeds = &FIVE_SEEDS;
     for boards in [5, 4] {
         (0..5).for_each(|board| sim.cut_power(board));
         sim.chips[3] = Chip::new(Kind::Ecc, PAGES);
-        let start = |board| start_large(&mut sim, board);
+        let start = |board| sim.start_large::<Old>(board);
         let nodes: Vec<_> = (0..boards).map(start).collect();
         assert!(sim.run_until(30_000, |_| nodes.iter().all(Handle::is_voter)));
         sim.commit(nodes[3], 1);
@@ -163,7 +145,7 @@ fn unplugged_spare_took_the_grace_period_from_the_next() {
     power_cycle(&mut sim);
     // The voter that is down keeps both spares out.
     sim.cut_power(2);
-    let nodes = [0, 1].map(|board| start_large(&mut sim, board));
+    let nodes = [0, 1].map(|board| sim.start_large::<Old>(board));
     sim.commit(nodes[0], 1);
     let leader = usize::from(nodes[0].status().unwrap().leader == Some(id(1)));
     for spare in [3, 4] {

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 use harness::flash_chips::{Chip, Kind};
+use harness::technician::SOCKETS;
 use raft_driver::flashlog::OpenError;
 use raft_driver::flashlog::embedded_storage::nor_flash::NorFlashErrorKind;
 use raft_driver::runner::{self, AsyncFlash, Error, Handle, Resources, Settings, StateMachine};
@@ -19,6 +20,8 @@ use super::states::{HISTORY, Ledger, command};
 
 pub(super) const KEY: [u8; 32] = [7; 32];
 pub(super) const SEEDS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
+pub(super) const FIVE_SEEDS: [NodeId; 5] =
+    [SEEDS[0], SEEDS[1], SEEDS[2], NodeId::new(4), NodeId::new(5)];
 pub(super) const PAGES: usize = 4;
 pub(super) const RANGE: std::ops::Range<u32> = 0..PAGES as u32 * 1024;
 pub(super) type Memory = Chip<1, 32, 1024>;
@@ -41,12 +44,12 @@ struct Task {
 
 pub(super) struct Sim {
     pub(super) ether: Rc<Ether>,
-    pub(super) chips: [Memory; 5],
+    pub(super) chips: [Memory; 2 * SOCKETS],
     pub(super) seeds: &'static [NodeId],
     pub(super) election_timeout: Duration,
     pub(super) quiet_after: Option<Duration>,
     /// Why each board's last `run` has returned.
-    pub(super) stops: [Rc<RefCell<Option<Stop>>>; 5],
+    pub(super) stops: [Rc<RefCell<Option<Stop>>>; 2 * SOCKETS],
     pub(super) polls: u64,
     pub(super) tally: Rc<Tally>,
     tasks: Vec<Task>,
@@ -111,7 +114,7 @@ impl Sim {
         ether.erase_time.set(20_000);
         Self {
             ether,
-            chips: [(); 5].map(|()| Chip::new(Kind::Ecc, PAGES)),
+            chips: std::array::from_fn(|_| Chip::new(Kind::Ecc, PAGES)),
             seeds: &SEEDS,
             election_timeout: Duration::from_millis(500),
             quiet_after: None,
@@ -158,6 +161,32 @@ impl Sim {
 
     pub(super) fn start<S: StateMachine>(&mut self, board: usize) -> Handle<'static, S> {
         let ((node, mut runner), stop) = (self.build(board), self.stops[board].clone());
+        self.spawn(board, async move {
+            stop.replace(Some(runner.run().await));
+        });
+        node
+    }
+
+    /// Starts a board whose `MEMBERS` is 5.
+    pub(super) fn start_large<S: StateMachine>(&mut self, board: usize) -> Handle<'static, S> {
+        self.start_large_with(board, self.settings(board))
+    }
+
+    pub(super) fn start_large_with<S: StateMachine>(
+        &mut self,
+        board: usize,
+        settings: Settings<'static>,
+    ) -> Handle<'static, S> {
+        self.cut_power(board);
+        let resources = Box::leak(Box::new(Resources::<S, 1024, 300, 256, 5>::new()));
+        let hardware = self.hardware(board);
+        let range = 0..self.chips[board].cells().bytes.len() as u32;
+        let (flash, stop) = (
+            AsyncFlash(hardware.clone(), range),
+            self.stops[board].clone(),
+        );
+        let (node, mut runner) =
+            runner::new(settings, flash, hardware.clone(), hardware, resources);
         self.spawn(board, async move {
             stop.replace(Some(runner.run().await));
         });

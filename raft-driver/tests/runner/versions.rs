@@ -9,7 +9,7 @@ use super::states::{Command, Ledger, Old, command};
 
 /// The state of `Old` after a new field, which only the command `NEW_COMMAND` changes.
 #[derive(Default, Serialize, Deserialize)]
-struct Revertible {
+pub(super) struct Revertible {
     is_set: bool,
     old: Old,
 }

@@ -1,5 +1,7 @@
 //! What the application calls while a runner runs.
 
+use flashlog::Wear;
+
 use super::resources::{Resources, Slot, yield_now};
 use crate::map::value_of;
 use crate::{Status, Value, WriteError};
@@ -89,6 +91,12 @@ impl<'a, const KEYS: usize, const VALUE: usize, const PEERS: usize> Handle<'a, K
     /// What this device knows about its group.
     pub fn status(self) -> Status {
         self.shared.replica.borrow().status()
+    }
+
+    /// The erases and the bad pages of the flash, as of the runner's last write. Returns `None`
+    /// before the first one. Plan to replace a device that has bad pages.
+    pub fn wear(self) -> Option<Wear> {
+        self.shared.wear.get()
     }
 }
 

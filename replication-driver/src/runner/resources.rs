@@ -6,6 +6,8 @@ use core::cell::{Cell, RefCell};
 use core::future::poll_fn;
 use core::task::{Context, Poll, Waker};
 
+use flashlog::Wear;
+
 use crate::{Replica, Value, WriteError};
 
 /// The number of tasks that can wait without waking each other.
@@ -31,6 +33,7 @@ pub struct Resources<const KEYS: usize, const VALUE: usize, const PEERS: usize> 
     pub(super) replica: RefCell<Replica<KEYS, VALUE, PEERS>>,
     pub(super) slot: RefCell<Slot<VALUE>>,
     pub(super) is_stopped: Cell<bool>,
+    pub(super) wear: Cell<Option<Wear>>,
     runner: Cell<Option<Waker>>,
     waiters: [Cell<Option<Waker>>; WAITERS_MAX],
 }
@@ -49,6 +52,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Resources<KEYS, 
             replica: RefCell::new(Replica::unconfigured()),
             slot: RefCell::new(Slot::Free),
             is_stopped: Cell::new(false),
+            wear: Cell::new(None),
             runner: Cell::new(None),
             waiters: [const { Cell::new(None) }; WAITERS_MAX],
         }

@@ -16,6 +16,8 @@ use super::worker::Worker;
 use crate::{Error, MESSAGE_BYTES_MAX, Replica};
 
 const FRAME_BYTES_MAX: usize = MESSAGE_BYTES_MAX + OVERHEAD_BYTES;
+/// In idle intervals. Two running devices with one id end each other's starts sooner.
+const STABLE_START: u64 = 2;
 
 pub(super) async fn run<
     Flash: NorFlash,
@@ -32,25 +34,34 @@ pub(super) async fn run<
 ) -> Error<Flash::Error, Net::DriverError> {
     worker.shared.is_stopped.set(false);
     let (mut random, mut start_min) = (Jitter::new(entropy), NonZeroU32::MIN);
-    let (mut objections, mut renew_from) = (0, Instant::ZERO);
+    let (mut restarts_left, mut renew_from) = (PEERS + 1, Instant::ZERO);
     loop {
         let start = Start::next(worker.start_number, start_min, random.next_u64());
+        let started_at = worker.timer.now();
         let Err(error) = run_start(worker, link, key, start, renew_from).await;
+        let (now, idle) = (
+            worker.timer.now(),
+            worker.shared.replica.borrow().schedule().idle,
+        );
+        if now.saturating_since(started_at) >= idle.saturating_mul(STABLE_START) {
+            // Twice as many as at first, so that it outlasts a device that is switched on later.
+            restarts_left = 2 * (PEERS + 1);
+        }
         match error {
             // Each peer may remember another number. Further objections are caused by a second
             // device with this id, and the two would wear out their flash in turns.
-            Error::Link(links::Error::StartReused { start_min: min }) if objections <= PEERS => {
-                (start_min, objections) = (min, objections + 1);
+            Error::Link(links::Error::StartReused { start_min: min }) if restarts_left > 0 => {
+                (start_min, restarts_left) = (min, restarts_left - 1);
             }
             // Only a new start frees the sessions of devices that have gone. It costs a write to
             // flash and handshakes, and does not help if all are still there, so it is rare.
-            Error::Link(links::Error::TooManyPeers) => {
-                let idle = worker.shared.replica.borrow().schedule().idle;
-                renew_from = worker.timer.now().saturating_add(idle);
-            }
+            Error::Link(links::Error::TooManyPeers) => renew_from = now.saturating_add(idle),
             _ => {
-                worker.shared.stop();
-                return error;
+                let end = match worker.retry_or_stop(error) {
+                    Ok(end) => end,
+                    Err(error) => return error,
+                };
+                worker.timer.sleep_until(end).await;
             }
         }
     }

@@ -19,6 +19,9 @@ use crate::{Error, buffer_bytes};
 const AT_ONCE: Duration = Duration::from_millis(1);
 /// After this many such failures in a row, the runner pauses.
 const FAILURES_MAX: u8 = 8;
+/// How often in a row a write is repeated after an error of the flash driver. The pauses double
+/// from a quarter of the retry interval, and add up to about 32 of them.
+const RETRIES_MAX: u8 = 7;
 
 /// All of a runner but its link.
 pub(super) struct Worker<'a, Flash, Time, const KEYS: usize, const VALUE: usize, const PEERS: usize>
@@ -30,6 +33,8 @@ pub(super) struct Worker<'a, Flash, Time, const KEYS: usize, const VALUE: usize,
     pub(super) timer: Time,
     /// The highest start number that may be stored, or zero.
     pub(super) start_number: u32,
+    /// The errors of the flash driver since the last write that has succeeded.
+    pub(super) retries: u8,
 }
 
 impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const PEERS: usize>
@@ -40,9 +45,32 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
         link: &mut Net,
     ) -> Error<Flash::Error, Net::DriverError> {
         self.shared.is_stopped.set(false);
-        let Err(error) = self.serve(link, Instant::MAX).await;
-        self.shared.stop();
-        error
+        loop {
+            let Err(error) = self.serve(link, Instant::MAX).await;
+            let end = match self.retry_or_stop(error) {
+                Ok(end) => end,
+                Err(error) => return error,
+            };
+            self.timer.sleep_until(end).await;
+        }
+    }
+
+    /// When to go on, if the flash driver may only be busy. Otherwise it tells the handles that the
+    /// runner has stopped, and returns the error.
+    pub(super) fn retry_or_stop<E>(
+        &mut self,
+        error: Error<Flash::Error, E>,
+    ) -> Result<Instant, Error<Flash::Error, E>> {
+        if !matches!(error, Error::Flash(flashlog::Error::Flash(_))) || self.retries == RETRIES_MAX
+        {
+            self.retries = 0;
+            self.shared.stop();
+            return Err(error);
+        }
+        let retry = self.shared.replica.borrow().schedule().retry;
+        let pause = retry.saturating_div(4).saturating_mul(1 << self.retries);
+        self.retries += 1;
+        Ok(self.timer.now().saturating_add(pause))
     }
 
     /// Each round takes at most one message and one local write, so neither starves the other.
@@ -89,9 +117,14 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
         self.start_number = number;
         match self.journal.append(&[&encode_start(number)]).await {
             Err(flashlog::Error::Full) => {}
-            stored => return stored,
+            stored => return stored.map(|()| self.note_written()),
         }
         self.compact().await
+    }
+
+    fn note_written(&mut self) {
+        self.retries = 0;
+        self.shared.wear.set(Some(self.journal.wear()));
     }
 
     fn handle_message(&mut self, from: NodeId, len: usize) {
@@ -123,6 +156,7 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
             }
             self.compact().await?;
         }
+        self.note_written();
         let now = self.timer.now();
         self.shared.replica.borrow_mut().handle_persisted(now);
         self.shared.finish_write();
@@ -135,7 +169,9 @@ impl<Flash: NorFlash, Time: Timer, const KEYS: usize, const VALUE: usize, const 
         let too_short = flashlog::Error::BufferTooShort(buffer_bytes(KEYS, VALUE));
         let snapshot = snapshot.ok_or(too_short)?;
         let start = encode_start(self.start_number);
-        self.journal.begin_anew(&[&[snapshot], &[&start]]).await
+        self.journal.begin_anew(&[&[snapshot], &[&start]]).await?;
+        self.note_written();
+        Ok(())
     }
 
     async fn transmit<Net: Link>(

@@ -45,3 +45,5 @@ pub mod settings_histories;
 pub mod slow_link;
 #[cfg(feature = "std")]
 pub mod soak;
+#[cfg(feature = "technician")]
+pub mod technician;

@@ -1,0 +1,148 @@
+//! The runner under [`harness::technician`]. `states.rs` and `Tally` check every applied command,
+//! answer and read.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use harness::technician::{
+    Board, Firmware, Reached, SOCKETS, Site, Stop, assert_thorough, service,
+};
+use raft_driver::runner::{Error, Settings};
+use raft_driver::{Duration, Failure};
+
+use super::hardware::id;
+use super::sim::{FIVE_SEEDS, PAGES, Sim, each_seed, until};
+use super::states::{HISTORY, Ledger, Old};
+use super::versions::Revertible;
+
+/// What a running board shows.
+#[derive(Default)]
+struct View {
+    is_voter: bool,
+    count: u32,
+    acknowledged: u32,
+    bad_pages: u32,
+}
+
+struct Group {
+    sim: Sim,
+    views: [Option<Box<dyn Fn() -> View>>; 2 * SOCKETS],
+}
+
+impl Group {
+    fn start<S: Ledger>(&mut self, socket: usize, settings: Settings<'static>) {
+        let node = self.sim.start_large_with::<S>(socket, settings);
+        let (ether, tally) = (self.sim.ether.clone(), self.sim.tally.clone());
+        let pause_max = self.sim.quiet_after.map_or(3_000_000, |_| 15_000_000);
+        let acknowledged = Rc::new(Cell::new(0));
+        let seen = acknowledged.clone();
+        self.sim.spawn(socket, async move {
+            loop {
+                ether.sleep(ether.random(pause_max)).await;
+                let calls = async {
+                    tally.read(node).await;
+                    let is_done = tally.execute(node, ether.random(160) as usize).await;
+                    acknowledged.update(|count| count + u32::from(is_done));
+                };
+                until(ether.sleep(10_000_000), calls).await;
+            }
+        });
+        self.views[socket] = Some(Box::new(move || View {
+            is_voter: node.is_voter(),
+            count: node.peek(Ledger::count).unwrap_or(0),
+            acknowledged: seen.get(),
+            bad_pages: node.wear().map_or(0, |wear| wear.bad_pages),
+        }));
+    }
+
+    fn view(&self, socket: usize) -> View {
+        self.views[socket].as_ref().expect("it is on")()
+    }
+}
+
+impl Site<32, 1024> for Group {
+    const PAGES: usize = PAGES;
+    const HAS_MEMBERSHIP: bool = true;
+
+    fn random(&mut self, bound: usize) -> usize {
+        self.sim.ether.random(bound as u64) as usize
+    }
+
+    fn switch_on(&mut self, socket: usize, board: &Board<32, 1024>) {
+        self.sim.chips[socket] = board.chip.clone();
+        let settings = self.sim.settings(socket);
+        match board.firmware {
+            Firmware::Old => self.start::<Old>(socket, settings),
+            Firmware::OnTrial => self.start::<Revertible>(socket, settings.on_trial(0)),
+            Firmware::New => self.start::<Revertible>(socket, settings),
+        }
+    }
+
+    fn switch_off(&mut self, socket: usize) {
+        self.sim.cut_power(socket);
+    }
+
+    fn run(&mut self, ticks: u64) {
+        self.sim.run(50 * ticks);
+    }
+
+    fn replay(&mut self, socket: usize) {
+        let ether = &self.sim.ether;
+        let (sent, is_sender) = (ether.sent.borrow(), ether.random(2) == 0);
+        let chosen = sent.iter().enumerate();
+        let chosen = chosen.filter(|(_, it)| id(socket) == if is_sender { id(it.0) } else { it.3 });
+        // Few frames are handshakes, and they matter most.
+        let (handshakes, messages): (Vec<_>, Vec<_>) = chosen.partition(|it| it.1.2.len() == 30);
+        for frames in [handshakes, messages] {
+            for _ in 0..ether.random(12).min(frames.len() as u64) {
+                let (number, (from, _, frame, to)) =
+                    frames[ether.random(frames.len() as u64) as usize];
+                let at = ether.now.get() + ether.random(1_000_000);
+                ether.deliver((*from, *to), frame, (at, number));
+            }
+        }
+    }
+
+    fn stop(&self, socket: usize) -> Option<Stop> {
+        let error = self.sim.stops[socket].borrow().clone()?;
+        Some(match error {
+            Error::Storage(_) | Error::Node(Failure::Full) => Stop::Flash(error.to_string()),
+            Error::Superseded | Error::RolledBack => Stop::Duplicate(error.to_string()),
+            _ => Stop::Other(error.to_string()),
+        })
+    }
+
+    fn bad_pages(&self, socket: usize) -> u32 {
+        self.view(socket).bad_pages
+    }
+
+    fn settle(&mut self, sockets: &[usize]) -> bool {
+        let count = HISTORY.with_borrow(Vec::len) as u32;
+        let before: Vec<_> = sockets.iter().map(|it| self.view(*it)).collect();
+        (0..600).any(|_| {
+            self.sim.run(200);
+            sockets.iter().zip(&before).all(|(socket, before)| {
+                let view = self.view(*socket);
+                view.is_voter && view.count > count && view.acknowledged > before.acknowledged
+            })
+        })
+    }
+}
+
+#[test]
+fn service_technician_loses_no_command_and_stops_no_healthy_board() {
+    let mut reached = Reached::new();
+    each_seed(8, |seed| {
+        let mut sim = Sim::new(seed);
+        if seed % 2 == 1 {
+            sim.seeds = &FIVE_SEEDS;
+        }
+        sim.quiet_after = (seed % 4 >= 2).then_some(Duration::from_secs(2));
+        sim.ether.loss_percent.set(sim.ether.random(3) * 4);
+        let (boards, views) = (sim.seeds.len(), Default::default());
+        service(&mut Group { sim, views }, boards, &mut reached);
+    });
+    if std::env::var("SEED").is_err() {
+        assert_thorough(&reached);
+    }
+}
