@@ -13,5 +13,6 @@ pub mod script;
 pub mod session;
 pub mod settings;
 pub mod slots;
+pub mod slow_log;
 pub mod storage;
 pub mod transport;

@@ -6,6 +6,7 @@
 
 pub mod answer;
 pub mod archive;
+pub mod bits;
 pub mod command;
 pub mod operation;
 pub mod store;

@@ -1,5 +1,6 @@
 //! The bounds on requests, replies, log entries and memory.
 
+mod bits;
 mod entries;
 mod limits;
 mod long;

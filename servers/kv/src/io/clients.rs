@@ -22,7 +22,7 @@ pub struct Clients(RefCell<BTreeMap<u64, Rc<Client>>>);
 #[derive(Debug)]
 pub struct Client {
     id: u64,
-    address: SocketAddr,
+    pub(crate) address: SocketAddr,
     own_address: SocketAddr,
     since: Instant,
     outbox: Rc<Outbox>,

@@ -96,6 +96,11 @@ impl ClientSession {
         self.is_forwarder
     }
 
+    /// The name that the client has set.
+    pub fn name(&self) -> &[u8] {
+        &self.name
+    }
+
     /// What the client calls itself, as `CLIENT LIST` shows it.
     pub fn names(&self) -> String {
         let [name, library, version] = [&self.name, &self.library, &self.library_version]

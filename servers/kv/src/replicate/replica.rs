@@ -18,6 +18,7 @@ use crate::io::pubsub::Hub;
 use crate::io::script::Horizon;
 use crate::io::settings::Settings;
 use crate::io::slots::Topology;
+use crate::io::slow_log::SlowLog;
 use crate::io::storage::{Done, Storage};
 use crate::io::transport::Links;
 use crate::io::transport::handshake::Hello;
@@ -145,6 +146,11 @@ pub trait Replica: Debug {
         }
         self.links().require(version);
         None
+    }
+
+    /// What has kept this node busy for long.
+    fn slow_log(&self) -> &SlowLog {
+        &self.common().pending.slow_log
     }
 
     /// The latest version that the log has or can get, going by the members that are connected.

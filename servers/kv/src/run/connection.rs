@@ -18,6 +18,7 @@ use core::task::{Context, Poll};
 use core::time::Duration;
 use std::io;
 use std::rc::Rc;
+use std::time::Instant;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
@@ -387,7 +388,7 @@ impl Connection {
             return Pause::NothingLeft;
         }
         let mut latest = "NULL";
-        let mut taken = 0;
+        let (mut taken, mut since) = (0, Instant::now());
         let pause = node.with_engine(|engine| {
             let pause = loop {
                 if self.is_owed_much() {
@@ -428,6 +429,8 @@ impl Connection {
                 };
                 let served = service.serve(request.args, bytes, self.forwarder.as_deref_mut());
                 latest = service.latest;
+                let began = core::mem::replace(&mut since, Instant::now());
+                service.note_time(request.args, since - began);
                 match served {
                     Served::Yes(Next::Continue) => {}
                     Served::Yes(Next::Close) => self.state = State::Closing,

@@ -2,6 +2,7 @@
 
 mod admit;
 mod forward;
+mod inspect;
 mod route;
 mod script;
 mod subscribe;
@@ -29,7 +30,7 @@ use crate::state::command::{
     self, Client as ClientCommand, Command, PubSub, Read, Script as ScriptCommand, Session,
     Transaction, Write, table,
 };
-use crate::state::store::{STRING_BYTES_MAX, string_bytes_max};
+use crate::state::store::STRING_BYTES_MAX;
 use crate::state::transaction::{QUEUED_BYTES_MAX, Queue, WATCHED_MAX};
 use hashring::handoff::Access;
 use resp::Protocol;
@@ -260,13 +261,8 @@ impl Service<'_> {
                 encoder.bulk(now.as_secs().to_string().as_bytes());
                 encoder.bulk(now.subsec_micros().to_string().as_bytes());
             }
-            Command::ConfigGet(names) => {
-                let numbers = [
-                    ("maxmemory", self.node.quota.max()),
-                    ("proto-max-bulk-len", string_bytes_max(engine.readable())),
-                ];
-                command::settings::answer(*names, &numbers, encoder)
-            }
+            Command::ConfigGet(names) => self.answer_settings(*names, encoder),
+            Command::SlowLog(command) => engine.slow_log().answer(*command, encoder),
             Command::SetMaxMemory(bytes) => {
                 self.node.quota.configure(Some(*bytes));
                 encoder.ok();

@@ -280,6 +280,12 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
                 encoder.error(WRONG_TYPE);
             }
         }
+        Read::Bits(key, read) => {
+            if let Err(WrongType) = read.answer(store, key, now, encoder) {
+                encoder.error(WRONG_TYPE);
+            }
+        }
+        Read::Inspect(key, aspect) => aspect.answer(store, key, now, encoder),
         Read::Follow(ref follow, _) => Following::new(follow).answer(store, now, encoder),
         // Redis rounds to the nearest second, so that a TTL just set is the one that was set.
         Read::LifetimeSeconds(key) => lifetime(store.lifetime(key, now), encoder, |millis| {

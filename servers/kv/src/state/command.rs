@@ -13,6 +13,7 @@
 mod admin;
 mod client;
 mod error;
+mod inspect;
 pub(crate) mod keys;
 mod pubsub;
 mod read;
@@ -32,6 +33,7 @@ use crate::base::budget;
 pub use crate::state::operation::integer;
 pub use client::Selection;
 pub use error::CommandError;
+pub use inspect::{Aspect, SlowLog};
 pub use pubsub::{Audience, PubSub};
 pub use read::Read;
 pub use script::{Call, Script, Source};
@@ -79,6 +81,8 @@ pub enum Command<'a> {
     ConfigGet(Args<'a>),
     /// `CONFIG SET maxmemory`, in bytes; 0 means no limit.
     SetMaxMemory(usize),
+    /// Concerns the slow log of this node.
+    SlowLog(SlowLog),
     /// For operators of the group.
     Raft(Raft<'a>),
     /// For operators of a cluster.

@@ -38,6 +38,7 @@
 //! | 24 to 26 | `Typed`, a list, set or sorted set | key with its length, a [`TypedChange`] |
 //! | 32 | `RaiseBounds` | nothing |
 //! | 33 | `Part` | a [`Part`] |
+//! | 34 | `Bits` | key with its length, a [`BitChange`] |
 //! | 64, 65 | `Publish`, to a sharded channel | channel with its length, message to the end |
 //! | 254 | `Shard` | a [`ShardChange`] |
 //!
@@ -61,6 +62,7 @@ mod value;
 
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
+use crate::state::bits::BitChange;
 use crate::state::types::TypedChange;
 use crate::state::types::stream::GroupRead;
 
@@ -160,6 +162,8 @@ pub enum Change<'a> {
     ReadGroup(Timestamp, GroupRead<'a>),
     /// Edits the string of a key, or renames or copies the key.
     Value(&'a [u8], ValueChange<'a>),
+    /// Changes the string of a key as a bitmap or a HyperLogLog.
+    Bits(&'a [u8], BitChange<'a>),
     /// Does nothing but bring the log to [`Version::FOURTH`].
     EnforceBudget,
     /// Does nothing but bring the log to [`Version::SEVENTH`].
@@ -233,6 +237,7 @@ const TYPES_FIRST: u8 = 24;
 const TYPES_LAST: u8 = 31;
 const RAISE_BOUNDS: u8 = 32;
 const PART: u8 = 33;
+const BITS: u8 = 34;
 const SEVENTH_LAST: u8 = 63;
 const PUBLISH: u8 = 64;
 const PUBLISH_SHARDED: u8 = 65;
@@ -294,6 +299,7 @@ impl<'a> Change<'a> {
             Change::Typed(_, _, change) => change.kind(),
             Change::ReadGroup(..) => READ_GROUP,
             Change::Value(..) => VALUE,
+            Change::Bits(..) => BITS,
             Change::EnforceBudget => ENFORCE_BUDGET,
             Change::RaiseBounds => RAISE_BOUNDS,
             Change::Part(_) => PART,

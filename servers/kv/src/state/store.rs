@@ -263,6 +263,7 @@ impl Store {
                 .unwrap_or(Outcome::WrongType),
             Change::ReadGroup(now, ref read) => self.read_group(now, read, audience),
             Change::Value(key, change) => self.change_value(key, change),
+            Change::Bits(key, change) => change.apply(self, key).unwrap_or(Outcome::WrongType),
             Change::Shard(ref change) => self.change_shard(change),
             Change::EnforceBudget | Change::RaiseBounds => Outcome::Done,
             Change::Clear => {
@@ -429,7 +430,7 @@ impl Store {
     }
 
     /// Gives a key a value and an expiry, whatever it had before.
-    fn put(&mut self, key: &[u8], value: &[u8], expiry: Option<Timestamp>) {
+    pub(crate) fn put(&mut self, key: &[u8], value: &[u8], expiry: Option<Timestamp>) {
         self.touch(key);
         let mut before = None;
         match self.change_entry(key, |entry| before = entry.put(value, expiry)) {

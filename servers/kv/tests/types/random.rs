@@ -1,7 +1,8 @@
-//! Random commands about lists, sets and sorted sets get the replies of redis-server 7.0.
+//! Random commands about lists, sets, sorted sets, bitmaps and HyperLogLogs get the replies of
+//! redis-server 7.0.
 //!
 //! CI compares checksums of the replies with those that redis-server gave. This shows the requests
-//! whose replies differ, and prints the checksums after a change to `random.txt`:
+//! whose replies differ, and prints the checksums after a change to `random.txt` or `bits.txt`:
 //!
 //! `SEEDS=200 cargo test -p kv --test all types::random -- --ignored`
 
@@ -15,16 +16,17 @@ use crate::recorded::redis_server;
 use crate::support::{Client, Node};
 
 /// One for each seed from 0 on. They come from redis-server 7.0.15.
-const CHECKSUMS: [u32; 4] = [351599637, 820135875, 3186834846, 4253589403];
+const CHECKSUMS: [[u32; 4]; 2] = [
+    [351599637, 820135875, 3186834846, 4253589403],
+    [1561990689, 4196009193, 2706989255, 1438156419],
+];
+pub(super) const TEMPLATES: [&str; 2] = ["random.txt", "bits.txt"];
 const REQUESTS: usize = 600;
 
 /// The requests of one seed, as they are typed.
-pub(super) fn requests(seed: u64) -> Vec<String> {
-    let text = fs::read_to_string(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/types/random.txt"
-    ))
-    .unwrap();
+pub(super) fn requests(file: &str, seed: u64) -> Vec<String> {
+    let text =
+        fs::read_to_string(format!("{}/tests/types/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap();
     let lines = text
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with('#'));
@@ -48,6 +50,10 @@ fn expand(word: &str, choices: &[&str], random: &mut Random) -> String {
         let len = random.between(1, 150) * if word == "%MANY" { 1 } else { 2 };
         return Vec::from_iter((0..len).map(|_| random.below(300).to_string())).join(" ");
     }
+    if word == "%CROWD" {
+        let elements = (0..random.between(1, 700)).map(|_| random.below(1 << 40).to_string());
+        return Vec::from_iter(elements).join(" ");
+    }
     match choices
         .iter()
         .find_map(|line| line.strip_prefix(word)?.strip_prefix(" = "))
@@ -62,7 +68,7 @@ fn expand(word: &str, choices: &[&str], random: &mut Random) -> String {
 }
 
 /// Each request with its reply. Seeds take turns with RESP2 and RESP3, directly and from a script.
-fn play(seed: u64, client: &mut Client) -> Vec<String> {
+fn play(file: &str, seed: u64, client: &mut Client) -> Vec<String> {
     let version = 2 + seed % 2;
     client.call(&["HELLO", &version.to_string()]);
     assert_eq!(client.call(&["FLUSHALL"]), "+OK");
@@ -79,7 +85,7 @@ fn play(seed: u64, client: &mut Client) -> Vec<String> {
         }
         format!("{request} => {}", parts.join(" "))
     };
-    let talk = Vec::from_iter(requests(seed).into_iter().map(ask));
+    let talk = Vec::from_iter(requests(file, seed).into_iter().map(ask));
     let [errors, arrays] =
         ["=> -", "=> *"].map(|sign| talk.iter().filter(|line| line.contains(sign)).count());
     assert!(
@@ -89,17 +95,23 @@ fn play(seed: u64, client: &mut Client) -> Vec<String> {
     talk
 }
 
-fn checksums(client: &mut Client) -> [u32; 4] {
-    [0, 1, 2, 3].map(|seed| crc32fast::hash(play(seed, client).join("\n").as_bytes()))
+fn checksums(client: &mut Client) -> [[u32; 4]; 2] {
+    TEMPLATES.map(|file| {
+        [0, 1, 2, 3].map(|seed| crc32fast::hash(play(file, seed, client).join("\n").as_bytes()))
+    })
 }
 
 #[test]
-fn every_command_of_the_three_types_is_drawn() {
-    let drawn = Vec::from_iter((0..4).flat_map(requests))
+fn every_command_of_these_types_is_drawn() {
+    let drawn = TEMPLATES
+        .map(|file| Vec::from_iter((0..4).flat_map(|seed| requests(file, seed))).join(" "))
         .join(" ")
         .to_lowercase();
     for row in table::commands() {
-        let is_wanted = matches!(row.group, Group::List | Group::Set | Group::SortedSet);
+        let is_wanted = matches!(
+            row.group,
+            Group::List | Group::Set | Group::SortedSet | Group::Bitmap | Group::HyperLogLog
+        );
         assert!(
             !is_wanted || drawn.contains(&format!(" {} ", row.name)),
             "{}",
@@ -127,8 +139,8 @@ fn random_commands_get_the_replies_of_a_running_redis() {
     let mut clients = nodes.each_ref().map(Node::connect);
     let seeds = std::env::var("SEEDS").map_or(20, |seeds| seeds.parse().unwrap());
     let mut differences = String::new();
-    for seed in 0..seeds {
-        let [ours, theirs] = clients.each_mut().map(|client| play(seed, client));
+    for (file, seed) in (0..seeds).flat_map(|seed| TEMPLATES.map(|file| (file, seed))) {
+        let [ours, theirs] = clients.each_mut().map(|client| play(file, seed, client));
         for (ours, theirs) in ours
             .iter()
             .zip(&theirs)

@@ -4,12 +4,16 @@ use kv::operation::Operation;
 use kv::store::Store;
 
 use super::map::{Map, saved};
-use super::random::requests;
+use super::random::{TEMPLATES, requests};
 
 #[test]
 fn after_random_commands_a_replica_a_snapshot_and_an_export_hold_the_same() {
     let (mut map, mut replica) = (Map::default(), Store::default());
-    for batch in [requests(7), requests(8)].concat().chunks(100) {
+    for batch in [(0, 7), (0, 8), (1, 9)]
+        .map(|(text, seed)| requests(TEMPLATES[text], seed))
+        .concat()
+        .chunks(100)
+    {
         let (copy, bytes) = (map.store.clone(), saved(&map.store));
         for request in batch {
             map.say(request.trim_start_matches("~ "));

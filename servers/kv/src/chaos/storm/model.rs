@@ -44,7 +44,7 @@ impl Request {
     /// Whether it ties the history of a key to that of another one.
     pub fn entangles(&self, key: &str) -> bool {
         let has_several = match self.words[0].as_str() {
-            "RENAME" | "RENAMENX" | "COPY" => true,
+            "RENAME" | "RENAMENX" | "COPY" | "BITOP" => true,
             "DEL" => false,
             _ => self.words.iter().filter(|word| is_container(word)).count() > 1,
         };
@@ -175,6 +175,23 @@ impl Map {
             [name @ ("RENAME" | "RENAMENX" | "COPY"), from, to, ..] => {
                 self.transfer(name, from, to)
             }
+            ["SETBIT", key, "1", "1"] => count(self.count_bits(key, 0).0.into()),
+            ["BITFIELD", key, .., by] => {
+                let (was_set, counter) = self.count_bits(key, by.parse().unwrap_or(0));
+                format!("{}\n{}", flag(was_set), count(counter.into()))
+            }
+            ["BITOP", "OR", to, one, other] => {
+                let letters = [one, other]
+                    .map(|key| self.letter(key))
+                    .into_iter()
+                    .flatten();
+                let letter = letters.reduce(|one, other| one | other);
+                self.0.remove(to);
+                flag(
+                    letter
+                        .is_some_and(|it| self.set(to, &char::from(it).to_string(), &[]) == "+OK"),
+                )
+            }
             ["INCR", key] => self.add(key, Some(1)),
             ["DECR", key] => self.add(key, Some(-1)),
             ["INCRBY", key, by] => self.add(key, by.parse().ok()),
@@ -256,6 +273,18 @@ impl Map {
         } else {
             flag(true)
         }
+    }
+
+    fn letter(&self, key: &str) -> Option<u8> {
+        self.0.get(key)?.value.bytes().next()
+    }
+
+    /// Adds to the two lowest bits of a letter. Returns whether there was one, and the sum.
+    fn count_bits(&mut self, key: &str, by: u8) -> (bool, u8) {
+        let held = self.letter(key);
+        let counter = (held.unwrap_or(0) + by) % 4;
+        self.set(key, &char::from(b'@' + counter).to_string(), &[]);
+        (held.is_some(), counter)
     }
 
     fn has(&self, key: &str) -> bool {

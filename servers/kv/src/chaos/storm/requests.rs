@@ -75,12 +75,23 @@ pub const REQUESTS: [&str; 63] = [
     "EVAL SWAP 1 A V",
 ];
 
+/// These keep each string one letter: its two lowest bits are a counter.
+const BIT_REQUESTS: [&str; 7] = [
+    "GET A",
+    "GET A",
+    "DEL A",
+    "SETBIT A 1 1",
+    "BITFIELD A SET u1 1 1 INCRBY u2 6 N",
+    "BITFIELD A SET u1 1 1 INCRBY u2 6 N",
+    "BITOP OR A B C",
+];
+
 /// The names of an object's keys, which end in their type, and the requests about them.
 type Kind = ([&'static str; 3], &'static [&'static str]);
 
 const STRINGS: Kind = (["a", "b", "c"], &REQUESTS);
 /// Objects take these in turn.
-const KINDS: [Kind; 7] = [
+const KINDS: [Kind; 8] = [
     STRINGS,
     STRINGS,
     (["a:list", "b:list", "c:list"], LIST_REQUESTS),
@@ -88,6 +99,7 @@ const KINDS: [Kind; 7] = [
     (["hash", "stream", "c"], &COLLECTION_REQUESTS),
     STRINGS,
     (["a:set", "b:set", "c:set"], SET_REQUESTS),
+    (["a", "b", "c"], &BIT_REQUESTS),
 ];
 
 /// Releases a lock as client libraries do.
@@ -224,7 +236,8 @@ mod tests {
     #[test]
     fn every_command_that_changes_keys_is_asked_for() {
         let writes = commands().iter().filter(|row| row.access == Access::Write);
-        let writes = writes.filter(|row| row.group != Group::PubSub);
+        // HyperLogLogs share their kind of entry with bitmaps, and the model has only text.
+        let writes = writes.filter(|row| ![Group::PubSub, Group::HyperLogLog].contains(&row.group));
         for row in writes.filter(|row| !ELSEWHERE.contains(&row.name)) {
             let is_it = |line: &&str| {
                 let name = line.split(' ').next();

@@ -15,8 +15,9 @@ use raft_core::{EntryId, LogIndex, Term};
 
 use crate::base::outbox::{Asker, Cause};
 use crate::io::pubsub::Hub;
+use crate::io::slow_log::SlowLog;
 use crate::state::answer::{Reply, Told};
-use crate::state::operation::Operation;
+use crate::state::operation::{Change, Operation};
 use crate::state::store::Store;
 
 /// How long writes wait to hear from a new leader after this node lost the leadership.
@@ -40,6 +41,7 @@ pub(crate) struct Pending {
     replies: Vec<u8>,
     /// The subscribers, which hear of every entry.
     pub(crate) hub: Rc<Hub>,
+    pub(crate) slow_log: SlowLog,
 }
 
 #[derive(Debug)]
@@ -59,6 +61,7 @@ impl Pending {
             commit_time: commit_time.local(),
             replies: Vec::new(),
             hub: Hub::new(window_len),
+            slow_log: SlowLog::default(),
         }
     }
 
@@ -94,6 +97,8 @@ impl Pending {
         now: Clock,
     ) {
         store.expect_news();
+        // Reading the clock would take a good share of the time of a `SET`.
+        let start = (!matches!(operation.change, Change::Set { .. })).then(Clock::now);
         let write = self.decide(id);
         match &write {
             Some(write) => self.answer(write, operation, store, now),
@@ -104,6 +109,14 @@ impl Pending {
             let is_own =
                 write.is_some_and(|it| matches!(it.reply, Reply::Count(_) | Reply::Foreseen(_)));
             self.hub.outgoing().add(id.index, store, is_own);
+        }
+        if let Some(took) = start.map(|start| start.elapsed())
+            && self.slow_log.is_slow(took)
+        {
+            let mut words = vec![&b"(apply)"[..], operation.change.event().as_bytes()];
+            words.retain(|word| !word.is_empty());
+            operation.change.keys(&mut |key| words.push(key));
+            self.slow_log.add(took, &words, None);
         }
         self.hub.hear(id.index, store);
     }

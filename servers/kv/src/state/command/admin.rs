@@ -162,6 +162,10 @@ pub(super) fn config(mut words: Words<'_>) -> Parsed<'_> {
                     "CONFIG SET failed (possibly related to argument 'maxmemory') - argument must be a memory value",
                 ))
             }
+            (Some(name), Some(micros), None) if is(name, "slowlog-log-slower-than") => {
+                let micros = integer(micros).ok_or(CommandError::NotAnInteger)?;
+                Ok(Command::SlowLog(super::SlowLog::SetThreshold(micros)))
+            }
             (Some(name), Some(_), _) => Err(CommandError::option(
                 "Unknown option or number of arguments for CONFIG SET -",
                 name,

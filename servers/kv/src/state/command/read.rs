@@ -1,6 +1,7 @@
 //! Commands that look into the map.
 
-use super::{Args, Block};
+use super::{Args, Aspect, Block};
+use crate::state::bits::BitRead;
 use crate::state::types::TypedRead;
 use crate::state::types::stream::Follow;
 
@@ -11,7 +12,7 @@ pub enum Read<'a> {
     Get(&'a [u8]),
     /// `MGET`.
     GetMany(Args<'a>),
-    /// `EXISTS`: how many of the keys there are, those named twice counted twice.
+    /// `EXISTS`, `TOUCH`: how many of the keys there are, those named twice counted twice.
     Exists(Args<'a>),
     /// `GETRANGE`: the first and the last position, from the end if negative.
     Range(&'a [u8], i64, i64),
@@ -19,6 +20,10 @@ pub enum Read<'a> {
     Length(&'a [u8]),
     /// `TYPE`.
     Type(&'a [u8]),
+    /// `MEMORY USAGE`, `OBJECT`.
+    Inspect(&'a [u8], Aspect),
+    /// A question about a bitmap or a HyperLogLog, given by its first key.
+    Bits(&'a [u8], BitRead<'a>),
     /// `TTL`.
     LifetimeSeconds(&'a [u8]),
     /// `PTTL`.
@@ -59,6 +64,10 @@ impl<'a> Read<'a> {
         match *self {
             Self::GetMany(keys) | Self::Exists(keys) => keys.iter().for_each(show),
             Self::Follow(follow, _) => follow.keys.iter().for_each(show),
+            Self::Bits(key, BitRead::Distinct(others)) => {
+                show(key);
+                others.iter().for_each(show);
+            }
             Self::Typed(key, read) => {
                 show(key);
                 read.other_keys(show);
@@ -75,7 +84,7 @@ impl<'a> Read<'a> {
             }
             Self::LifetimeSeconds(key) | Self::LifetimeMillis(key) => Some(key),
             Self::ExpirySeconds(key) | Self::ExpiryMillis(key) => Some(key),
-            Self::Typed(key, _) => Some(key),
+            Self::Typed(key, _) | Self::Bits(key, _) | Self::Inspect(key, _) => Some(key),
             Self::Follow(follow, _) => follow.keys.at(0),
             Self::Size | Self::RandomKey | Self::Keys { .. } | Self::Scan { .. } => None,
             Self::GetMany(keys) | Self::Exists(keys) => keys.at(0),

@@ -16,7 +16,7 @@ const SETTINGS: [(&str, &str); 7] = [
 ];
 
 /// Answers with the settings whose names look like one of these patterns.
-pub fn answer(names: Args<'_>, numbers: &[(&str, usize)], encoder: &mut Encoder<'_>) {
+pub fn answer(names: Args<'_>, numbers: &[(&str, &dyn ToString)], encoder: &mut Encoder<'_>) {
     let fixed = SETTINGS.iter().map(|&(name, text)| (name, text.to_owned()));
     let numbers = numbers.iter().map(|&(name, it)| (name, it.to_string()));
     let mut found: Vec<_> = fixed.chain(numbers).collect();

@@ -7,9 +7,9 @@
 use std::sync::LazyLock;
 
 use super::{Command, CommandError, Describe, Script, Words};
-use super::{admin, client, keys, pubsub, script, sentinel, value};
+use super::{admin, client, inspect, keys, pubsub, script, sentinel, value};
 use crate::base::timestamp::Now;
-use crate::state::types;
+use crate::state::{bits, types};
 use resp::decode::Args;
 use resp::encode::Encoder;
 
@@ -42,6 +42,10 @@ impl Access {
 pub enum Group {
     /// Values.
     String,
+    /// The bits of strings.
+    Bitmap,
+    /// Estimates of how many distinct elements there are.
+    HyperLogLog,
     /// Fields with values.
     Hash,
     /// Entries in order, and groups that read them.
@@ -75,6 +79,8 @@ impl Group {
     pub const fn name(self) -> &'static str {
         match self {
             Self::String => "string",
+            Self::Bitmap => "bitmap",
+            Self::HyperLogLog => "hyperloglog",
             Self::Hash => "hash",
             Self::Stream => "stream",
             Self::List => "list",
@@ -109,6 +115,8 @@ pub enum Keys {
     Counted,
     /// From argument 1 to the last.
     All,
+    /// From argument 2 to the last.
+    AllButFirst,
     /// From argument 1 to the one before the last.
     AllButLast,
     /// From argument 1 to the last, every other one.
@@ -124,6 +132,7 @@ impl Keys {
             Self::First => (1, 1, 1),
             Self::FirstTwo => (1, 2, 1),
             Self::All => (1, -1, 1),
+            Self::AllButFirst => (2, -1, 1),
             Self::AllButLast => (1, -2, 1),
             Self::EveryOther => (1, -1, 2),
         }
@@ -179,6 +188,7 @@ impl Specification {
             Keys::Second => behind.skip(1).take(1).collect(),
             Keys::FirstTwo => behind.take(2).collect(),
             Keys::All => behind.collect(),
+            Keys::AllButFirst => behind.skip(1).collect(),
             Keys::EveryOther => behind.step_by(2).collect(),
             Keys::AllButLast => behind.take(args.len().saturating_sub(2)).collect(),
             Keys::Streams | Keys::Counted => {
@@ -293,6 +303,10 @@ static GENERAL: &[Specification] = rows! {
     "rename" 3 Generic Write FirstTwo "" value::rename::<true>, "Moves a value to another key.";
     "renamenx" 3 Generic Write FirstTwo "" value::rename::<false>, "Moves a value to another key unless that has one.";
     "copy" -3 Generic Write FirstTwo "DB REPLACE" value::copy, "Copies a value to another key.";
+    "touch" -2 Generic ReadOnly All "" keys::exists, "Counts how many of the keys there are.";
+    "object" -2 Generic ReadOnly Second "ENCODING FREQ IDLETIME REFCOUNT" inspect::object, "Describes the value of a key in the terms of Redis.";
+    "memory" -2 Server ReadOnly Second "USAGE" inspect::memory, "Returns how many bytes a key takes.";
+    "slowlog" -2 Server Admin None "GET LEN RESET" inspect::slow_log, "Lists what has kept this node busy for long.";
     "dbsize" 1 Server ReadOnly None "" keys::size, "Counts the keys.";
     "randomkey" 1 Generic ReadOnly None "" keys::random, "Returns a random key.";
     "keys" 2 Generic ReadOnly None "" keys::list, "Returns all keys that look like a pattern.";
@@ -347,7 +361,7 @@ static GENERAL: &[Specification] = rows! {
 pub fn commands() -> &'static [&'static Specification] {
     static ALL: LazyLock<Vec<&Specification>> = LazyLock::new(|| {
         let typed = types::COMMANDS.iter().copied().flatten();
-        GENERAL.iter().chain(typed).collect()
+        GENERAL.iter().chain(typed).chain(bits::COMMANDS).collect()
     });
     &ALL
 }

@@ -322,8 +322,10 @@ fn every_row_of_the_table_is_found_and_describes_itself() {
 
 /// The commands as the manual has them.
 fn manual() -> String {
-    const TITLES: [(Group, &str); 14] = [
+    const TITLES: [(Group, &str); 16] = [
         (Group::String, "Strings"),
+        (Group::Bitmap, "Bitmaps"),
+        (Group::HyperLogLog, "HyperLogLog"),
         (Group::Hash, "Hashes"),
         (Group::Stream, "Streams"),
         (Group::List, "Lists"),

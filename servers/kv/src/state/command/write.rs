@@ -2,6 +2,7 @@
 
 use super::Block;
 use crate::base::timestamp::{Now, Timestamp};
+use crate::state::bits::BitChange;
 use crate::state::operation::{
     Answer, Change, Comparison, Condition, ExpireCondition, Expiry, Operation, Part, ShardChange,
     Strings, Transaction, ValueChange,
@@ -80,6 +81,8 @@ pub enum Write<'a> {
     ReadGroup(GroupRead<'a>, Option<Block>),
     /// `INCRBYFLOAT`, `SETRANGE`, `RENAME`, `RENAMENX`, `COPY`.
     Value(&'a [u8], ValueChange<'a>),
+    /// A change to a bitmap or a HyperLogLog.
+    Bits(&'a [u8], BitChange<'a>),
     /// What the leader writes before the first entry that could exceed its budget.
     EnforceBudget,
     /// What the leader writes before the first entry that could exceed the bounds of version 6.
@@ -204,6 +207,7 @@ impl<'a> Write<'a> {
             }
             Self::ReadGroup(read, _) => Change::ReadGroup(now.time, read),
             Self::Value(key, change) => Change::Value(key, change),
+            Self::Bits(key, change) => Change::Bits(key, change),
             Self::EnforceBudget => Change::EnforceBudget,
             Self::RaiseBounds => Change::RaiseBounds,
             Self::Part(part) => Change::Part(part),
@@ -247,6 +251,7 @@ impl<'a> Write<'a> {
             Self::Expire { key, .. } | Self::GetAndExpire { key, .. } => Some(key),
             Self::Take(key)
             | Self::Persist(key)
+            | Self::Bits(key, _)
             | Self::Typed(key, _)
             | Self::Blocking(key, ..) => Some(key),
             Self::ReadGroup(read, _) => read.keys.iter().next(),

@@ -29,6 +29,7 @@ impl<'a> Change<'a> {
             | Change::GetAndExpire { key, .. }
             | Change::Value(key, _)
             | Change::Typed(key, ..) => (Some(key), none, 1),
+            Change::Bits(key, change) => (Some(key), change.sources(), 1),
             Change::ReadGroup(_, read) => (None, read.keys, 1),
             Change::Delete(keys) => (None, keys, 1),
             Change::SetMany(pairs) | Change::SetManyNew(pairs) => (None, pairs, 2),
@@ -72,6 +73,7 @@ impl<'a> Change<'a> {
                 ValueChange::Copy { .. } => "copy_to",
             },
             Change::Typed(_, _, change) => change.event(),
+            Change::Bits(_, change) => change.event(),
             Change::ReadGroup(..)
             | Change::Clear
             | Change::EnforceBudget

@@ -20,6 +20,7 @@ use super::{PIECE_BYTES_MAX, Store, VALUE_BYTES_MAX, string_bytes_max};
 use crate::base::budget::{ITEM, STEPS_MAX, scan};
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
+use crate::state::bits::BitChange;
 use crate::state::operation::{
     Answer, Change, Operation, ShardChange, Strings, ValueChange, decimal,
 };
@@ -73,6 +74,8 @@ impl Cost {
 pub(crate) struct Added {
     /// The longest string that they gave it.
     string_len: usize,
+    /// The length that they padded its string to, and the count of other changes at that time.
+    padded: (usize, usize),
     /// The most bytes that they added to its collection.
     pub(crate) bytes: usize,
     /// They may have given it a number of any size, or brought any item to an end of its list.
@@ -103,6 +106,8 @@ pub(crate) struct Estimate<'a> {
     pub(crate) version: Version,
     pub(crate) cost: Cost,
     pub(crate) is_transaction: bool,
+    /// How many changes so far were no writes of bits, and so may have shortened a string.
+    others: usize,
     /// `None` if no part of the entry depends on an earlier one.
     pub(crate) added: Option<HashMap<&'a [u8], Added>>,
 }
@@ -118,6 +123,7 @@ impl Store {
                 version: version.max(self.version),
                 cost: Cost::default(),
                 is_transaction: matches!(operation.change, Change::Transaction(_)),
+                others: 0,
                 added,
             };
             estimate.add(&operation.change);
@@ -167,6 +173,7 @@ impl<'a> Estimate<'a> {
             Change::Expire { key, .. } | Change::Persist { key } => self.move_string(key),
             Change::Take { key } | Change::GetAndExpire { key, .. } => self.return_string(key),
             Change::Value(key, change) => self.value(key, change),
+            Change::Bits(key, change) => change.estimate(self, key),
             Change::Typed(key, _, change) => change.estimate(self, key),
             Change::ReadGroup(_, read) => self.read_group(&read),
             Change::Clear => self.spend(CLEAR),
@@ -185,6 +192,11 @@ impl<'a> Estimate<'a> {
                         break;
                     }
                     self.add(&change);
+                    let is_padding = matches!(
+                        change,
+                        Change::Bits(_, BitChange::Set { .. } | BitChange::Fields { .. })
+                    );
+                    self.others += usize::from(!is_padding);
                 }
             }
             Change::Delete(_)
@@ -295,7 +307,7 @@ impl<'a> Estimate<'a> {
     }
 
     /// The most bytes of a string that a key holds by now.
-    fn string_len(&self, key: &[u8]) -> usize {
+    pub(crate) fn string_len(&self, key: &[u8]) -> usize {
         let held = self.store.value(key, self.now).map_or(0, <[u8]>::len);
         held.max(self.added(key).string_len)
     }
@@ -325,12 +337,29 @@ impl<'a> Estimate<'a> {
     }
 
     /// A key may get a string of `len` bytes, of which `new` were not there before.
-    fn put_string(&mut self, key: &'a [u8], len: usize, new: usize) {
+    pub(crate) fn put_string(&mut self, key: &'a [u8], len: usize, new: usize) {
         self.grow(key, new);
         let max = string_bytes_max(self.version);
         self.note(key, |added| {
             added.string_len = added.string_len.max(len).min(max)
         });
+    }
+
+    /// A string is changed in place, which costs little unless it has to grow to `len` bytes.
+    pub(crate) fn pad_string(&mut self, key: &'a [u8], len: usize) {
+        let ((padded, since), others) = (self.added(key).padded, self.others);
+        let held = self.store.value(key, self.now).map_or(0, <[u8]>::len);
+        let least = match others {
+            0 => held.max(padded),
+            _ if since == others => padded,
+            _ => 0,
+        };
+        self.spend_on_key(ITEM);
+        if least < len && len <= string_bytes_max(self.version) {
+            self.spend(scan(len));
+            self.put_string(key, len, len - least);
+            self.note(key, |added| added.padded = (len, others));
+        }
     }
 
     pub(crate) fn grow_collection(&mut self, key: &'a [u8], len: usize, items: usize) {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use super::entry::Entry;
 use super::{Shard, Store};
+use crate::base::timestamp::Timestamp;
 
 /// A key's slot in the table, a share of the free slots, and the allocator's header.
 pub(super) const KEY_OVERHEAD: usize = 48;
@@ -58,6 +59,11 @@ impl Store {
     pub fn used_memory(&self) -> usize {
         let staged = self.shard().into_iter().flat_map(Shard::staged);
         self.entries.bytes() + staged.map(|(_, bytes)| bytes).sum::<usize>()
+    }
+
+    /// What one key adds to [`used_memory`](Self::used_memory).
+    pub fn memory_of(&self, key: &[u8], now: Timestamp) -> Option<usize> {
+        self.live(key, now).map(Entry::footprint)
     }
 
     /// Adds a key that is not there.

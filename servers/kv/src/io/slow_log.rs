@@ -1,0 +1,114 @@
+//! `SLOWLOG`: the latest requests and log entries that kept this node's thread busy for long.
+//!
+//! As in Redis, waiting for the network, the disk or other nodes does not count.
+
+use core::cell::{Cell, RefCell};
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use resp::encode::Encoder;
+
+use crate::base::watch::wall_clock;
+use crate::state::command;
+
+/// These are Redis's defaults and bounds.
+pub(crate) const LEN_MAX: usize = 128;
+const THRESHOLD_MICROS: i64 = 10_000;
+const WORDS_MAX: usize = 32;
+const WORD_BYTES_MAX: usize = 128;
+
+/// The slow log of a node.
+#[derive(Debug, Default)]
+pub struct SlowLog {
+    /// The latest one first.
+    entries: RefCell<VecDeque<Entry>>,
+    next_id: Cell<usize>,
+    threshold_micros: Cell<Option<i64>>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    id: usize,
+    at: Duration,
+    took: Duration,
+    words: Vec<Vec<u8>>,
+    address: String,
+    name: Vec<u8>,
+}
+
+impl SlowLog {
+    pub(crate) fn threshold_micros(&self) -> i64 {
+        self.threshold_micros.get().unwrap_or(THRESHOLD_MICROS)
+    }
+
+    pub(crate) fn is_slow(&self, took: Duration) -> bool {
+        u64::try_from(self.threshold_micros()).is_ok_and(|it| took >= Duration::from_micros(it))
+    }
+
+    /// Adds the request of a client with this address and name, or else an entry of the log.
+    pub(crate) fn add(&self, took: Duration, words: &[&[u8]], client: Option<(SocketAddr, &[u8])>) {
+        let shown = if words.len() > WORDS_MAX {
+            WORDS_MAX - 1
+        } else {
+            words.len()
+        };
+        let (shown, more) = words.split_at(shown);
+        let more =
+            (!more.is_empty()).then(|| format!("... ({} more arguments)", more.len()).into());
+        let mut entries = self.entries.borrow_mut();
+        entries.truncate(LEN_MAX - 1);
+        entries.push_front(Entry {
+            id: self.next_id.replace(self.next_id.get() + 1),
+            at: wall_clock(),
+            took,
+            words: shown.iter().map(|word| shorten(word)).chain(more).collect(),
+            address: client
+                .map(|(address, _)| address.to_string())
+                .unwrap_or_default(),
+            name: client.map(|(_, name)| shorten(name)).unwrap_or_default(),
+        });
+    }
+
+    pub(crate) fn answer(&self, command: command::SlowLog, encoder: &mut Encoder<'_>) {
+        let mut entries = self.entries.borrow_mut();
+        match command {
+            command::SlowLog::Get(count) => {
+                encoder.array(count.min(entries.len()));
+                entries
+                    .iter()
+                    .take(count)
+                    .for_each(|entry| entry.encode(encoder));
+            }
+            command::SlowLog::Length => encoder.count(entries.len()),
+            command::SlowLog::Reset => {
+                entries.clear();
+                encoder.ok();
+            }
+            command::SlowLog::SetThreshold(micros) => {
+                self.threshold_micros.set(Some(micros));
+                encoder.ok();
+            }
+        }
+    }
+}
+
+impl Entry {
+    fn encode(&self, encoder: &mut Encoder<'_>) {
+        encoder.array(6);
+        encoder.count(self.id);
+        encoder.integer(self.at.as_secs().cast_signed());
+        encoder.integer(self.took.as_micros().try_into().unwrap_or(i64::MAX));
+        encoder.array(self.words.len());
+        self.words.iter().for_each(|word| encoder.bulk(word));
+        encoder.bulk(self.address.as_bytes());
+        encoder.bulk(&self.name);
+    }
+}
+
+fn shorten(word: &[u8]) -> Vec<u8> {
+    match word.split_at(word.len().min(WORD_BYTES_MAX)) {
+        (whole, []) => whole.to_vec(),
+        (start, more) => [start, format!("... ({} more bytes)", more.len()).as_bytes()].concat(),
+    }
+}

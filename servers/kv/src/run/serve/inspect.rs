@@ -1,0 +1,38 @@
+//! What a node tells of itself: its settings, and its slow requests.
+
+use core::time::Duration;
+
+use resp::decode::Args;
+use resp::encode::Encoder;
+
+use super::Service;
+use crate::io::slow_log;
+use crate::state::command::{self, Command, settings};
+use crate::state::store::string_bytes_max;
+
+impl Service<'_> {
+    pub(super) fn answer_settings(&self, names: Args<'_>, encoder: &mut Encoder<'_>) {
+        let numbers: [(_, &dyn ToString); _] = [
+            ("maxmemory", &self.node.quota.max()),
+            (
+                "proto-max-bulk-len",
+                &string_bytes_max(self.engine.readable()),
+            ),
+            (
+                "slowlog-log-slower-than",
+                &self.engine.slow_log().threshold_micros(),
+            ),
+            ("slowlog-max-len", &slow_log::LEN_MAX),
+        ];
+        settings::answer(names, &numbers, encoder);
+    }
+
+    /// Logs a request if it was slow, unless it may hold a password.
+    pub(crate) fn note_time(&self, args: Args<'_>, took: Duration) {
+        let log = self.engine.slow_log();
+        if log.is_slow(took) && !matches!(command::parse(args), Err(_) | Ok(Command::Session(_))) {
+            let client = (self.client.address, self.session.name());
+            log.add(took, &Vec::from_iter(args.iter()), Some(client));
+        }
+    }
+}

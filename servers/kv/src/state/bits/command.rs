@@ -1,0 +1,123 @@
+//! The commands about bitmaps and HyperLogLogs.
+
+use super::{BitChange, BitRead, Operator, Span, field};
+use crate::state::command::table::{Specification, commands};
+use crate::state::command::{Command, CommandError, Parsed, Read, Words, Write, integer, is};
+
+pub(crate) const COMMANDS: &[Specification] = commands! {
+    "setbit" 4 Bitmap Write First "" set, "Sets or clears a bit, and returns what it was.";
+    "getbit" 3 Bitmap ReadOnly First "" get, "Returns a bit.";
+    "bitcount" -2 Bitmap ReadOnly First "BYTE BIT" count, "Counts the bits that are set.";
+    "bitpos" -3 Bitmap ReadOnly First "BYTE BIT" find, "Finds the first bit that is set or clear.";
+    "bitop" -4 Bitmap Write AllButFirst "AND OR XOR NOT" combine, "Combines strings bit by bit, and stores the result.";
+    "bitfield" -2 Bitmap Write First "GET SET INCRBY OVERFLOW" fields::<true>, "Reads and changes whole numbers of any width in a string.";
+    "bitfield_ro" -2 Bitmap ReadOnly First "GET" fields::<false>, "Reads whole numbers of any width in a string.";
+    "pfadd" -2 HyperLogLog Write First "" observe, "Counts elements in a HyperLogLog.";
+    "pfcount" -2 HyperLogLog ReadOnly All "" distinct, "Estimates how many distinct elements HyperLogLogs have counted.";
+    "pfmerge" -2 HyperLogLog Write All "" merge, "Adds to a HyperLogLog what others have counted.";
+};
+
+fn read<'a>(key: &'a [u8], read: BitRead<'a>) -> Parsed<'a> {
+    Ok(Command::Read(Read::Bits(key, read)))
+}
+
+fn write<'a>(key: &'a [u8], change: BitChange<'a>) -> Parsed<'a> {
+    Ok(Command::Write(Write::Bits(key, change)))
+}
+
+/// An offset that is given in units of `width` bits.
+pub(super) fn offset(word: &[u8], width: i64) -> Result<u32, CommandError> {
+    let offset = integer(word).and_then(|index| index.checked_mul(width)?.try_into().ok());
+    offset.ok_or(CommandError::Other(
+        "bit offset is not an integer or out of range",
+    ))
+}
+
+fn span(mut words: Words<'_>) -> Result<Span, CommandError> {
+    let mut position = || {
+        words
+            .next()
+            .map(|word| integer(word).ok_or(CommandError::NotAnInteger))
+    };
+    let (first, last) = (position().unwrap_or(Ok(0))?, position().transpose()?);
+    let unit = match words.next() {
+        Some(word) if is(word, "BIT") => 1,
+        Some(word) if !is(word, "BYTE") => return Err(CommandError::Syntax),
+        _ => 8,
+    };
+    words.end().map(|()| Span { first, last, unit })
+}
+
+fn set(mut words: Words<'_>) -> Parsed<'_> {
+    let (key, offset) = (words.word()?, offset(words.word()?, 1)?);
+    match words.word()? {
+        bit @ (b"0" | b"1") => write(
+            key,
+            BitChange::Set {
+                offset,
+                bit: bit == b"1",
+            },
+        ),
+        _ => Err(CommandError::Other("bit is not an integer or out of range")),
+    }
+}
+
+fn get(mut words: Words<'_>) -> Parsed<'_> {
+    read(words.word()?, BitRead::Get(offset(words.word()?, 1)?))
+}
+
+fn count(mut words: Words<'_>) -> Parsed<'_> {
+    match (words.word()?, words.rest().len()) {
+        (_, 1) => Err(CommandError::Syntax),
+        (key, _) => read(key, BitRead::Count(span(words)?)),
+    }
+}
+
+fn find(mut words: Words<'_>) -> Parsed<'_> {
+    match (words.word()?, words.integer()?) {
+        (key, bit @ 0..=1) => read(key, BitRead::Find(bit == 1, span(words)?)),
+        _ => Err(CommandError::Other("The bit argument must be 1 or 0.")),
+    }
+}
+
+fn combine(mut words: Words<'_>) -> Parsed<'_> {
+    let (name, key, sources) = (words.word()?, words.word()?, words.rest().into());
+    let operator = match name.to_ascii_uppercase().as_slice() {
+        b"AND" => Operator::And,
+        b"OR" => Operator::Or,
+        b"XOR" => Operator::Xor,
+        b"NOT" if words.rest().len() == 1 => Operator::Not,
+        b"NOT" => {
+            return Err(CommandError::Other(
+                "BITOP NOT must be called with a single source key.",
+            ));
+        }
+        _ => return Err(CommandError::Syntax),
+    };
+    write(key, BitChange::Combine { operator, sources })
+}
+
+fn fields<const MAY_WRITE: bool>(mut words: Words<'_>) -> Parsed<'_> {
+    let (key, words) = (words.word()?, words.rest().into());
+    match field::parse(words)?.iter().any(field::Field::writes) {
+        false => read(key, BitRead::Fields(words)),
+        true if MAY_WRITE => write(key, BitChange::Fields { words }),
+        true => Err(CommandError::Other(
+            "BITFIELD_RO only supports the GET subcommand",
+        )),
+    }
+}
+
+fn observe(mut words: Words<'_>) -> Parsed<'_> {
+    let (key, elements) = (words.word()?, words.rest().into());
+    write(key, BitChange::Observe { elements })
+}
+
+fn distinct(mut words: Words<'_>) -> Parsed<'_> {
+    read(words.word()?, BitRead::Distinct(words.rest()))
+}
+
+fn merge(mut words: Words<'_>) -> Parsed<'_> {
+    let (key, sources) = (words.word()?, words.rest().into());
+    write(key, BitChange::Merge { sources })
+}

@@ -1,0 +1,129 @@
+//! What tools ask: `MEMORY USAGE`, `OBJECT` and `SLOWLOG`.
+
+use resp::encode::Encoder;
+
+use super::{Command, CommandError, Describe, Parsed, Read, Words, integer, is};
+use crate::base::timestamp::Timestamp;
+use crate::state::store::{Store, Value};
+
+/// What is asked about a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Aspect {
+    /// `MEMORY USAGE`.
+    Memory,
+    /// `OBJECT ENCODING`.
+    Encoding,
+    /// `OBJECT REFCOUNT`.
+    References,
+    /// `OBJECT IDLETIME`.
+    IdleTime,
+    /// `OBJECT FREQ`.
+    Frequency,
+}
+
+/// A command about the slow log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SlowLog {
+    /// `SLOWLOG GET`: at most so many of the latest entries.
+    Get(usize),
+    /// `SLOWLOG LEN`.
+    Length,
+    /// `SLOWLOG RESET`.
+    Reset,
+    /// `CONFIG SET slowlog-log-slower-than`, in microseconds. Nothing is logged if it is negative.
+    SetThreshold(i64),
+}
+
+impl Aspect {
+    pub(crate) fn answer(
+        self,
+        store: &Store,
+        key: &[u8],
+        now: Timestamp,
+        encoder: &mut Encoder<'_>,
+    ) {
+        let Some((value, bytes)) = store.held(key, now).zip(store.memory_of(key, now)) else {
+            return encoder.null();
+        };
+        match self {
+            Self::Memory => encoder.count(bytes),
+            Self::Encoding => encoder.bulk(encoding(value).as_bytes()),
+            Self::References => encoder.count(1),
+            // Reads leave no trace, so any key may just have been used.
+            Self::IdleTime => encoder.count(0),
+            Self::Frequency => encoder.error(
+                "ERR An LFU maxmemory policy is not selected, access frequency not tracked.",
+            ),
+        }
+    }
+}
+
+/// What Redis calls such a string after `SET`, or a large collection of this type.
+fn encoding(value: Value<'_>) -> &'static str {
+    match value {
+        Value::String(bytes) if bytes.len() > 44 => "raw",
+        Value::String(bytes) if integer(bytes).is_some() => "int",
+        Value::String(_) => "embstr",
+        Value::Hash(_) | Value::Set(_) => "hashtable",
+        Value::List(_) => "quicklist",
+        Value::SortedSet(_) => "skiplist",
+        Value::Stream(_) => "stream",
+    }
+}
+
+pub(super) fn object(mut words: Words<'_>) -> Parsed<'_> {
+    let word = words.word()?;
+    let aspect = match word.to_ascii_uppercase().as_slice() {
+        b"ENCODING" => Aspect::Encoding,
+        b"REFCOUNT" => Aspect::References,
+        b"IDLETIME" => Aspect::IdleTime,
+        b"FREQ" => Aspect::Frequency,
+        b"HELP" => return Ok(Command::Describe(Describe::Help("OBJECT"))),
+        _ => return Err(CommandError::subcommand("OBJECT", word)),
+    };
+    match (words.next(), words.next()) {
+        (Some(key), None) => Ok(Command::Read(Read::Inspect(key, aspect))),
+        _ => Err(CommandError::arity_of("object", word)),
+    }
+}
+
+pub(super) fn memory(mut words: Words<'_>) -> Parsed<'_> {
+    let word = words.word()?;
+    let key = match word.to_ascii_uppercase().as_slice() {
+        b"USAGE" => words
+            .next()
+            .ok_or_else(|| CommandError::arity_of("memory", word))?,
+        b"HELP" => return Ok(Command::Describe(Describe::Help("MEMORY"))),
+        _ => return Err(CommandError::subcommand("MEMORY", word)),
+    };
+    // The size is known without samples.
+    while let Some(option) = words.next() {
+        if !is(option, "SAMPLES") || words.integer()? < 0 {
+            return Err(CommandError::Syntax);
+        }
+    }
+    Ok(Command::Read(Read::Inspect(key, Aspect::Memory)))
+}
+
+pub(super) fn slow_log(mut words: Words<'_>) -> Parsed<'_> {
+    let word = words.word()?;
+    Ok(Command::SlowLog(
+        match (word.to_ascii_uppercase().as_slice(), words.rest().len()) {
+            (b"GET", 0) => SlowLog::Get(10),
+            (b"GET", 1) => match integer(words.word()?) {
+                Some(count @ -1..) => SlowLog::Get(count.try_into().unwrap_or(usize::MAX)),
+                _ => {
+                    return Err(CommandError::Other(
+                        "count should be greater than or equal to -1",
+                    ));
+                }
+            },
+            (b"GET", _) => return Err(CommandError::suboption("SLOWLOG", word)),
+            (b"LEN", 0) => SlowLog::Length,
+            (b"RESET", 0) => SlowLog::Reset,
+            (b"LEN" | b"RESET", _) => return Err(CommandError::arity_of("slowlog", word)),
+            (b"HELP", _) => return Ok(Command::Describe(Describe::Help("SLOWLOG"))),
+            _ => return Err(CommandError::subcommand("SLOWLOG", word)),
+        },
+    ))
+}
