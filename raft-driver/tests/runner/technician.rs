@@ -132,7 +132,7 @@ impl Site<32, 1024> for Group {
 #[test]
 fn service_technician_loses_no_command_and_stops_no_healthy_board() {
     let mut reached = Reached::new();
-    each_seed(8, |seed| {
+    each_seed(24, |seed| {
         let mut sim = Sim::new(seed);
         if seed % 2 == 1 {
             sim.seeds = &FIVE_SEEDS;

@@ -17,16 +17,24 @@ Bytes on a Cortex-M4F, of whole programs with a state of one byte and the defaul
 the runners also remove a member and transfer leadership. Their drivers do nothing. The stack is an upper bound: the longest
 chain of calls, where a pointer may lead to any callback that is not in the chain yet. Starting replays the journal, builds the
 node and seals the link. The executor, the drivers and the link's constructor are not counted. No program links a panic, except
-the compiler's own for polling a finished future. `cargo xtask size-report --runner` measures only this table.";
+the compiler's own for polling a finished future. `cargo xtask size-report --runner` measures only this table.
+
+The last row is the second one without the feature `witnesses`, with `--cfg raft_core_no_lanes` and with `opt-level = \"z\"`;
+[Sizing](sizing.md#code) says what that gives up.";
 
 const MANIFEST: &str = r#"[package]
 name = "runners"
 edition = "2024"
 [dependencies]
-raft-driver = { path = "../raft-driver", features = ["runner"] }
+raft-driver = { path = "../raft-driver", default-features = false, features = ["quiet", "reads", "runner"] }
 links = { path = "../links", features = ["can"] }
 serde.workspace = true
+[features]
+default = ["raft-driver/default"]
 "#;
+
+/// The most flash that the first runner may take. `--write` refuses more, so growth is a decision.
+const BUDGET_BYTES: u64 = 116_000;
 
 /// The name of each row, and what its program does. The others are compared with the first.
 const PROGRAMS: [(&str, &str); 4] = [
@@ -72,11 +80,14 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         let path = format!("runners/src/bin/runner-{index}.rs");
         mirror.0.write(&path, &program)?;
     }
-    let mut cargo = mirror.cargo(context, sysroot, &["build", "--release", "-p", "runners"]);
-    let flags = "'-Zemit-stack-sizes', '-Clink-arg=--emit-relocs'";
-    cargo.args(["--target", CORTEX_M4, "--config"]);
-    cargo.arg(format!("target.'cfg(not(unix))'.rustflags=[{flags}]"));
-    context.run(cargo.env("RUSTC_BOOTSTRAP", "1"))?;
+    let build = |words: &[&str], more_flags: &str| {
+        let mut cargo = mirror.cargo(context, sysroot, &["build", "--release", "-p", "runners"]);
+        let flags = format!("'-Zemit-stack-sizes', '-Clink-arg=--emit-relocs'{more_flags}");
+        cargo.args(words).args(["--target", CORTEX_M4, "--config"]);
+        cargo.arg(format!("target.'cfg(not(unix))'.rustflags=[{flags}]"));
+        context.run(cargo.env("RUSTC_BOOTSTRAP", "1"))
+    };
+    build(&[], "")?;
 
     let directory = context.target.join("bare-metal").join(CORTEX_M4);
     let path = |index: usize| directory.join(format!("release/runner-{index}"));
@@ -115,6 +126,17 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         });
         rows.push(row);
     }
+    let flash = Size::of(&path(1))?.flash;
+    ensure!(
+        flash <= BUDGET_BYTES,
+        "the runner takes {flash} bytes of flash, and its budget is {BUDGET_BYTES}"
+    );
+    let smallest = ["--no-default-features", "--bin", "runner-1"];
+    build(&smallest, ", '--cfg=raft_core_no_lanes', '-Copt-level=z'")?;
+    let (name, panic) = ("the same radio, built for size", read(1)?.2);
+    ensure!(panic.is_none(), "{name} can panic: {panic:#?}");
+    let flash = figure(Size::of(&path(1))?.flash);
+    rows.push([name, &flash, "-", "-", "-"].map(str::to_owned).to_vec());
     println!("   the runner links no panic but that of a finished future; the control does");
     Ok(Table {
         heading: "The async runner",
