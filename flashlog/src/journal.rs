@@ -64,7 +64,7 @@ impl<F: NorFlash> Journal<F> {
         Ok(Self { log })
     }
 
-    /// The length of the shortest range in which an empty journal has so many bytes
+    /// The length of the shortest range in which an empty journal has this many bytes
     /// [`free`](Self::free). Check it before the first opening, which fixes the range.
     #[must_use]
     pub fn range_bytes_min(free: usize) -> usize {
@@ -159,7 +159,7 @@ impl<F: AsyncNorFlash> AsyncJournal<F> {
         Ok(Self { log })
     }
 
-    /// The length of the shortest range with so many bytes free, as [`Journal::range_bytes_min`].
+    /// The length of the shortest range with this many bytes free, as [`Journal::range_bytes_min`].
     #[must_use]
     pub fn range_bytes_min(free: usize) -> usize {
         Layout::range_bytes_min(free, F::WRITE_SIZE, F::ERASE_SIZE)

@@ -10,8 +10,9 @@ use crate::survey::{Active, FIRST_NUMBER};
 use crate::wear::{Attempts, BadPages, Setback};
 use crate::{Error, Misfit, OpenError, Wear};
 
-/// What is known about the flash beyond the acknowledged records. An operation changes this before
-/// its first write and restores it after its last, so an error and a dropped future are alike.
+/// The state of the flash after the acknowledged records. An operation changes this before its
+/// first write and restores it after its last, so an error and a dropped future have the same
+/// effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Tail {
     /// The rest of the active segment is erased.
@@ -75,7 +76,7 @@ impl<F, Mode> Log<F, Mode> {
         let pages = layout.other_pages(live).start - live.first;
         let erased = live.number.saturating_add(pages).saturating_sub(3);
         Wear {
-            // One more for the round that has begun, and one for the first labels.
+            // Add one for the current pass around the ring, and one for the first labels.
             erases: erased.checked_div(layout.pages).unwrap_or(0) + 2,
             bad_pages: live.bad.count.saturating_sub(self.cleared.into()),
         }

@@ -24,7 +24,7 @@ pub(crate) struct Active {
 }
 
 impl Active {
-    /// A segment that no attempt has followed.
+    /// A segment with no abandoned successor.
     pub(crate) fn latest(segment: Segment) -> Self {
         Self {
             segment,

@@ -1,4 +1,4 @@
-//! The journal under a node whose power fails in every operation, with everything that this may leave.
+//! The journal under a Raft node, with a power cut in every operation and every way of tearing it.
 #![expect(deprecated, reason = "the released `open` keeps working")]
 
 use embedded_storage::nor_flash::NorFlash;
@@ -80,14 +80,15 @@ fn queue_keeps_all_where_nothing_is_done_by_halves() {
     }
 }
 
-/// What was read at a start counts; but its last word may have been half programmed, and read as something else the next time.
+/// A record that was read at a start must stay. But its last word may be half programmed, and read
+/// differently the next time.
 #[test]
 fn queue_forgets_a_record_that_was_half_programmed_and_read_as_whole() {
     let breach = examined::<Queue<_>, _>(flash(), &QUICK).expect_err("it is forgotten");
     assert_eq!(breach.duty, Duty::KeepName, "{breach}");
 }
 
-/// It leaves out what is damaged, and of the latest record nobody can tell that it was there.
+/// The queue skips damaged items, so the loss of the latest record cannot be detected.
 #[test]
 fn queue_starts_without_a_damaged_record() {
     let options = Options {
@@ -137,7 +138,7 @@ fn a_flash_that_cannot_hold_a_journal_is_refused() {
     assert_eq!(misfit(Flash::<8, 4096, 16>::new(3)), Misfit::ReadSize);
 }
 
-/// Such a journal took its first records, and called them damaged at the second start.
+/// Such a journal accepted its first records, and reported them as damaged at the second start.
 #[test]
 fn a_flash_whose_erased_cells_read_as_zeros_is_refused_at_its_first_start() {
     assert_eq!(misfit(Inverted(Flash::<8, 4096>::new(3))), Misfit::Erased);

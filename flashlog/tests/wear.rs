@@ -1,4 +1,5 @@
-//! What a node's records cost a flash, in this journal and in a queue of `sequential-storage`.
+//! The flash wear that a node's records cause, in this journal and in a queue of
+//! `sequential-storage`.
 //!
 //! `cargo test -p flashlog --test all wear -- --nocapture` prints the table of the README.
 
@@ -18,7 +19,7 @@ const PAGE: usize = 4096;
 const PAGES: usize = 6;
 type Chip = Flash<4, PAGE>;
 
-/// What was done to a flash.
+/// The counts of operations on a flash.
 #[derive(Clone, Copy, Default)]
 struct Counts {
     programs: usize,
@@ -27,7 +28,7 @@ struct Counts {
     read: usize,
 }
 
-/// A flash that counts.
+/// A flash that counts its operations.
 #[derive(Clone)]
 struct Counting {
     flash: Chip,
@@ -69,7 +70,7 @@ impl NorFlash for Counting {
     }
 }
 
-/// A row of the table: what these steps cost, or so many starts behind them.
+/// A row of the table: the cost of these steps, or of a number of starts after them.
 fn row<J: Backend<Counting>>(name: &str, steps: &[Step], starts: usize) -> String {
     let flash = Counting {
         flash: Flash::new(PAGES),

@@ -1,18 +1,24 @@
-//! Who belongs to the group: how it is found, how it is founded, and who is let in.
+//! Automatic bootstrap and admission: nodes discover or create their group, and the leader adds
+//! them.
 //!
-//! Newcomers ask again and again, and each time the leader does what is possible now. So it keeps nothing in mind, and another
-//! leader goes on where it was.
+//! A joining node repeats its request, and each time the leader takes the next step that is
+//! possible. The leader keeps no state about it, so a new leader continues where the old one
+//! stopped.
 //!
-//! - *One group*: the lowest seed founds it, when all others have just answered that they are blank. So a seed that lost its disk founds no
-//!   second one, and waits instead.
-//! - *No early loss*: the founder takes no command while it is alone, and the group grows from one voter to all seeds in one step. Of two
-//!   members either could stop the other. It stores the initial members until then, whatever the
-//!   arguments of a restart say: in its [records](founders), or on a server in the file `origin`.
-//! - *A lost disk* comes back as a new life of the node. Its old life is removed first, because what that has promised is forgotten.
-//! - *A voter that this leader never heard* keeps newcomers out, because nobody knows how many members it can hold. An operator removes one
-//!   that is gone.
-//! - *Old letters* found no group and remove nobody: an answer has to name the stamp of this period or the one before, which only this
-//!   life of who asked knows. [`Pace`] has the lengths of all waits.
+//! - *Only one group*: the seed with the lowest id bootstraps it, once all other seeds have
+//!   recently answered that they are blank (have empty storage). So a seed that lost its disk waits
+//!   instead of creating a second group.
+//! - *No early data loss*: the bootstrap node accepts no command while it is the only voter. The
+//!   group grows from one voter to all seeds in one step, because with two voters the failure of
+//!   either would stop it. Until then the bootstrap node stores the initial members, which override
+//!   the arguments of a restart: in its [records](founders), or on a server in the file `origin`.
+//! - *A node that lost its disk* returns as a new incarnation. The old incarnation is removed
+//!   first, because its votes and acknowledgements are lost.
+//! - *A voter that this leader has never heard from* blocks admission, because its capacity for
+//!   members is unknown. If it is gone for good, an operator removes it.
+//! - *Delayed messages* cannot bootstrap a group or remove a member: a response must echo the
+//!   requester's stamp, a nonce that is specific to its incarnation and valid for the current and
+//!   the previous period. [`Pace`] defines all intervals.
 
 mod founders;
 mod machine;
@@ -40,34 +46,35 @@ pub(crate) struct Admission<const N: usize> {
     id: NodeId,
     seed: u64,
     seeds: Vec<NodeId, N>,
-    /// The leader, as far as others have said: it may be no seed. This node itself before that.
+    /// The leader as reported by other nodes, which need not be a seed. Initially this node.
     leader: NodeId,
     /// When to ask again.
     next: Instant,
     pace: Pace,
-    /// The name of this life is on the disk.
+    /// This incarnation's identity is durable.
     is_stored: bool,
-    /// A committed configuration had this life, or may have had it: one without it means that it was removed.
+    /// A committed configuration has, or may have, included this incarnation. A later one without
+    /// it means that it was removed.
     was_let_in: bool,
     stage: Stage,
-    /// It asks to be let in, whatever its own configuration says.
+    /// Requests admission even if the local configuration lists this node.
     #[cfg(feature = "std")]
     pub(crate) is_in_doubt: bool,
 }
 
-/// Whether the initial members have their votes. Before that, the group could not do without its
-/// founder, and takes no command.
+/// The progress of the bootstrap. Until all initial members are voters, the group would not survive
+/// the loss of the bootstrap node, and accepts no command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
-    /// This node is the founder. Its seeds are the initial members, and it keeps them stored.
+    /// This is the bootstrap node. Its seeds are the initial members, and it keeps them stored.
     Founding,
-    /// A guess of another initial member, or from storage of an earlier release. Nothing is stored,
-    /// and a wrong guess only refuses commands.
+    /// The bootstrap seems unfinished, as inferred by another initial member or from storage of an
+    /// earlier release. Nothing is stored, and a wrong guess only refuses commands.
     Forming,
     Formed,
 }
 
-/// Until when each seed counts as blank, in their order. Only a blank node wants to know.
+/// For each seed, the time until which it counts as blank. Only a blank node tracks this.
 #[derive(Clone, Debug)]
 pub(crate) struct Blanks<const N: usize>([Instant; N]);
 
@@ -77,26 +84,26 @@ impl<const N: usize> Blanks<N> {
     }
 }
 
-/// Only an answer of this period or the one before has it, and only this life of this node knows it.
+/// The nonce of a period. `seed` makes it specific to this incarnation. It is never zero.
 #[inline(never)]
 fn stamp(seed: u64, period: u64) -> u32 {
     low_half(fnv1a(Some(seed), &period.to_le_bytes())) | 1
 }
 
-/// How many have a vote, now or when the change under way is over.
+/// The number of voters, in the incoming configuration if a change is in progress.
 fn voters<P: Protocol + ?Sized>(raft: &P) -> usize {
     let seats = raft.members();
     seats.filter(|seat| seat.standing.is_in_incoming()).count()
 }
 
-/// Whether a joint configuration gives or takes a vote.
+/// Whether a joint configuration adds or removes a voter.
 fn changes_voters<P: Protocol + ?Sized>(raft: &P) -> bool {
     let mut standings = raft.members().map(|seat| seat.standing);
     standings.any(|it| it.is_in_incoming() != it.is_in_outgoing())
 }
 
 impl<const N: usize> Admission<N> {
-    /// That of a blank node which asks nobody.
+    /// The state of a blank node that has no seeds to contact.
     pub(crate) const fn without_seeds(id: NodeId, seed: u64) -> Self {
         Admission {
             id,
@@ -128,7 +135,7 @@ impl<const N: usize> Admission<N> {
             ..Admission::without_seeds(id, seed)
         };
         if let Some(raft) = machine.raft() {
-            // Only a log that is whole and has no command can be from before the group was formed.
+            // Only an uncompacted log without commands can belong to an unfinished bootstrap.
             let (first, last) = (raft.base().index.value() + 1, raft.last().index.value());
             let has_commands = raft.base().index > LogIndex::ZERO
                 || (first..=last).any(|index| {
@@ -156,7 +163,7 @@ impl<const N: usize> Admission<N> {
         self.pace.back_off(backoff);
     }
 
-    /// Takes the initial members that a founder has stored, if any, in place of the seeds.
+    /// Replaces the seeds with the initial members that this node stored at bootstrap, if any.
     pub(crate) fn resume_founding(&mut self, founders: &[NodeId]) {
         if !founders.is_empty() {
             self.seeds = Vec::from_slice(founders).unwrap_or_default();
@@ -164,7 +171,7 @@ impl<const N: usize> Admission<N> {
         }
     }
 
-    /// Gives `store` the parts of a record, with what the node has to remember besides.
+    /// Passes the parts of a record to `store`, prefixed with the initial members during bootstrap.
     pub(crate) fn with_founders<R>(&self, parts: &[&[u8]], store: impl FnOnce(&[&[u8]]) -> R) -> R {
         let founders: &[NodeId] = match self.stage {
             Stage::Founding => &self.seeds,
@@ -178,13 +185,14 @@ impl<const N: usize> Admission<N> {
         if self.is_alone() { &self.seeds } else { &[] }
     }
 
-    /// The seeds, if this node is one of them. To others seeds are only those whom they ask.
+    /// The seeds, if this node is one of them. Other nodes use the seeds only as contacts.
     fn listed(&self) -> &[NodeId] {
         let is_one = self.seeds.contains(&self.id);
         if is_one { &self.seeds } else { &[] }
     }
 
-    /// Whether this life was not let in yet, or has no vote. A node that was removed stays away.
+    /// Whether this incarnation is not admitted yet, or is a learner. A removed node does not ask
+    /// to rejoin.
     fn wants_in<P: Protocol + ?Sized>(&self, raft: &P) -> bool {
         #[cfg(feature = "std")]
         if self.is_in_doubt {
@@ -198,7 +206,8 @@ impl<const N: usize> Admission<N> {
         })
     }
 
-    /// A leader may be replaced before others know whom it let in: then the newcomer has to ask again.
+    /// Admission counts only once it is committed. If the leader is replaced before that, the
+    /// joining node has to ask again.
     fn note_membership<P: Protocol + ?Sized>(&mut self, raft: &P) {
         if !self.was_let_in && raft.configuration_index() <= raft.commit() {
             self.was_let_in = raft.is_seated();
@@ -223,19 +232,19 @@ impl<const N: usize> Admission<N> {
         self.is_stored
     }
 
-    /// Whether a committed configuration has had this incarnation.
+    /// Whether a committed configuration has included this incarnation.
     #[cfg(feature = "std")]
     pub(crate) const fn was_let_in(&self) -> bool {
         self.was_let_in
     }
 
-    /// A request to be let in names a stamp of the leader, which is good for less than this.
+    /// An upper bound on the age of a valid admission request, which echoes the leader's stamp.
     #[cfg(feature = "std")]
     pub(crate) const fn request_age_max(&self) -> Duration {
         self.pace.stamp_age_max()
     }
 
-    /// What a leader tells a member that may not know where to ask.
+    /// The message with which a leader tells a member where to request admission.
     #[cfg(feature = "std")]
     pub(crate) fn invitation(&self, group: GroupId, now: Instant) -> Letter<'static> {
         Letter::Member {
@@ -249,7 +258,7 @@ impl<const N: usize> Admission<N> {
         self.is_stored = true;
     }
 
-    /// The clock was corrected: it asks again at once, and earlier answers no longer count.
+    /// After a clock correction, asks again at once and discards earlier answers.
     pub(crate) const fn restart_waits<B, P>(
         &mut self,
         machine: &mut Machine<B, P, N>,
@@ -266,7 +275,7 @@ impl<const N: usize> Admission<N> {
         is_waiting.then_some(self.next)
     }
 
-    /// The lowest seed founds the group, when all others are as blank as it is.
+    /// Whether this is the lowest seed, and all others have recently reported empty storage.
     fn may_found(&self, blanks: &Blanks<N>, now: Instant) -> bool {
         let mut founders = self.listed().iter().zip(&blanks.0).peekable();
         let is_ready = |(seed, until): (&NodeId, &Instant)| {
@@ -282,7 +291,7 @@ impl<const N: usize> Admission<N> {
         }
     }
 
-    /// Founds a group, or waits for this one.
+    /// Joins `group`, or bootstraps a new group if it is `None`.
     fn begin<B, P: Holder<B>>(
         &mut self,
         machine: &mut Machine<B, P, N>,
@@ -304,8 +313,8 @@ impl<const N: usize> Admission<N> {
         }
     }
 
-    /// Handles a message about who belongs to the group. Returns the newcomer that this node, as
-    /// the leader, is to [`admit`].
+    /// Handles an admission message. Returns the joining node that this node, as the leader, is to
+    /// [`admit`].
     pub(crate) fn meet<B, P: Holder<B>>(
         &mut self,
         machine: &mut Machine<B, P, N>,
@@ -336,7 +345,8 @@ impl<const N: usize> Admission<N> {
                         self.note_blank(blanks, from, now);
                     }
                     Letter::Member { group, stamp, .. } => {
-                        // A board without a source of noise gets a new name all the same: another's life and clock are in the stamp.
+                        // The stamp depends on the sender's incarnation and clock, so even a device
+                        // without an entropy source gets a new incarnation.
                         self.seed = fnv1a(Some(self.seed), &stamp.to_le_bytes());
                         self.next = now;
                         self.begin(machine, Some(group), now)?;
@@ -354,7 +364,8 @@ impl<const N: usize> Admission<N> {
             leader,
         };
         let answer = match letter {
-            // What it draws its name from differs each time. A founder that could still forget its group names it to nobody.
+            // The requester derives its incarnation from this stamp, so it differs each time. A
+            // bootstrap node announces its group only once that is durable.
             Letter::Blank { .. } if self.is_stored && raft.members().next().is_some() => {
                 Letter::Member {
                     group,
@@ -362,7 +373,7 @@ impl<const N: usize> Admission<N> {
                     leader,
                 }
             }
-            // Nobody may be let in under a name that it could forget.
+            // A node must not be admitted under an incarnation that is not durable yet.
             Letter::Member {
                 group: other,
                 stamp,
@@ -370,10 +381,11 @@ impl<const N: usize> Admission<N> {
             } if other == group && self.is_stored && self.wants_in(raft) => {
                 self.leader = leader;
                 if leader != from {
-                    // It is asked at the next time, so that two that name each other do not keep this node busy.
+                    // Wait for the next retry, or two nodes that name each other as leader would
+                    // keep this node busy.
                     return Ok(None);
                 }
-                // The leader is there, and each request takes the admission one step further.
+                // The leader is reachable, and each request advances the admission one step.
                 self.pace.restart();
                 self.next = self.next.min(now.saturating_add(self.pace.interval()));
                 newcomer(raft, stamp)
@@ -387,7 +399,7 @@ impl<const N: usize> Admission<N> {
                     return Ok(Some(Identity::new(from, life)));
                 }
                 if raft.leader().is_none() {
-                    // It would name itself, and be asked again at once.
+                    // Its answer would name itself as leader, and cause another request at once.
                     return Ok(None);
                 }
                 who_i_am
@@ -398,7 +410,7 @@ impl<const N: usize> Admission<N> {
         Ok(None)
     }
 
-    /// Founds the group if it is time, or says who this is if nobody knows yet.
+    /// Bootstraps the group if that is due, or sends the next discovery or admission request.
     pub(crate) fn introduce<B, P: Holder<B>>(
         &mut self,
         machine: &mut Machine<B, P, N>,
@@ -412,7 +424,8 @@ impl<const N: usize> Admission<N> {
             self.begin(machine, None, now)?;
         }
         let raft = machine.raft();
-        // A node that was cut off meanwhile may first see the group shrink to one voter again.
+        // A node that was partitioned during the bootstrap may next see the group shrinking back to
+        // one voter.
         let is_formed = |raft: &P::Target| match voters(raft) {
             0 | 1 => changes_voters(raft),
             _ => !raft.is_joint(),
@@ -455,8 +468,8 @@ pub(crate) fn newcomer<P: Protocol + ?Sized>(raft: &P, stamp: u32) -> Letter<'st
     }
 }
 
-/// Does the next step for a newcomer, if there is one yet. A learner is promoted once its log
-/// matches up to `level`.
+/// Takes the next step of a node's admission, if one is possible. A learner is promoted once its
+/// log matches up to `caught_up`.
 pub(crate) fn admit<P: Protocol + ?Sized, const N: usize>(
     raft: &mut P,
     now: Instant,
@@ -467,7 +480,7 @@ pub(crate) fn admit<P: Protocol + ?Sized, const N: usize>(
     let node = newcomer.node;
     let is_first = founders.len() > 1 && voters(raft) == 1;
     if is_first && !founders.contains(&node) {
-        // Those who come later look for the group at the seeds.
+        // The initial members go first, because later nodes discover the group through them.
         return Ok(());
     }
     let known = raft.members().find(|seat| seat.identity.node == node);

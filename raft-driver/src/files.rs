@@ -1,9 +1,9 @@
 //! File storage: a [`Journal`] and one [snapshot file](node_io::snapshot) per snapshot, in a data
 //! directory.
 //!
-//! Each record is one batch of the journal, so [its promises](node_io::journal) hold: a start finds
-//! every acknowledged record or fails, except that damage to the last record after a crash looks
-//! like a torn write. [`Disk::close`] ends that exception.
+//! Each record is one batch of the journal, so [its guarantees](node_io::journal) hold: recovery
+//! finds every acknowledged record or fails, except that damage to the last record after a crash
+//! looks like a torn write. After [`Disk::close`], that is detected too.
 //!
 //! The first start migrates a directory in the format of commit a278bbd8. That release refuses the
 //! directory from then on.
@@ -36,8 +36,8 @@ const STREAM: u32 = 0;
 /// A snapshot is due when the journal is as large as this many segments and as the last snapshot.
 const SEGMENTS_PER_SNAPSHOT: u64 = 4;
 
-/// Storage in a directory. Clones are the same disk: one may append, another save and keep, a
-/// third read. The one that appends must be the one that was opened, or a later clone of it.
+/// Storage in a directory. Clones share it, so that one can append records, another write
+/// snapshots, and a third read. Only the one that was opened, or a later clone of it, may append.
 ///
 /// On a full disk it gives up the journal's reserve, and [asks for a snapshot](Disk::wants_snapshot)
 /// so that the journal's space can be reused. If that is not enough, the call fails with
@@ -60,13 +60,13 @@ pub struct Files<D = Folder> {
 /// The state that the clones of one [`Files`] share.
 #[derive(Debug, Default)]
 struct Shared {
-    /// Where the journal was replaced last. It is held while files of the journal may be created or
-    /// removed.
+    /// The position of the journal's last rewrite. The lock is held while journal files may be
+    /// created or removed.
     segments: Mutex<Option<Position>>,
     journal_bytes: AtomicU64,
     /// The size of the snapshot that was stored or read last.
     snapshot_bytes: AtomicU64,
-    /// The journal has met a full disk since it was last replaced.
+    /// The disk has been full since the journal was last rewritten.
     is_short_of_space: AtomicBool,
     /// Counts up when a snapshot file is replaced or removed.
     snapshot_changes: AtomicU64,
@@ -88,7 +88,7 @@ impl Clone for Link {
     }
 }
 
-/// [`Failure`](crate::Failure) shows the error of a disk with `Debug`, so it has to hold the text.
+/// Keeps the message in the error, because [`Failure`](crate::Failure) prints it with `Debug`.
 fn told(error: Error) -> Arc<io::Error> {
     let error = io::Error::from(error);
     Arc::new(io::Error::new(error.kind(), error.to_string()))
@@ -225,7 +225,7 @@ impl<D: Directory> Files<D> {
         self.journal.release_space();
     }
 
-    /// The snapshot files have changed, and this is the newest one.
+    /// Records that the snapshot files have changed, and that this is the newest one.
     fn note_snapshot(&self, name: &Snapshot) {
         let shared = self.link.shared();
         shared.snapshot_bytes.store(name.size, Ordering::SeqCst);
@@ -249,7 +249,7 @@ impl<D: Directory> Files<D> {
         Ok(())
     }
 
-    /// Says whether the snapshot has the size that its name says.
+    /// Returns whether the snapshot has the size given in its descriptor.
     fn read_snapshot(
         &mut self,
         of: &Snapshot,
@@ -346,7 +346,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
         into: &mut [u8],
     ) -> std::result::Result<bool, Self::Error> {
         self.read_snapshot(of, offset, into).or_else(|error| {
-            // Asked afterwards, because a clone may remove the file at any time.
+            // Checked after the read, because a clone may remove the file at any time.
             match self.directory().len(&snapshots::file_of(of)) {
                 Ok(None) => Ok(false),
                 Ok(Some(_)) | Err(_) => {
@@ -368,7 +368,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
     }
 
     fn discard(&mut self, of: &Snapshot) {
-        // A file that stays is removed together with the next snapshot that a record replaces.
+        // If the removal fails, the file is removed together with the next obsolete snapshot.
         self.reader = None;
         let _ = self.directory().remove(&snapshots::file_of(of));
         (self.link.shared().snapshot_changes).fetch_add(1, Ordering::SeqCst);

@@ -5,18 +5,24 @@
 //! little-endian:
 //!
 //! ```text
-//! 0  stamp 4                                     I have nothing stored, and know of no group. You too?
-//! 1  group 8  stamp 4  leader 8                  I am in this group, which that node leads as far as I know.
-//! 2  group 8  incarnation 4  stamp 4             I wait to be let into this group, or for a vote; this life of mine is stored.
-//! 3  term 4  start 4  count 4  command           You lead in this term: please propose this.
-//! 4  start 4  count 4  index 8  term 4           I did: this is its place. Index 0: I did not. Index 2^64-1: I did, and forgot the place.
-//! 5  stamp 4                                     Me too. This was your stamp.
-//! 6  group 8  incarnation 4  term 4  index 8  term 4   In this term you have acknowledged the log up to this entry.
-//! 7  group 8  term 4  start 4  count 4  command  The same as 3, for the leader of this group only.
-//! 8  group 8  reason 1                           I lead this group, and cannot let you in for this reason.
-//! 11                                             See `server/replica/peers.rs`.
-//! 12                                             See `runner/versions.rs`.
-//! 9, 10, 14, 15                                  See `runner/membership.rs`, `runner/superseded.rs` and `book.rs`.
+//! 0  stamp 4                          Probe: the sender has empty storage and no group.
+//! 1  group 8  stamp 4  leader 8       The sender's group, and its leader as far as known.
+//! 2  group 8  incarnation 4  stamp 4  Requests admission or promotion of a durable incarnation.
+//! 3  term 4  start 4  count 4  command
+//!                                     Asks the leader of this term to propose a command.
+//! 4  start 4  count 4  index 8  term 4
+//!                                     Answers 3 or 7 with the command's entry. Index 0: refused.
+//!                                     Index 2^64-1: proposed, but the index is forgotten.
+//! 5  stamp 4                          Answers 0 with its stamp: the sender is empty too.
+//! 6  group 8  incarnation 4  term 4  index 8  term 4
+//!                                     The receiver has acknowledged this entry in this term.
+//! 7  group 8  term 4  start 4  count 4  command
+//!                                     Like 3, for the leader of this group only.
+//! 8  group 8  reason 1                The leader refuses admission.
+//! 11                                  See `server/replica/peers.rs`.
+//! 12                                  See `runner/versions.rs`.
+//! 9, 10, 14, 15                       See `runner/membership.rs`, `runner/superseded.rs`
+//!                                     and `book.rs`.
 //! ```
 //!
 //! A *stamp* is a nonce that is valid for a few election timeouts, and only for the incarnation
@@ -268,7 +274,7 @@ impl<'a> Letter<'a> {
     }
 }
 
-/// Every field of a message but a command is a number of four bytes, so one loop writes them.
+/// Every field except a command is written as 32-bit words, so one loop serves all messages.
 #[inline(never)]
 fn put(out: &mut VecView<u8>, kind: u8, numbers: &[u32]) -> Option<()> {
     out.push(kind).ok()?;

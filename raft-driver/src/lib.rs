@@ -155,7 +155,7 @@ pub use {
     threaded::Threaded,
 };
 
-// What the types above are made of, so that users need no other dependency.
+// Re-exports of types in this crate's API, so that users need no other dependency.
 pub use clocks::{Duration, Instant};
 pub use quorum::NodeId;
 pub use raft_core::{

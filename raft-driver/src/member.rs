@@ -56,7 +56,7 @@ pub struct Member<S: State> {
     state: PhantomData<fn() -> S>,
 }
 
-/// Old calls return only the reasons that they always had.
+/// Maps the server's errors to outcomes, using only the reasons that this API has always had.
 fn outcome<A>(result: std::result::Result<A, server::Error>) -> Outcome<A> {
     Outcome::Not(match result {
         Ok(answer) => return Outcome::Done(answer),

@@ -1,4 +1,4 @@
-//! How a group begins, and who belongs to it.
+//! Bootstrap, and the automatic admission of members.
 
 use raft_core::Change;
 #[allow(unused_imports, reason = "Raft has these methods itself")]
@@ -50,7 +50,8 @@ fn one_node_fails_after_the_first_acknowledgement_and_the_others_go_on() {
     }
 }
 
-/// A founder that was started again before the others had a vote forgot that it was alone, and acknowledged what had one copy.
+/// A bootstrap node that restarted before the others were promoted forgot that the bootstrap was
+/// unfinished, and acknowledged commands that had only one copy.
 #[test]
 fn founder_that_restarts_alone_acknowledges_nothing() {
     let mut world = half_founded();
@@ -58,7 +59,7 @@ fn founder_that_restarts_alone_acknowledges_nothing() {
     assert_waits_for_the_others(world);
 }
 
-/// Its founder leads, and is cut off from the others.
+/// A group whose bootstrap node leads, and is partitioned from the others.
 fn half_founded() -> World {
     let mut world = World::new(3, 3, 1);
     world.run_until(|world| world.node(0).raft().is_some());
@@ -67,7 +68,7 @@ fn half_founded() -> World {
     world
 }
 
-/// The restarted founder takes no command until the others have their votes.
+/// The restarted bootstrap node accepts no command until the others are voters.
 #[track_caller]
 fn assert_waits_for_the_others(mut world: World) {
     world.run(3000);
@@ -141,7 +142,7 @@ raft_only! {
 
     use crate::world::{List, Medium, disk};
 
-    /// The first record of the founder of the nodes 1 to 3.
+    /// The first record of the bootstrap node, with the initial members 1 to 3.
     const FOUNDER: &str = "origin/founder.record";
 
     #[test]
@@ -169,7 +170,7 @@ raft_only! {
     }
 }
 
-/// It came back in the middle of the step in which the others get their votes, and took commands that nobody could have without it.
+/// It restarted during the change that promotes the others, and accepted commands that only it had.
 #[test]
 fn founder_that_restarts_while_the_others_get_their_votes_acknowledges_nothing() {
     let mut world = World::new(3, 3, 1);
@@ -181,7 +182,8 @@ fn founder_that_restarts_while_the_others_get_their_votes_acknowledges_nothing()
 }
 
 raft_only! {
-    /// Only the founder knew that it was alone. Another that led before all had a vote took commands.
+    /// Only the bootstrap node knew that the bootstrap was unfinished. Another node that became
+    /// leader before all were voters accepted commands.
     #[test]
     fn member_that_leads_in_the_place_of_the_founder_waits_for_the_others_too() {
         let mut world = World::new(3, 3, 1);
@@ -198,7 +200,7 @@ raft_only! {
     }
 }
 
-/// Two who said that they were blank when the group began were heard again when its founder had lost its disk.
+/// Two old reports of empty storage arrived again after the bootstrap node had lost its disk.
 #[test]
 fn old_answers_of_blank_seeds_found_no_second_group() {
     let mut world = World::new(3, 3, 1);
@@ -215,7 +217,8 @@ fn old_answers_of_blank_seeds_found_no_second_group() {
     assert!(world.node(0).raft().is_none(), "it waits");
 }
 
-/// Whoever comes later looks for the group at the seeds. A founder that let others in before them was the only one to be found.
+/// Later nodes discover the group through the seeds. If the bootstrap node admitted others first,
+/// it was the only seed through which the group could be found.
 #[test]
 fn seeds_are_let_in_first() {
     let mut world = World::new(5, 3, 1);
@@ -229,8 +232,8 @@ fn seeds_are_let_in_first() {
 }
 
 raft_only! {
-    /// The leader that had let it in was lost before anybody else knew. It had the beginning of the log, found itself in no configuration, and
-    /// took itself for removed.
+    /// The leader that had added the node was lost before it replicated that change. The node had
+    /// the beginning of the log, was in no configuration, and concluded that it had been removed.
     #[test]
     fn newcomer_whose_admission_was_undone_asks_again_after_a_restart() {
         let mut world = World::new(4, 3, 1);
@@ -300,7 +303,7 @@ fn node_that_is_no_seed_is_let_in_and_one_that_was_removed_stays_away() {
     assert_eq!(lives(&world, leader).len(), 3);
 }
 
-/// Nobody can tell nodes apart that drew the same name.
+/// Nodes that draw the same incarnation cannot be told apart.
 #[test]
 fn nodes_without_noise_have_different_names() {
     let mut world = World::new(3, 3, 1);
@@ -324,7 +327,7 @@ fn nodes_without_noise_have_different_names() {
 fn learner_gets_its_vote_when_it_lacks_at_most_64_entries() {
     for (lag, is_promoted) in [(64, true), (65, false)] {
         let mut world = World::new(4, 3, 1);
-        // No compaction gets in between.
+        // Large enough that no compaction interferes.
         world.window_bytes = 8192;
         (0..4).for_each(|place| world.start(place));
         world.cut = vec![3];
@@ -351,7 +354,7 @@ fn learner_gets_its_vote_when_it_lacks_at_most_64_entries() {
     }
 }
 
-/// Its founder may have lost the cluster, and then no other node should wait for that one.
+/// The bootstrap node may have lost the cluster, and then no other node should wait to join it.
 #[test]
 fn node_that_knows_no_members_names_its_cluster_to_no_empty_node() {
     let mut world = World::new(3, 3, 1);

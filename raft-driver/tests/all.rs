@@ -5,7 +5,7 @@ macro_rules! raft_only {
     ($($item:item)*) => { $($item)* };
 }
 
-/// The first or the second, as the tests run on Raft or on Paxos.
+/// Selects the first expression on Raft, and the second on Paxos.
 macro_rules! by_protocol {
     ($raft:expr, $paxos:expr) => {
         $raft

@@ -1,17 +1,17 @@
-//! The driver, examined: power fails in every operation of its medium, on flash and on files.
+//! The driver's conformance test: a power cut in every storage operation, on flash and on files.
 
 use raft_driver::{Disk, EntryId, Flash, Part, Snapshot, Stored};
 use simulator::contract::{self, Applied, Options, Rig, WINDOW_BYTES, WithDisk, examine};
 
 use crate::files::small;
 
-/// Does later what it is asked for, as a disk behind a thread or a DMA channel does.
+/// Completes writes later, as a disk behind a thread or a DMA channel does.
 struct Slow<D> {
     disk: D,
     record: Option<(Vec<u8>, Option<Snapshot>)>,
     saved: Option<Snapshot>,
     part: Option<(Snapshot, u64, Vec<u8>)>,
-    /// It is done when it was asked so often.
+    /// The number of polls left until the write completes.
     questions: u8,
 }
 

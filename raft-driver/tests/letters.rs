@@ -1,11 +1,11 @@
-//! Letters that are damaged, invented, late or doubled, between clients, crashes and time: a short form of the fuzz target
-//! `driver_messages`, with chance as its input.
+//! Corrupt, forged, delayed and duplicated driver messages, mixed with commands, crashes and
+//! timeouts. This is a short run of the fuzz target `driver_messages`, on random input.
 
 use harness::driver_letters::driver_letters;
 
 use crate::world::World;
 
-/// The input of this number, the same at every run.
+/// A deterministic pseudo-random input.
 fn input(seed: u64) -> Vec<u8> {
     let mut chance = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let next = || {
@@ -31,7 +31,7 @@ fn a_frame_to_node_zero_overflowed_the_simulated_network() {
     driver_letters(&input(100_001_250));
 }
 
-/// Each answered the other at once, as fast as the network was.
+/// The two nodes answered each other at once, in a loop limited only by the network.
 #[test]
 fn newcomer_asks_a_member_without_a_leader_no_faster_than_others() {
     let mut world = World::new(4, 3, 1);

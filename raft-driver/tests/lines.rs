@@ -1,4 +1,4 @@
-//! What users have to write is short, and the README shows what runs.
+//! Checks that the examples stay short, and that the README shows code that runs.
 
 use std::path::Path;
 

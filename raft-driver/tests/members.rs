@@ -19,7 +19,7 @@ struct Map(BTreeMap<Vec<u8>, u32>);
 impl State for Map {
     type Answer = u32;
 
-    /// How often a word came.
+    /// Returns how often this command has been applied.
     fn apply(&mut self, command: &Entry<'_>) -> u32 {
         let count = self.0.entry(command.payload.to_vec()).or_default();
         *count += 1;
@@ -35,7 +35,8 @@ impl State for Map {
     }
 }
 
-/// The group goes on without one member, which comes back with what it has stored, and with a member that it did not know.
+/// The group continues without one member, which then restarts from its storage and finds a member
+/// that it did not know.
 fn live(
     start: impl Fn(u64, &[(u64, String)], &str) -> Member<Map>,
     join: impl Fn(u64, &str, &[(u64, String)], &str) -> Member<Map>,
@@ -53,7 +54,7 @@ fn live(
                 count = now;
                 return;
             }
-            // The leader died with it.
+            // The leader died with the command in flight.
             Outcome::Unknown => {}
             // A busy machine may take its time.
             Outcome::Not(why) => assert!(why.is_temporary(), "{why}"),
@@ -112,7 +113,7 @@ fn members_over_udp_come_and_go() {
     );
 }
 
-/// The system would go on trying for seconds after a cut has healed.
+/// The operating system would keep retrying for seconds after a partition has healed.
 #[test]
 fn connection_without_an_answer_is_replaced() {
     let folder = tempfile::tempdir().expect("a folder");

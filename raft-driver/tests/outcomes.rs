@@ -1,4 +1,5 @@
-//! What becomes of commands that get lost, come late or never fit. Storms are `simulator::drivers`.
+//! The outcomes of commands that are lost, delayed or too large. The simulation with fault
+//! injection is in `simulator::drivers`.
 
 #[allow(unused_imports, reason = "Raft has these methods itself")]
 use raft_driver::protocol::Protocol as _;
@@ -8,7 +9,7 @@ use raft_driver::{
 
 use crate::world::{CALM, List, Medium, World, name};
 
-/// A client of another member heard nothing for five seconds when the leader died.
+/// When the leader died, a follower's client got no outcome for five seconds.
 #[test]
 fn command_for_a_leader_that_died_ends_with_its_term() {
     let mut world = World::new(3, 3, 1);
@@ -24,7 +25,7 @@ fn command_for_a_leader_that_died_ends_with_its_term() {
     assert!(matches!(world.outcomes[&next], Some(Outcome::Done(_))));
 }
 
-/// One lost datagram cost a client of a follower the whole patience of its node.
+/// One lost datagram made a follower's client wait for the whole client timeout.
 #[test]
 fn command_that_was_lost_is_sent_again() {
     let mut world = World::new(3, 3, 1);
@@ -54,7 +55,7 @@ fn late_copy_of_a_command_takes_no_effect() {
     assert_eq!(before.0.len(), 40);
     world.replay(copies.clone());
     world.run(100);
-    // The member has started again meanwhile, and the copies are of its earlier start.
+    // The member restarts, so the duplicates belong to its previous start.
     world.start(follower);
     world.run(500);
     world.execute(follower);
@@ -63,7 +64,8 @@ fn late_copy_of_a_command_takes_no_effect() {
     assert_eq!(world.node(follower).state().0.len(), 41);
 }
 
-/// A leader knew a member's latest start and the one before, and took what was still on its way from an earlier one for new.
+/// A leader remembered a member's last two starts, and treated a delayed command from an earlier
+/// one as new.
 #[test]
 fn late_copy_of_a_command_takes_no_effect_after_two_restarts() {
     let mut world = World::new(3, 3, 1);
@@ -91,7 +93,8 @@ fn late_copy_of_a_command_takes_no_effect_after_two_restarts() {
     );
 }
 
-/// A leader forgot what a member had asked for when its old life was removed, and took the command of the new life a second time.
+/// A leader forgot a member's forwarded commands when its old incarnation was removed, and proposed
+/// a command of the new incarnation twice.
 #[test]
 fn command_of_a_new_life_was_taken_again_when_that_was_let_in() {
     let mut world = World::new(3, 3, 1);

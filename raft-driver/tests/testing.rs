@@ -1,4 +1,4 @@
-//! `testing::Cluster` as a user meets it.
+//! Tests of the public API of `testing::Cluster`.
 
 mod check;
 

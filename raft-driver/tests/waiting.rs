@@ -10,7 +10,7 @@ fn is_command(frame: &&Frame) -> bool {
     frame.bytes.first() == Some(&3)
 }
 
-/// Serves one node only when it asks for it, until `is_so`. Returns how long that took.
+/// Serves one node only at its deadlines, until the condition holds. Returns how long that took.
 fn sleep_until(world: &mut World, place: usize, is_so: impl Fn(&World) -> bool) -> Duration {
     let began = world.now;
     while !is_so(world) {

@@ -1,4 +1,5 @@
-//! A group of nodes on simulated flashes, a network that loses, doubles and delays, and clients that remember what they were told.
+//! A simulated cluster: nodes on simulated flash, a network that drops, duplicates and delays
+//! frames, and clients that record their outcomes.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -10,7 +11,7 @@ use raft_driver::{
     Place, Sink, Source, State,
 };
 
-/// What was applied, in order. The answer to a command is its place.
+/// The applied commands, in order. The answer to a command is its position.
 #[derive(Default, Clone, PartialEq, Debug)]
 pub(crate) struct List(pub(crate) Vec<u32>);
 
@@ -67,7 +68,7 @@ pub(crate) type Machine = Node<
     256,
 >;
 
-/// What the network does, in one of so many frames.
+/// The network's faults. A rate of N affects one frame in N.
 #[derive(Clone, Copy)]
 pub(crate) struct Weather {
     pub(crate) lost: u64,
@@ -95,19 +96,19 @@ pub(crate) struct World {
     pub(crate) weather: Weather,
     /// The log window of the nodes that start from now on.
     pub(crate) window_bytes: usize,
-    /// When the nodes that start from now on go quiet.
+    /// The idle time before quiescence, for the nodes that start from now on.
     pub(crate) quiet_after: Option<Duration>,
     /// All messages with this first byte are lost.
     pub(crate) lost_kind: Option<u8>,
-    /// So are these.
+    /// Frames that match this are lost too.
     pub(crate) is_lost: Box<dyn Fn(&Frame) -> bool>,
     /// The nodes that have stopped, and why. Without this list, none may stop.
     pub(crate) failures: Option<Vec<(usize, String)>>,
-    /// Those that nobody hears and that hear nobody.
+    /// The nodes that are isolated from all others.
     pub(crate) cut: Vec<usize>,
-    /// What each client was told; nothing yet, or nothing for ever if its node crashed.
+    /// Each client's outcome. `None` while it is pending, and for ever if its node has crashed.
     pub(crate) outcomes: BTreeMap<u32, Option<Outcome<usize>>>,
-    /// How many commands each reader that was answered saw, if it got a state.
+    /// For each completed read, the number of commands in the state that it saw, if it got one.
     pub(crate) reads: BTreeMap<u32, Option<usize>>,
     /// Everything that was ever sent.
     pub(crate) sent: Vec<Frame>,
@@ -129,12 +130,12 @@ pub(crate) fn disk(flash: &Medium) -> Flash<Medium, Vec<u8>, SNAPSHOT_BYTES> {
 }
 
 impl World {
-    /// So many nodes, of which the first `seeds` are to found the group.
+    /// Creates `nodes` nodes, of which the first `seeds` are the initial members.
     pub(crate) fn new(nodes: usize, seeds: usize, chance: u64) -> Self {
         Self::with_noise(nodes, seeds, chance, 7)
     }
 
-    /// The same with another seed for the nodes, from which they draw the id of their group.
+    /// Like `new`, with other entropy for the nodes, from which they derive the id of their group.
     pub(crate) fn with_noise(nodes: usize, seeds: usize, chance: u64, noise: u64) -> Self {
         let mut world = World {
             now: Instant::ZERO,
@@ -176,7 +177,7 @@ impl World {
         self.chance % sides
     }
 
-    /// Starts a node with what its flash holds. All have the same noise.
+    /// Starts a node from its flash. All nodes get the same entropy.
     pub(crate) fn start(&mut self, place: usize) {
         let settings = Config::builder(name(place))
             .election_timeout(Duration::from_millis(200), Duration::from_millis(400))
@@ -192,7 +193,7 @@ impl World {
         self.nodes[place] = Some(node.expect("a good flash"));
     }
 
-    /// Its disk is replaced by an empty one.
+    /// Replaces a node's disk with an empty one.
     pub(crate) fn wipe(&mut self, place: usize) {
         self.flashes[place] = Medium::new(36);
         self.start(place);
@@ -207,7 +208,7 @@ impl World {
         raft.is_some_and(|raft| raft.is_voter() && !raft.is_joint())
     }
 
-    /// Whether it has a vote and knows a leader.
+    /// Whether the node is a voter and knows a leader.
     pub(crate) fn is_led(&self, place: usize) -> bool {
         self.is_voter(place)
             && self
@@ -224,7 +225,7 @@ impl World {
         self.nodes.iter().position(leads)
     }
 
-    /// Lets one thing happen to a node, and takes what it gives out.
+    /// Gives a node one input, and collects its outputs.
     pub(crate) fn with(
         &mut self,
         place: usize,
@@ -278,14 +279,14 @@ impl World {
         }
     }
 
-    /// Delivers what was once sent a second time.
+    /// Delivers these earlier frames again.
     pub(crate) fn replay(&mut self, frames: Vec<Frame>) {
         let at = self.now;
         self.air
             .extend(frames.into_iter().map(|frame| Frame { at, ..frame }));
     }
 
-    /// A client has a command for this node.
+    /// Submits a new command at this node.
     pub(crate) fn execute(&mut self, place: usize) -> u32 {
         self.next += 1;
         let id = self.next;
@@ -296,7 +297,7 @@ impl World {
         id
     }
 
-    /// A client wants to read at this node.
+    /// Starts a read at this node.
     pub(crate) fn read(&mut self, place: usize) -> u32 {
         self.next += 1;
         let client = Client(self.next.to_le_bytes());
@@ -339,7 +340,7 @@ impl World {
         }
     }
 
-    /// Goes on until that is so.
+    /// Runs until the condition holds.
     pub(crate) fn run_until(&mut self, is_so: impl Fn(&World) -> bool) {
         for _ in 0..10_000 {
             if is_so(self) {

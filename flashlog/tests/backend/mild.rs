@@ -1,4 +1,5 @@
-//! A flash that does nothing by halves, when power fails or an operation does: each word is programmed or not, each page erased or not.
+//! A flash without torn operations: after a power cut or an error, each word is either programmed
+//! or not, and each page is either erased or not.
 
 use embedded_storage::nor_flash::{ErrorType, NorFlash, ReadNorFlash};
 use simulator::contract::{Fate, Fault, Flash, Medium};

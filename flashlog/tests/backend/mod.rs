@@ -1,4 +1,5 @@
-//! What can stand under a node's records: the journal, and a queue of the crate `sequential-storage` beside it.
+//! The two record stores that the tests compare: the journal, and a queue of the crate
+//! `sequential-storage`.
 
 pub(crate) mod inverted;
 pub(crate) mod mild;
@@ -9,7 +10,7 @@ use embedded_storage::nor_flash::NorFlash;
 use flashlog::{Error, Journal, whole_flash};
 use simulator::contract::{Failed, Refusal};
 
-/// Records that are kept on a flash: oldest first, since they began anew.
+/// A store of records on flash. It returns those since the last rewrite, oldest first.
 pub(crate) trait Backend<F>: Sized {
     const NAME: &str;
 

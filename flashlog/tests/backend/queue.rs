@@ -1,5 +1,6 @@
-//! Records in a queue of `sequential-storage`. It takes the oldest page when it is full, and leaves out what is damaged; so each item says
-//! which one it is, and how many of the latest stand for all before them.
+//! Records in a queue of `sequential-storage`. The queue overwrites its oldest page when it is
+//! full, and skips damaged items. So each item has a sequence number, and says how many of the
+//! latest items replace all earlier ones.
 
 use embedded_storage::nor_flash::NorFlash;
 use harness::async_flash::{Prompt, now};
@@ -12,18 +13,19 @@ use simulator::contract::{Failed, Refusal};
 
 use super::Backend;
 
-/// With all that the crate caches for queues: so it reads least.
+/// All caches that the crate has for queues, so that it reads as little as possible.
 type Everything = Cache<HeapPageStates, HeapPagePointers, Uncached>;
 
-/// Bytes before each record: its number, and how many of the latest stand for all before them, or none.
+/// The header of a record: its sequence number, and the number of records in the rewrite that it
+/// completes, if any.
 const HEADER_BYTES: usize = 8;
 
-/// A queue, and what is in it since it began anew.
+/// A queue, and the size of its content since the last rewrite.
 pub(crate) struct Queue<F: NorFlash> {
     items: QueueStorage<Prompt<F>, Everything>,
     /// The number of the next record.
     next: u32,
-    /// Bytes that count.
+    /// The size of the live records.
     live: usize,
 }
 
@@ -31,7 +33,8 @@ impl<F: NorFlash> Queue<F> {
     fn push(&mut self, stands_for_all: u32, parts: &[&[u8]]) -> Result<(), Failed> {
         let header = [self.next.to_le_bytes(), stands_for_all.to_le_bytes()];
         let item = [header.as_flattened(), &parts.concat()].concat();
-        // What no longer counts makes room. A page is left when an item does not fit, so up to half of each can be empty.
+        // Obsolete records may be overwritten. An item that does not fit starts a new page, so up
+        // to half of each page can be empty.
         let may_take_oldest = self.live + item.len() < self.items.flash().0.capacity() / 2;
         now(self.items.push(&item, may_take_oldest)).map_err(|_| Failed)?;
         self.next += 1;
@@ -64,7 +67,7 @@ impl<F: NorFlash> Backend<F> for Queue<F> {
             let number = u32::from_le_bytes([a, b, c, d]);
             let stands_for_all = u32::from_le_bytes(latest) as usize;
             match last {
-                // It was stored again, because nobody knew whether it was.
+                // It was stored again, because the result of the first write was unknown.
                 Some(last) if last == number => drop(found.pop()),
                 Some(last) if last + 1 != number => {
                     return Err(Refusal::Damaged(format!("{number} follows {last}")));

@@ -1,4 +1,4 @@
-//! A node's records and snapshots, as the examiner of drivers wants them, on whatever keeps them.
+//! A node's records and snapshots on either backend, for the drivers' conformance test.
 
 use std::mem::take;
 
@@ -53,7 +53,7 @@ impl<J: Backend<F>, F: Medium + Clone> Store for OnFlash<J, F> {
         if !write.begins_anew() {
             return journal.append(&[&[RECORD], &record], &mut self.buffer);
         }
-        // This record stands for all before it, and for all snapshots but its own.
+        // This record replaces all earlier records, and all snapshots but its own.
         let index = write.snapshot().map_or(0, |name| name.last.index.value());
         let mut kept = take(&mut self.snapshots);
         kept.retain(|(other, _)| *other >= index);

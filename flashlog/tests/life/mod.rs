@@ -1,5 +1,5 @@
-//! What a node has its driver store in a long life: a member of a group of three that mostly leads, and now and then is cut off with
-//! commands that nobody else gets, so that it has to give them up.
+//! A workload: the writes of one member of a Raft group of three. It mostly leads, and is sometimes
+//! partitioned with unreplicated commands, which it then has to discard.
 //!
 //! The loop is written by hand, because the disk and the state that `raft-driver` needs would take more lines than the loop.
 
@@ -9,15 +9,15 @@ use raft_core::{Change, Config, EntryId, RECORD_HEADER_BYTES_MAX, Raft, Ready};
 
 const WINDOW_BYTES: usize = 4096;
 const COMMAND: [u8; 16] = [7; 16];
-/// The state that all commands make: what a small device has.
+/// A snapshot of the size that a small device has.
 const SNAPSHOT: [u8; 200] = [5; 200];
-/// After so many commands the leader is cut off.
+/// The number of commands between two partitions of the leader.
 const PEACE: usize = 500;
 
-/// What is to be stored.
+/// One write to storage.
 pub(crate) enum Step {
     Append(Vec<u8>),
-    /// These stand for all before them.
+    /// A rewrite, which replaces all earlier records.
     BeginAnew {
         snapshot: Vec<u8>,
         record: Vec<u8>,
@@ -32,7 +32,7 @@ struct Group {
     steps: Vec<Step>,
 }
 
-/// All that a node stores until so many commands are committed.
+/// The writes of a node until this many commands are committed.
 pub(crate) fn life(commands: usize) -> Vec<Step> {
     let found = Raft::found(config(1), vec![0; WINDOW_BYTES], 1, Instant::ZERO);
     let founder = found.expect("the window is long enough");
@@ -65,7 +65,7 @@ pub(crate) fn life(commands: usize) -> Vec<Step> {
     group.steps
 }
 
-/// How long the records are.
+/// Summarises the lengths of the records.
 pub(crate) fn describe(steps: &[Step]) -> String {
     let len = |step: &Step| match step {
         Step::Append(record) | Step::BeginAnew { record, .. } => record.len(),
@@ -100,7 +100,8 @@ impl Group {
         id
     }
 
-    /// The first node leads, gets commands that nobody hears of, and gives them up for those of the next leader.
+    /// The first node leads, accepts commands that it cannot replicate, and has them overwritten by
+    /// the next leader.
     fn lose_commands(&mut self) {
         let me = self.nodes[0].identity().node;
         if let Some(leader) = self.leader().filter(|leader| *leader != 0) {
@@ -139,7 +140,7 @@ impl Group {
         panic!("it never comes to that");
     }
 
-    /// Does what a node wants; says whether there was anything.
+    /// Does a node's pending work, and returns whether there was any.
     fn serve(&mut self, place: usize) -> bool {
         let (now, mut wanted) = (self.now, false);
         let node = &mut self.nodes[place];

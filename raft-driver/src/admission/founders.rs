@@ -1,25 +1,25 @@
-//! The initial members in the records of a founder without files.
+//! Stores the initial members in the log records of a bootstrap node that has no file system.
 //!
-//! Until all initial members vote, the founder writes them before each of its records:
+//! Until all initial members vote, the bootstrap node prefixes each of its records with them:
 //!
 //! ```text
 //! for each initial member: 69 | node 8, little endian
 //! ```
 //!
-//! No record of a protocol begins with that byte. The last record counts, so the first one without
-//! them stores that the group is formed, at the latest together with the first command.
+//! No protocol record begins with that byte. Only the last record counts, so the first one without
+//! the prefix marks the end of the bootstrap. It is written no later than the first command.
 
 use heapless::Vec;
 use quorum::NodeId;
 
 const TAG: u8 = b'i';
 
-/// The initial members before the last record that was read.
+/// The initial members in the prefix of the last record that was read.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Founders<const N: usize>(pub(crate) Vec<NodeId, N>);
 
 impl<const N: usize> Founders<N> {
-    /// Reads them, and returns the protocol's record.
+    /// Parses the prefix, and returns the protocol's record.
     #[inline(never)]
     pub(crate) fn strip<'r>(&mut self, mut record: &'r [u8]) -> &'r [u8] {
         self.0.clear();
@@ -33,7 +33,7 @@ impl<const N: usize> Founders<N> {
     }
 }
 
-/// Gives `store` the parts of a record, after these initial members.
+/// Passes the parts of a record to `store`, prefixed with these initial members.
 pub(super) fn prefix<const N: usize, R>(
     founders: &[NodeId],
     parts: &[&[u8]],

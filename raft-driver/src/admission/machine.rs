@@ -7,12 +7,12 @@ use crate::protocol::{Protocol, Start};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Machine<B, P, const N: usize> {
-    /// It knows no group yet, and holds what a member is made of.
+    /// The group is not known yet. Holds the configuration and memory for creating the member.
     Blank(Option<(Config, B)>, Blanks<N>),
     Member(P),
 }
 
-/// A protocol or a pointer to one, which can be made of `B`.
+/// A protocol instance or a pointer to one, which can be created from the memory `B`.
 pub(crate) trait Holder<B> {
     type Target: Protocol + ?Sized;
 
@@ -48,7 +48,7 @@ impl<B, P, const N: usize> Machine<B, P, N> {
         Machine::Blank(Some((config, memory)), Blanks::new())
     }
 
-    /// Takes the member out, and leaves a blank node that can neither found nor join a group.
+    /// Takes the member out, and leaves a blank node that can neither bootstrap nor join a group.
     #[cfg(feature = "std")]
     pub(crate) fn take(&mut self) -> Option<P> {
         match core::mem::replace(self, Machine::Blank(None, Blanks::new())) {
@@ -93,7 +93,7 @@ impl<B, P: Holder<B>, const N: usize> Machine<B, P, N> {
         Some((config, self.raft_mut()?))
     }
 
-    /// Not inlined, so that a member is on the stack only meanwhile, if at all.
+    /// Not inlined, so that a member takes stack space only during this call, if at all.
     #[cfg(feature = "admission")]
     #[inline(never)]
     pub(crate) fn vacate(&mut self, memory: B) {

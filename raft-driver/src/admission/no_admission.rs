@@ -1,4 +1,5 @@
-//! Without the feature `admission` an operator founds the group, and lets members in.
+//! Stubs for builds without the feature `admission`, where an operator bootstraps the group and
+//! adds members.
 
 mod machine;
 

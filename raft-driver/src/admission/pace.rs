@@ -1,4 +1,4 @@
-//! The waits of admission, derived from the shortest election timeout.
+//! The retry intervals of admission, derived from the shortest election timeout.
 //!
 //! Up to the default timeout of 500 ms, a node asks every 300 ms. A longer timeout means a slow link,
 //! where airtime is scarce too. There all waits grow in proportion.
@@ -10,7 +10,7 @@
 use clocks::{Duration, Instant};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_millis(500);
-/// So many pauses have the first length, so that a lost message costs little.
+/// The number of retries before backoff starts, so that one lost message costs little.
 const QUICK_PAUSES: u8 = 2;
 
 /// How often the pause between requests quadruples.
@@ -29,9 +29,9 @@ pub(super) struct Pace {
     timeout: Duration,
     /// How often the pause may quadruple.
     steps_max: u8,
-    /// The requests since the last news. It stays zero without backoff.
+    /// The requests sent since the last progress. It stays zero without backoff.
     requests: u8,
-    /// The positions of the seeds that were heard in this start, modulo 32.
+    /// A bit set of the seeds heard from since the node started, by position modulo 32.
     heard: u32,
 }
 
@@ -71,18 +71,18 @@ impl Pace {
             .saturating_mul(1 << (2 * steps.min(self.steps_max)))
     }
 
-    /// For so long a seed counts as blank after it said so.
+    /// How long a seed counts as blank after it has said so.
     pub(super) fn answer_lifetime(&self) -> Duration {
         self.first_interval().saturating_mul(4)
     }
 
-    /// Two periods take no longer.
+    /// An upper bound on the length of two periods.
     #[cfg(feature = "std")]
     pub(super) const fn stamp_age_max(&self) -> Duration {
         self.timeout.saturating_mul(8)
     }
 
-    /// Numbers the periods in which stamps change. One lasts two to four timeouts.
+    /// The number of the current stamp period. A period lasts two to four timeouts.
     pub(super) const fn period(&self, now: Instant) -> u64 {
         (now.as_micros() >> (self.timeout.as_micros() | 1).ilog2()) >> 2
     }
@@ -95,8 +95,9 @@ impl Pace {
         self.requests == 1
     }
 
-    /// The seed at this position has spoken. Returns whether that ends a long pause. Only its first
-    /// message does, or two nodes that wait for a third would keep each other busy.
+    /// Records a message from the seed at this position, and returns whether to retry at once. Only
+    /// a seed's first message resets the backoff, or two nodes that wait for a third would keep
+    /// each other busy.
     pub(super) const fn note_heard(&mut self, position: usize) -> bool {
         let bit = 1 << (position % 32);
         let (is_news, is_backing_off) = (self.heard & bit == 0, self.requests > QUICK_PAUSES);

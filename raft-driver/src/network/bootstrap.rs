@@ -2,8 +2,8 @@
 //!
 //! The initial member with the lowest id creates the cluster once all other initial members have
 //! reported empty storage, and at once if it is the only one. Members that joined later are not
-//! asked. But they keep dialling it, and their hello says that they have met it. So the node
-//! listens for such a hello before it creates a cluster.
+//! asked. But they keep dialling it, and their handshake says that they have met it. So the node
+//! listens for such a handshake before it creates a cluster.
 
 use std::collections::BTreeSet;
 use std::format;

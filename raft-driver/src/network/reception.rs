@@ -1,4 +1,4 @@
-//! What the transports of `node-io` ask and tell the node.
+//! The callbacks through which the transports of `node-io` query the node and deliver frames.
 
 use std::net::SocketAddr;
 use std::string::{String, ToString as _};

@@ -172,9 +172,9 @@ where
         answer(client, Outcome::Not(why), out);
     }
 
-    /// A quiet group does not notice that its leader is gone, so a follower with a command wakes
-    /// it. A node that cannot campaign depends on a message that may be lost, and tries again with
-    /// each command.
+    /// A quiescent group does not notice that its leader is gone, so a follower with a command
+    /// wakes it. A node that cannot campaign depends on a message that may be lost, and tries again
+    /// with each command.
     fn wake(&mut self, now: Instant, out: &mut Out<'_, S, C>) {
         if !cfg!(feature = "quiet") || self.raft().is_none_or(P::is_leader) {
             return;

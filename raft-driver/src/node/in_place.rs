@@ -1,5 +1,5 @@
-//! The calls of the async runner. It reads its storage itself, builds the node where it stays, and
-//! takes frames one at a time.
+//! The node's interface for the async runner, which reads storage itself, constructs the node in
+//! place, and takes frames one at a time.
 
 use clocks::{Instant, Latest};
 use quorum::NodeId;
@@ -21,8 +21,8 @@ where
     C: AsRef<[u8]>,
     W: AsMut<[Place<C>]>,
 {
-    /// Puts a node that does nothing into `slot`. Not inlined, so that it is on the stack only
-    /// meanwhile, if at all.
+    /// Puts an uninitialised node into `slot`. Not inlined, so that it takes stack space only
+    /// during this call, if at all.
     #[inline(never)]
     pub(crate) fn vacant_in(slot: &mut Option<Self>, state: S, disk: D, places: W) -> &mut Self {
         slot.insert(Node {
@@ -43,8 +43,9 @@ where
         })
     }
 
-    /// Starts a vacant node from the replayed records, or from the seeds if there were none. The
-    /// state is that of their snapshot. The first write of a restarted node is a full record.
+    /// Starts an uninitialised node from the replayed records, or from the seeds if there were
+    /// none. The state is that of their snapshot. The first write of a restarted node is a full
+    /// record.
     #[inline(never)]
     pub(crate) fn start_in(
         &mut self,
@@ -99,7 +100,7 @@ where
         self.admission.deadline(self.raft()).is_some()
     }
 
-    /// Takes the newcomer that has asked this leader last, and the result.
+    /// Takes the node that last requested admission from this leader, and the result.
     pub(crate) const fn poll_admission(&mut self) -> Option<(NodeId, Result<(), ChangeError>)> {
         self.admitted.take()
     }
@@ -123,7 +124,7 @@ where
         }
     }
 
-    /// Gives out the next frame of the Raft node, if one is due.
+    /// Outputs the next frame of the Raft node, if one is due.
     pub(crate) fn transmit_one(
         &mut self,
         now: Instant,

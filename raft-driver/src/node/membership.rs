@@ -12,7 +12,7 @@ use crate::letter::Letter;
 use crate::protocol::Start;
 use crate::{Disk, Failure, Place, State};
 
-/// A newcomer gets its vote when it lacks at most so many entries.
+/// A learner is promoted when it lags by at most this many entries.
 const LAG_MAX: u64 = 64;
 
 impl<S, D, C, B, W, const N: usize, const F: usize, P> Node<S, D, C, B, W, N, F, P>
@@ -24,7 +24,7 @@ where
     W: AsMut<[Place<C>]>,
     P: Start<B>,
 {
-    /// Handles a message about who belongs to the group.
+    /// Handles an admission message.
     pub(super) fn meet(
         &mut self,
         now: Instant,
@@ -48,7 +48,7 @@ where
             && let Some(raft) = self.machine.raft_mut()
         {
             let level = LogIndex::new(raft.last().index.value().saturating_sub(LAG_MAX));
-            // What is refused now is tried again, because the newcomer asks again.
+            // A refused change is retried, because the joining node repeats its request.
             let result = admit::<_, N>(raft, now, newcomer, self.admission.founders(), level);
             if matches!(result, Err(ChangeError::Refused(ReconfigureError::Full))) {
                 self.shelf.note_lack_of_room();
@@ -59,7 +59,7 @@ where
         Ok(())
     }
 
-    /// Bootstraps the group if it is time, or asks to be let in.
+    /// Bootstraps the group if that is due, or requests admission.
     pub(super) fn introduce(
         &mut self,
         now: Instant,
@@ -74,7 +74,7 @@ where
             && !self.admission.is_founding()
             && let Some(raft) = self.machine.raft_mut()
         {
-            // Earlier releases cannot read the records with the initial members, so they go.
+            // Earlier releases cannot read records with the initial members, so replace them.
             raft.rewrite();
         }
         introduced.map_err(Failure::Restore)

@@ -1,4 +1,4 @@
-//! Where a node listens, and how its peers prove who they are.
+//! The listen address and peer authentication of a TCP node.
 
 use std::io::Result;
 #[cfg(feature = "tls")]

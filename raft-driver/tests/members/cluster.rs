@@ -1,4 +1,4 @@
-//! A state whose calls a test can watch and stall, and a place for members that run it over TCP.
+//! A state machine whose calls a test can observe and stall, and a TCP cluster that runs it.
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -140,7 +140,7 @@ pub(super) fn write<H: Hooks>(member: &Member<Store<H>>, key: u32, len: usize) -
     })
 }
 
-/// Writes large values under the first few keys until the member has saved so many snapshots.
+/// Writes large values under the first few keys until the member has saved this many snapshots.
 pub(super) fn write_until_saved<H: Hooks>(member: &Member<Store<H>>, keys: u32, snapshots: u64) {
     let mut keys = (0..keys).cycle().take(5000);
     while member.status().counters.snapshots_saved < snapshots {
@@ -207,7 +207,7 @@ pub(super) fn change(members: &[Member<Store>], step: Change) {
     wait_for(|| members[leader(members)].operate(act).filter(|it| *it));
 }
 
-/// Runs a function while the member's event loop stands still.
+/// Runs a function while the member's event loop is stalled.
 pub(super) fn while_stalled<H: Hooks>(member: &Member<Store<H>>, run: impl FnOnce()) {
     let ((resume, resumed), (stall, stalled)) = (channel::<()>(), channel());
     thread::scope(|scope| {

@@ -1,4 +1,4 @@
-//! Changes of members after which no voter of the epoch before is left, or not its leader.
+//! Membership changes that remove the leader, or all voters of the previous epoch.
 
 use paxos_driver::Change;
 

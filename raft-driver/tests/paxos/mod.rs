@@ -1,4 +1,4 @@
-//! What only `paxos-driver` has: its votes, epochs and formats.
+//! Tests specific to `paxos-driver`: its votes, epochs and formats.
 
 mod fixtures;
 mod hand_over;

@@ -1,4 +1,4 @@
-//! Faults that need an exact order of events, each named after its cause.
+//! Regression tests for bugs that need an exact order of events.
 
 use std::time::Duration;
 
@@ -172,7 +172,7 @@ fn a_winner_without_room_for_its_marker_kept_the_others_from_leading() {
         let mut cluster = Cluster::with_settings(3, settings, seed, |_| Nothing);
         cluster.set_time_limit(Duration::from_secs(60));
         assert_eq!(cluster.leader(), 1);
-        // Its state stands still, and then its window fills.
+        // It stops applying commands, and then its window fills.
         cluster.delay_jobs(2, "apply", Duration::from_secs(3600));
         let commit = |cluster: &Cluster<Nothing>, id| cluster.raft(id).unwrap().commit();
         while commit(&cluster, 2) == commit(&cluster, 1) {
