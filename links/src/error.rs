@@ -87,7 +87,7 @@ impl<E> Error<E> {
         }
     }
 
-    /// Whether the link has to be made anew. After any other error, the caller goes on.
+    /// Whether the link has to be created again. After any other error, the caller can continue.
     pub fn is_fatal(&self) -> bool {
         matches!(
             self,

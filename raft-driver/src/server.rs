@@ -74,11 +74,12 @@ pub use settings::Settings;
 pub use state::{Context, Frozen, InMemory, SnapshotReader, StateMachine, Streamed};
 pub use status::{Counters, MemberStatus, Status, Waiting};
 
-/// Describes a node, and starts it. See [`protocol::Builder`](crate::protocol::Builder) for its methods.
+/// Configures and starts a node. See [`protocol::Builder`](crate::protocol::Builder) for its
+/// methods.
 pub type Builder = builder::Builder<crate::Machine>;
 
-/// What the directory of a stopped node holds, in order to choose the one to
-/// [`recover`](crate::protocol::Builder::recover): that which no other
+/// Inspects the directory of a stopped node, in order to choose the survivor to
+/// [`recover`](crate::protocol::Builder::recover). Choose one that no other
 /// [`is_better_than`](Survivor::is_better_than).
 ///
 /// # Errors
@@ -99,7 +100,7 @@ mod sync {
     pub(super) use crate::network::lock;
 }
 
-/// What the modules of the server take from `std`, in a crate that is `no_std`.
+/// The names that the server's modules import from `std`, since the crate is `no_std`.
 pub(crate) mod prelude {
     pub(crate) use std::borrow::ToOwned as _;
     pub(crate) use std::boxed::Box;

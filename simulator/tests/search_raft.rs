@@ -4,7 +4,7 @@
 use simulator::search::explore::{Limits, explore};
 use simulator::search::raft::{Budget, Caught, Profile, RaftSpace, Sabotage, hunt_report, profile};
 
-/// A small world with these bounds.
+/// A model-checking profile with these bounds.
 pub(crate) fn small(name: &str, bounds: &[(&str, u8)]) -> Profile {
     let profile = profile(name, 1).expect("there is such a profile");
     let with = |profile: Profile, bound: &(&str, u8)| profile.with(bound.0, bound.1);
@@ -94,7 +94,7 @@ fn a_node_that_a_refusal_makes_campaign_is_caught_by_the_model_alone() {
     assert_eq!(caught.invariant, "reference");
 }
 
-/// Small worlds with all that a node can be asked for close, and something was asked and answered.
+/// Profiles with every kind of request are fully explored, and some requests are answered.
 #[test]
 fn worlds_of_wishes_close() {
     let worlds = [

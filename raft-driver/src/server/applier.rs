@@ -12,7 +12,7 @@ use super::roster::Roster;
 use super::storage::Storage;
 use super::{SnapshotReader, Stop};
 
-/// A state of any type, so that the rest of the node is compiled once.
+/// A type-erased state machine, so that the rest of the node is compiled once.
 pub(crate) trait App: Send {
     /// The user's value, for reads.
     fn state(&self) -> &dyn Any;
@@ -71,7 +71,7 @@ pub(crate) struct Loaded {
     pub(crate) value: Box<dyn Any + Send>,
 }
 
-/// What can be done with the data of an [`App`] without it.
+/// The operations on an [`App`]'s data that need no instance of it.
 #[derive(Clone, Copy)]
 pub(crate) struct Format {
     /// Whether entries are [envelopes](super::envelope), or bare commands as in commit a278bbd8.
@@ -88,7 +88,7 @@ pub(crate) struct Format {
 
 type Read = Box<dyn FnOnce(&dyn Any) + Send>;
 
-/// Something that needs the state at one point of the log.
+/// An operation that needs the state at one position of the log.
 pub(crate) enum Look {
     Read(Read),
     Backup(PathBuf),
@@ -104,7 +104,7 @@ pub(super) enum Item {
     Restore(Box<dyn Any + Send>),
 }
 
-/// What is to be done with the state, in order.
+/// A batch of operations on the state, in order.
 #[derive(Default)]
 pub(super) struct Batch {
     pub(super) items: Vec<Item>,
@@ -129,7 +129,7 @@ impl Batch {
     }
 }
 
-/// A frozen state, and what it is for.
+/// A frozen state, and its purpose.
 pub(super) enum Output {
     Snapshot(Export),
     Backup(Export, PathBuf, Reply),
@@ -140,7 +140,7 @@ pub(crate) struct Applier {
     pub(super) app: Box<dyn App>,
     pub(super) batch: Batch,
     pub(super) outputs: Vec<Output>,
-    /// What the state has said of its size after the last batch.
+    /// The size that the state reported after the last batch.
     pub(super) size_bytes: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! The hand-over of the event loop between its own thread and the standby thread.
+//! Lets a standby thread run the event loop while the loop's own thread is stuck in a job.
 
 use std::mem;
 use std::sync::atomic::Ordering;
@@ -6,7 +6,7 @@ use std::sync::{PoisonError, TryLockError};
 
 use super::sync::{AtomicU64, Mutex, MutexGuard, lock};
 
-/// The loop, and what its thread tells the standby thread.
+/// The event loop behind a lock, and a counter by which the standby thread detects a slow job.
 pub(super) struct Baton<T> {
     event_loop: Mutex<T>,
     /// Counts up when a quick job begins and when it ends, so it is odd during one.
@@ -25,8 +25,8 @@ impl<T> Baton<T> {
         lock(&self.event_loop)
     }
 
-    /// Lets go of the loop for one job, and takes it back. `wake` ends the current or the next wait
-    /// of the loop, in which the standby thread may be.
+    /// Releases the loop for one job, and locks it again. `wake` interrupts the loop's current or
+    /// next wait, in which the standby thread may be blocked.
     pub(super) fn put_down<'a>(
         &'a self,
         held: MutexGuard<'a, T>,
@@ -43,8 +43,8 @@ impl<T> Baton<T> {
         })
     }
 
-    /// If the loop's thread is in the same job as at the last call, makes turns until that job ends
-    /// or `turn` returns false. `seen` is the caller's memory, and begins at zero.
+    /// If the loop's thread is in the same job as at the last call, runs turns until that job ends
+    /// or `turn` returns false. `seen` holds the counter between calls, and starts at zero.
     pub(super) fn stand_in(&self, seen: &mut u64, mut turn: impl FnMut(&mut T) -> bool) {
         let before = mem::replace(seen, self.jobs.load(Ordering::SeqCst));
         if seen.is_multiple_of(2) || *seen != before {

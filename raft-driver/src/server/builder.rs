@@ -146,7 +146,7 @@ impl<P: Server> Builder<P> {
         self.start(listed, Begin::Seeds, state)
     }
 
-    /// Starts a node that joins a running cluster, of which it knows some `members`. It is let in
+    /// Starts a node that joins a running cluster, of which it knows some `members`. It is admitted
     /// once [`Handle::add`] has been called for it, at any member. It never creates a cluster.
     ///
     /// # Errors

@@ -83,7 +83,7 @@ pub(super) fn block_on<F: Future>(future: F) -> F::Output {
     }
 }
 
-/// How far a call is, which decides what its caller hears when it is given up.
+/// A call's progress, which decides the error that its caller gets if it is abandoned.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Phase {
     /// It has had no effect, and has none unless this node sends it.
@@ -95,7 +95,7 @@ pub(crate) enum Phase {
     Done,
 }
 
-/// Bytes that count against the node's queue until this is dropped.
+/// Bytes that count against the node's queue limit until this is dropped.
 pub(crate) struct Charge {
     pub(super) used: Arc<AtomicUsize>,
     pub(super) bytes: usize,
@@ -133,7 +133,7 @@ impl<T> Slot<T> {
         })))
     }
 
-    /// A slot whose result goes to a function, on the thread that has it.
+    /// A slot that passes its result to a callback, on the thread that completes it.
     pub(crate) fn with_callback(charge: Option<Charge>, callback: Callback<T>) -> Arc<Self> {
         let slot = Self::new(charge);
         lock(&slot.0).receiver = Receiver::Callback(callback);
@@ -171,7 +171,7 @@ impl<T> Slot<T> {
     }
 }
 
-/// A slot, as the node sees it without knowing the type of its result.
+/// A slot with the type of its result erased.
 pub(crate) trait Pending: Any + Send + Sync {
     /// Says whether the call is still open. If it is not, its command must not be sent.
     fn enter(&self, phase: Phase) -> bool;

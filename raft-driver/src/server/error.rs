@@ -1,4 +1,4 @@
-//! Why a call fails, and why a node stops.
+//! The errors of calls, and the reasons for which a node stops.
 
 use std::any::Any;
 use std::{fmt, io};

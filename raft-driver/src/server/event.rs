@@ -1,4 +1,4 @@
-//! What happens to a node, as typed values and as lines of the log.
+//! A node's events, as typed values and as log lines.
 
 use std::fmt;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub enum Event {
     },
     /// The node has been unable to serve calls for longer than an election takes, for this reason.
     Waiting(Waiting),
-    /// At the leader: a node cannot be let in, promoted, demoted or removed now.
+    /// At the leader: a node cannot be admitted, promoted, demoted or removed now.
     ChangeBlocked {
         /// That node.
         node: NodeId,
@@ -70,7 +70,7 @@ pub enum Event {
     StorageFull,
     /// The node has stopped. This is the last event.
     Stopped(Stop),
-    /// The reader was too slow, and has missed so many events.
+    /// The reader was too slow, and has missed this many events.
     Missed(u64),
 }
 
@@ -168,7 +168,7 @@ impl Events {
     /// The next event, or `None` after [`Event::Stopped`]. Dropping the future loses no event.
     pub async fn recv(&mut self) -> Option<Event> {
         loop {
-            // Asked first, so that an event between the two calls is not slept through.
+            // Subscribe first, so that an event between the two calls is not missed.
             let news = self.shared.next_event();
             match self.try_recv() {
                 Some(event) => return Some(event),

@@ -139,7 +139,7 @@ impl<S: StateMachine> Handle<S> {
     }
 
     /// Removes a member, which may be the leader or this node. It stops with [`Stop::Removed`], and
-    /// is not let in again unless it is added again. This also withdraws an unfinished `add`.
+    /// cannot rejoin unless it is added again. This also withdraws an unfinished `add`.
     pub fn remove(&self, id: u64) -> Call<()> {
         self.change(&Change::Remove(id))
     }
@@ -177,7 +177,7 @@ impl<S: StateMachine> Handle<S> {
         self.call(0, |_| Request::Verify)
     }
 
-    /// What the node is and does.
+    /// The node's current status.
     #[must_use]
     pub fn status(&self) -> Status {
         self.node.shared.status()
@@ -221,7 +221,7 @@ impl<S: StateMachine> Handle<S> {
             shared.refused.fetch_add(1, Ordering::Relaxed);
             return failed(Error::Busy);
         }
-        // In the log it would stop every member, at every start.
+        // An unreadable command in the log would stop every member, at every start.
         if let Err(error) = encoded.and_then(|()| codec::decode::<S::Command>(bytes)) {
             let name = any::type_name::<S::Command>();
             let why = format!("serde cannot write this {name} and read it back: {error}");

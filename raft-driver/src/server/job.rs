@@ -1,7 +1,8 @@
-//! Work that blocks or grows with the state, which the protocol leaves to its host.
+//! Jobs: work that blocks or grows with the state, which the replica leaves to its host.
 //!
-//! A job takes its worker along, and brings it back. So at most one job of each kind exists at a
-//! time, nothing is shared, and a host may run a job on any thread, or at any later time.
+//! A job owns its worker while it runs, and returns it afterwards. So at most one job of each kind
+//! exists at a time, nothing is shared, and a host may run a job on any thread, or at any later
+//! time.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;

@@ -28,7 +28,7 @@ pub(super) struct Keys {
     records: VecDeque<Record>,
     first: u64,
     numbers: HashMap<Arc<[u8]>, u64>,
-    /// So many of the oldest records have lost their answer.
+    /// The number of oldest records whose answers have been evicted.
     forgotten: usize,
     keys_bytes: usize,
     answers_bytes: usize,
@@ -113,7 +113,7 @@ pub(super) fn read_array<const N: usize>(from: &mut dyn Read) -> io::Result<[u8;
     from.read_exact(&mut bytes).map(|()| bytes)
 }
 
-/// A length of four bytes, and so many bytes.
+/// Reads a byte string with a four-byte length prefix.
 pub(super) fn write_section(out: &mut dyn Write, bytes: &[u8]) -> io::Result<()> {
     let len = u32::try_from(bytes.len()).map_err(io::Error::other)?;
     out.write_all(&len.to_le_bytes())?;

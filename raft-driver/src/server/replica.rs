@@ -1,7 +1,8 @@
 //! The protocol of a server node, as a sans-IO machine.
 //!
-//! Its host gives it mail and frames, lets it [serve](Replica::serve), runs its [jobs](Job), and waits
-//! until [`poll_timeout`](Replica::poll_timeout). After an error the host [halts](Replica::halt) it.
+//! Its host passes it requests and frames, calls [`serve`](Replica::serve), runs its [jobs](Job),
+//! and waits until [`poll_timeout`](Replica::poll_timeout). After an error the host
+//! [halts](Replica::halt) it.
 
 mod applying;
 mod backup;
@@ -64,7 +65,7 @@ use report::Report;
 use store::Store;
 use verify::Verifier;
 
-/// A blank node holds a vacant protocol.
+/// A node without a group holds an uninitialised protocol instance.
 impl Holder<Box<Machine>> for Box<Machine> {
     type Target = Machine;
 
@@ -137,7 +138,7 @@ impl Replica {
             self.proposals.poll_timeout(),
             self.pacing.held_until,
         ];
-        // All slower timers are looked at in the review.
+        // All slower timers are checked in `review`.
         let first = self.report.next_review.min(self.deadlines.next);
         timers.into_iter().flatten().fold(first, Instant::min)
     }
@@ -302,7 +303,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Does all that is to be done now.
+    /// Does all pending work.
     pub(crate) fn serve(&mut self, now: Instant, link: &mut dyn Link) -> Result<(), Stop> {
         self.env.now = now;
         if now >= self.report.next_review || self.report.is_stale(self.machine.raft()) {
@@ -328,11 +329,12 @@ impl Replica {
         self.closing.map_or(Ok(()), |closing| self.close(closing))
     }
 
-    /// What is not needed for each command: it is done once per heartbeat, and after changes.
+    /// Housekeeping that is not needed for each command. It runs once per heartbeat, and after
+    /// changes.
     fn review(&mut self, link: &mut dyn Link) -> Result<(), Stop> {
         let (now, env) = (self.env.now, &mut self.env);
-        // It may have been removed and added again without learning of either. The list of members
-        // decides who is let in, so asking does no harm.
+        // It may have been removed and added again without learning of either. The member list
+        // decides admission, so asking does no harm.
         let is_cut_off = env.since(env.leader_heard) > env.election_max.saturating_mul(2)
             && self.machine.raft().is_some_and(|raft| !raft.is_leader());
         self.admission.is_in_doubt = env.format.has_envelopes && is_cut_off;

@@ -1,8 +1,8 @@
 //! The replicated list of members: who belongs to the cluster, at which address, and with a vote.
 //!
 //! A call such as `add` is a command that changes this list, so it works at any member and survives
-//! a change of leader. The leader then brings Raft's configuration in line with the list. A node with
-//! an empty directory is let in only if it is on the list.
+//! a change of leader. The leader then brings Raft's configuration in line with the list. A node
+//! with an empty directory is admitted only if it is on the list.
 
 use std::collections::BTreeMap;
 

@@ -18,13 +18,13 @@ use super::sync::{Mutex, lock};
 use super::{Call, Error, Event, Status, Stop};
 use crate::server::Machine;
 
-/// What a call is taken to cost beside its command.
+/// The accounted overhead of a call, in bytes.
 const OVERHEAD_BYTES: usize = 256;
 const EVENTS_MAX: usize = 256;
 
 pub(crate) type Operation = Box<dyn FnOnce(&mut Machine, Instant) + Send>;
 
-/// What a caller wants.
+/// A caller's request.
 pub(crate) enum Request {
     /// The payload of an entry.
     Command(Vec<u8>),
@@ -183,7 +183,7 @@ impl Shared {
         Some(Charge { used, bytes })
     }
 
-    /// Gives the node mail. A call to a node that takes none any more ends here.
+    /// Posts to the node's mailbox. A call fails here if the node no longer accepts any.
     pub(crate) fn post(&self, mail: Mail) {
         let mut mailbox = lock(&self.mailbox);
         match (&mail, &mailbox.closed) {

@@ -1,4 +1,4 @@
-//! What users write: a state that typed commands change, and its snapshots.
+//! The traits that users implement: a state machine with typed commands, and its snapshots.
 
 use std::io::{self, BufRead, BufReader, Cursor, Read, Write};
 use std::time::{Duration, SystemTime};
@@ -188,7 +188,7 @@ impl<T: InMemory> StateMachine for T {
     }
 }
 
-/// Where a command stands in the log, and when the leader accepted it. It is the same on all members.
+/// A command's position in the log, and when the leader accepted it. It is the same on all members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Context {

@@ -1,4 +1,4 @@
-//! What a node says of itself: its role, its members, what it waits for, and its counters.
+//! A node's status: its role, its members, what it waits for, and its counters.
 
 use std::fmt::{self, Write as _};
 use std::time::{Duration, SystemTime};
@@ -79,7 +79,7 @@ pub struct MemberStatus {
     pub is_voter: bool,
     /// At the leader: how many entries of the log it lacks.
     pub lag: Option<u64>,
-    /// At the leader: how long ago the last heartbeat left that it has answered.
+    /// At the leader: the age of the last heartbeat that the member has answered.
     pub silence: Option<Duration>,
     /// Whether it has lately said that it is ready, if it has said anything since this node's start.
     pub is_ready: Option<bool>,
@@ -102,9 +102,9 @@ pub enum Waiting {
     Admission,
     /// It serves calls, and has not got the vote that it is to have. Do not stop another voter yet.
     Promotion,
-    /// The leader does not let it in, because nobody has added it or it was removed.
+    /// The leader does not admit it, because it has not been added or was removed.
     NotAdded,
-    /// The leader cannot let it in now: too few voters answer, or the cluster is full.
+    /// The leader cannot admit it now: too few voters answer, or the cluster is full.
     AdmissionBlocked,
     /// It was removed from the cluster.
     Removed,

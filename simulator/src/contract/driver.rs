@@ -291,9 +291,9 @@ impl<S: Store> Driver<S> {
     }
 }
 
-/// Stores a snapshot chunk: only the whole has to be durable, because a restart begins the transfer
-/// anew. None: the piece is of no use now. With the receipt comes whether what is stored is as it
-/// should be.
+/// Stores a snapshot chunk. Only the complete snapshot has to be durable, because a restart repeats
+/// the transfer. Returns `None` if the chunk is ignored, or else its receipt and whether the stored
+/// data is valid.
 fn keep_piece<S: Store>(
     store: &mut S,
     incoming: &mut Vec<u8>,

@@ -38,7 +38,7 @@ pub static MACHINES: [(&str, Check); 5] = [
 
 /// The clients of an overload: three times as many as the window of a log has slots.
 const CROWD: usize = 24;
-/// Patiences after which such a client repeats a request that is safe to repeat.
+/// The number of timeouts after which such a client retries a request that is safe to retry.
 const RETRY: u64 = 4;
 
 /// The response of every machine that has an acceptor.

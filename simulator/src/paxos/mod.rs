@@ -100,7 +100,7 @@ struct Plan {
     habits: Habits,
     /// The maximum clock drift, in parts per million.
     drift: u32,
-    /// For how many patiences members lend time to a leader.
+    /// The length of a leader's lease, in timeouts.
     lease: u64,
     /// Slots after which a state is stored, and the log made shorter.
     compact_after: u64,
@@ -114,7 +114,7 @@ struct Plan {
     may_regroup: bool,
     /// Whether a leader answers reads from its lease.
     has_lease_reads: bool,
-    /// The persist timeout of a log, in patiences, unless it is the default.
+    /// The persist timeout of a log, as a multiple of the base timeout, unless it is the default.
     persist_timeout: Option<u64>,
 }
 

@@ -74,7 +74,7 @@ counts! {
     ConfigurationUndone = "configurations taken back";
     /// A leader stepped down because it is no longer a voter.
     LeaderRemoved = "leaders removed";
-    /// A host lost its disk and joined anew.
+    /// A host lost its disk and joined again.
     Wipe = "hosts that rejoined after a wipe";
     /// A leader let a witness in.
     WitnessAdded = "witnesses added";

@@ -1,4 +1,4 @@
-//! The input, taken from its front; what is missing at its end is zero.
+//! Reads fuzz input from its front. Reads past the end return zero.
 
 /// Reads numbers and runs of bytes from an input.
 #[derive(Clone, Debug)]

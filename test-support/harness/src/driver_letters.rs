@@ -1,4 +1,4 @@
-//! Nodes of `raft-driver` under letters of all kinds, clients, slow disks, crashes and time.
+//! Runs `raft-driver` nodes with arbitrary messages, clients, slow disks, crashes and timeouts.
 //!
 //! The fuzz target `driver_messages` runs this, and so does a test of `raft-driver`, with seeded
 //! random input.
@@ -15,11 +15,11 @@ use raft_driver::{
 use crate::bytes::Bytes;
 
 const NODES: usize = 4;
-/// The last node is no seed, and is let in.
+/// The last node is not a seed, and joins later.
 const SEEDS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
 const OPERATIONS_MAX: usize = 300;
 const LETTERS_MAX: usize = 64;
-/// More than follow from what can be under way while time stands still.
+/// More deliveries than the messages in flight can cause while the clock is stopped.
 const DELIVERIES_MAX: usize = 3000;
 const FRAME_BYTES_MAX: usize = 256;
 /// Longer than any client waits.
@@ -66,13 +66,13 @@ impl State for Digest {
 
 type Image = (Snapshot, Vec<u8>);
 
-/// Remembers what a crash leaves; it may take its time.
+/// An in-memory disk that survives crashes, and may complete writes later.
 #[derive(Default)]
 struct Memory {
     records: Vec<Vec<u8>>,
     /// The snapshot that the first record names, and a newer one.
     images: [Option<Image>; 2],
-    /// The record on its way, and how often one has to ask for it.
+    /// The record in flight, and a count of the polls for it.
     writing: Option<(Vec<u8>, Option<Snapshot>)>,
     questions: u8,
     asked: u8,
@@ -144,7 +144,7 @@ impl Disk<Digest> for Memory {
     }
 }
 
-/// A number, and some more bytes: so that no two are equal, and some are too long.
+/// A command: a number that makes it unique, and padding that makes some too long.
 struct Client(u32, Vec<u8>);
 
 impl AsRef<[u8]> for Client {
@@ -162,14 +162,14 @@ struct Letter {
     bytes: Vec<u8>,
 }
 
-/// What nodes have given out.
+/// The outputs of the nodes.
 #[derive(Default)]
 struct Given {
     letters: VecDeque<Letter>,
     /// Clients without an outcome, and the node that each of them asked.
     waiting: BTreeMap<u32, usize>,
     done: BTreeMap<u64, Digest>,
-    /// Something was damaged, invented or lost for good: members may be talked into what others do not have.
+    /// A message was corrupted or forged, or data was lost for good, so members may diverge.
     is_deceived: bool,
 }
 
@@ -229,7 +229,8 @@ fn start(place: usize, disk: Memory, now: Instant) -> Machine {
 ///
 /// # Panics
 ///
-/// When a node panics, or stops for another reason than a forged notice of lost entries, when a client gets no outcome or two, or when members that nobody deceived differ.
+/// If a node panics, or stops for another reason than a forged notice of lost entries; if a client
+/// gets no outcome or two; or if members diverge without forgery or data loss.
 pub fn driver_letters(data: &[u8]) {
     let (mut bytes, now) = (Bytes::new(data), Instant::from_micros(1_000_000));
     let mut world = World {
@@ -317,7 +318,7 @@ impl World {
         }
     }
 
-    /// A letter arrives with other bytes than it left with, elsewhere, or as if from another.
+    /// Delivers a message with changed bytes, to another node, or with another sender.
     fn deliver_damaged(&mut self, bytes: &mut Bytes<'_>) {
         let Some(mut letter) = self.take(bytes) else {
             return;
@@ -342,7 +343,7 @@ impl World {
         self.arrive(&letter);
     }
 
-    /// A letter that nobody wrote: of a known kind with numbers that are nearly right, or any bytes.
+    /// Delivers a forged message: of a known kind with nearly correct fields, or arbitrary bytes.
     fn deliver_invented(&mut self, bytes: &mut Bytes<'_>) {
         self.given.is_deceived = true;
         let (from, to) = (name(bytes.below(NODES + 1)), bytes.below(NODES));
@@ -410,7 +411,8 @@ impl World {
         self.nodes[place].read(self.now, client, &mut out);
     }
 
-    /// Power fails: what was on its way to the disk is there or not. Clients of the node hear nothing more.
+    /// A power cut: the write in flight is either stored or lost. The node's clients get no
+    /// outcome.
     fn crash(&mut self, bytes: &mut Bytes<'_>) {
         let place = bytes.below(NODES);
         let mut disk = mem::take(self.nodes[place].disk());
@@ -427,7 +429,7 @@ impl World {
         let mut out = |output: Output<'_, _, _>| self.given.take(place, output);
         let node = &mut self.nodes[place];
         let served = node.serve_ready(self.now, Ready::All, &mut out);
-        // A member takes its leader's word that it has lost entries, also if that is forged.
+        // A member believes its leader's notice that it has lost entries, even a forged one.
         if self.given.is_deceived && matches!(served, Err(raft_driver::Failure::Amnesia)) {
             let mut disk = mem::take(node.disk());
             disk.writing = None;
@@ -449,7 +451,7 @@ impl World {
         );
     }
 
-    /// Time passes, in steps of ten milliseconds, and letters arrive in order.
+    /// Advances time in steps of ten milliseconds, and delivers messages in order.
     fn run(&mut self, steps: usize) {
         for _ in 0..steps {
             self.now = self.now.saturating_add(Duration::from_millis(10));
@@ -467,7 +469,7 @@ impl World {
         }
     }
 
-    /// The disk does what it still has to do.
+    /// Completes the disk's pending work.
     fn finish(&mut self, place: usize) {
         self.nodes[place].disk().questions = 0;
         self.serve(place);

@@ -1,4 +1,5 @@
-//! Nodes in simulated time: frames take a while or are lost, nodes are suspended, crash and are cut off. One seed, one history.
+//! A deterministic simulated network. Frames are delayed or lost, and nodes are suspended, crashed
+//! and partitioned.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -8,26 +9,27 @@ use clocks::{Duration, Instant, Jitter};
 /// Frames to send, each with the number of its receiver.
 pub type Sent = Vec<(usize, Vec<u8>)>;
 
-/// What lives in such a world, with its driver.
+/// A simulated node, with its driver.
 pub trait Node {
     /// A frame arrived.
     fn hear(&mut self, now: Instant, from: usize, frame: &[u8], sent: &mut Sent);
-    /// The time that it waited for has come.
+    /// Its timer has fired.
     fn wake(&mut self, now: Instant, sent: &mut Sent);
     /// When it wants to be woken.
     fn alarm(&self) -> Option<Instant>;
 }
 
-/// What the network does to frames.
+/// The loss and delay of the network.
 #[derive(Clone, Copy, Debug)]
 pub struct Weather {
-    /// Of a thousand frames so many are lost.
+    /// The frames lost per thousand.
     pub lost: u64,
-    /// Frames take between so much and so much.
+    /// The shortest and the longest delay.
     pub delay: [Duration; 2],
 }
 
-/// At the same time whoever wakes looks at its timers before it reads what came meanwhile: that is the harder order.
+/// At equal times a node handles its timers before the frames that arrived meanwhile, which is the
+/// harder order.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Due {
     Wake(usize),
@@ -76,7 +78,7 @@ impl<N: Node> World<N> {
         }
     }
 
-    /// Something is done with a node, and its frames go out.
+    /// Runs `act` on a node, and sends its frames.
     pub fn tend(&mut self, who: usize, act: impl FnOnce(&mut N, Instant, &mut Sent)) {
         let Some(node) = &mut self.nodes[who] else {
             return;
@@ -162,7 +164,7 @@ impl<N: Node> World<N> {
         self.nodes[who] = Some(node);
     }
 
-    /// Those that are up.
+    /// The running nodes.
     pub fn up(&self) -> BTreeMap<usize, &N> {
         let nodes = self.nodes.iter().enumerate();
         nodes

@@ -1,4 +1,5 @@
-//! Cheap stand-ins for cryptography, and frames made with them. Anybody could forge these, so liars use only the keys they are given.
+//! Cheap stand-ins for cryptography, and frames made with them. They are forgeable, so Byzantine
+//! nodes use only the keys that they are given.
 
 use pbft_core::*;
 

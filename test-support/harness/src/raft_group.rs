@@ -14,13 +14,15 @@ pub const FRAME_BYTES: usize = 127;
 
 const TOO_SMALL: &str = "a window is too small";
 
-/// The members, empty until they are made where they stay: moved around, they would need the stack several times.
+/// The members. They are constructed in place, because moving them would need their size in stack
+/// several times.
 pub type Nodes<'a> = Vec<Node<'a>, NODES>;
 /// One member, with a borrowed log window.
 pub type Node<'a> = Raft<&'a mut [u8], NODES>;
 
-/// Makes one founder and two that wait to be let in. Each is made in a call of its own: a node on its way to its place
-/// stands on the stack several times, and two kinds of it in one call twice as often.
+/// Creates one bootstrap node and two that wait to be added. Each is made in a call of its own,
+/// because constructing a node takes several times its size in stack, and two kinds of node in one
+/// call would double that.
 ///
 /// # Errors
 ///

@@ -1,4 +1,4 @@
-//! The machines of `replication-core` behind one interface, and anything that can happen to them, read from bytes.
+//! The state machines of `replication-core` behind one interface, driven by fuzz input.
 //!
 //! The invariant tests of that crate and the fuzz target `replication_calls` use them.
 

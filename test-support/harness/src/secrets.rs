@@ -1,6 +1,7 @@
 //! Checks that a message, a log or a `Debug` text does not give a secret away.
 
-/// So many bytes in a row give a secret away, and do not occur by chance, even if they are digits.
+/// This many consecutive bytes reveal a secret, and do not occur by chance, even if they are
+/// digits.
 const RUN_BYTES: usize = 12;
 
 /// Panics if `text` holds twelve bytes in a row of `secret`, or all of a shorter one: as they are, in

@@ -1,4 +1,4 @@
-//! What waits for the state while that is busy with the batch before.
+//! Queues work for the state machine while it is busy with the previous batch.
 
 use std::any::Any;
 use std::mem;
@@ -18,12 +18,12 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 pub(super) struct Applying {
     applier: Option<Box<Applier>>,
     pub(super) batch: Batch,
-    /// The state contains the log up to here.
+    /// The applied index.
     pub(super) applied: LogIndex,
-    /// It will, once the job that is away has run.
+    /// The applied index once the running job has finished.
     started: LogIndex,
     started_at: Instant,
-    /// Whether the batch, and the job that is away, restore a snapshot.
+    /// Whether the queued batch, and the running job, restore a snapshot.
     restores: [bool; 2],
 }
 
@@ -45,7 +45,7 @@ impl Applying {
         }
     }
 
-    /// Binds the state at once. Only at the start, while no job is away.
+    /// Binds the state to its cluster at once. Only for the start, while no job is running.
     pub(super) fn bind(&mut self, cluster: GroupId) -> Result<(), Stop> {
         (self.applier.as_mut()).map_or(Ok(()), |applier| applier.app.bind(cluster))
     }
@@ -54,7 +54,8 @@ impl Applying {
         self.batch.bytes() >= BATCH_BYTES_MAX
     }
 
-    /// The end of the batch that is away, if it has been for too long. A restore may take any time.
+    /// The last index of the running batch, if that has run for too long. A restore has no time
+    /// limit.
     pub(super) fn stalled_at(&self, env: &Env) -> Option<LogIndex> {
         let is_late = self.applier.is_none() && env.since(self.started_at) > env.stall_timeout();
         (is_late && !self.restores[1]).then_some(self.started)

@@ -1,4 +1,4 @@
-//! A leader's share of the cluster's clock.
+//! The leader's contribution to the cluster's clock.
 //!
 //! A leader stamps each command with the time since its log last changed before its term. All earlier
 //! commands had been stamped by then. So its first stamp is at most the time since the command before,

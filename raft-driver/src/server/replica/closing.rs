@@ -60,7 +60,8 @@ impl Replica {
         self.deadlines.halt(&error);
     }
 
-    /// After [`halt`](Self::halt), and with the jobs that were away: marks the journal as complete.
+    /// Marks the journal as cleanly closed. Call it after [`halt`](Self::halt), with the jobs that
+    /// were still running.
     pub(crate) fn close_journal(mut self, jobs: impl IntoIterator<Item = Job>) -> Result<(), Stop> {
         for job in mem::take(&mut self.env.jobs).into_iter().chain(jobs) {
             if let (Work::Journal(log), None) = (job.work, job.failure) {

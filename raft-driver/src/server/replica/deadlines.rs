@@ -12,7 +12,7 @@ use crate::server::call::Reply;
 pub(super) struct Deadlines {
     /// In the order of their arrival, which is about that in which they end.
     calls: VecDeque<(Instant, Reply)>,
-    /// At this length the calls that have ended are looked for.
+    /// At this length, completed calls are swept out.
     len_max: usize,
     /// No call expires before this.
     pub(super) next: Instant,

@@ -1,4 +1,4 @@
-//! What all parts of a replica use: the time, the settings, and the ways out.
+//! The context that all parts of a replica share: the time, the settings and the outputs.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::server::{Counters, Event, Settings};
 
 pub(super) struct Env {
     pub(super) now: Instant,
-    /// What the wall clock is ahead of `now`, in microseconds.
+    /// The offset of the wall clock from `now`, in microseconds.
     pub(super) wall_offset: u64,
     /// When the last frame of the leader arrived.
     pub(super) leader_heard: Instant,

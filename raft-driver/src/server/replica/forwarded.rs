@@ -1,4 +1,4 @@
-//! What a leader remembers of forwarded commands, so that it proposes none twice.
+//! The leader's deduplication of forwarded commands, so that it proposes none twice.
 //!
 //! A command has a number, and names the term that it is for; no node leads in one term twice. The
 //! messages are those of [`Node`](crate::Node), which keeps a shorter history in fixed memory.
@@ -9,9 +9,9 @@ use raft_core::{LogIndex, Term};
 use crate::letter::Number;
 use crate::server::prelude::*;
 
-/// So many numbers of each sender are remembered.
+/// How many sequence numbers of each sender are remembered.
 pub(super) const SPAN: u32 = 8192;
-/// So many starts of senders are remembered in one term.
+/// How many starts of senders are remembered in one term.
 const SENDERS_MAX: usize = 64;
 /// The index in an answer for a command that was not proposed, and never will be.
 pub(super) const REFUSED: LogIndex = LogIndex::ZERO;
@@ -54,7 +54,7 @@ impl Forwarded {
         self.senders.remove(oldest.unwrap_or(0));
     }
 
-    /// The place for what has become of a command, unless its number is too old.
+    /// The slot for a command's result, unless its number is too old.
     pub(super) fn fate(&mut self, node: NodeId, number: Number) -> Option<&mut Fate> {
         let is_it = |it: &Sender| it.node == node && it.latest.start == number.start;
         if !self.senders.iter().any(is_it) {

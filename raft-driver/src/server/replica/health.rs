@@ -1,4 +1,4 @@
-//! Judges by recent progress whether the node serves calls, and acts where it does not.
+//! Decides from recent progress whether the node is ready, and reacts if it is not.
 //!
 //! A follower cannot tell from appends how far behind it is, because their commit index ends with
 //! their entries. So it makes a linearizable read once per election timeout, and is ready only

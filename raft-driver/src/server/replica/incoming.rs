@@ -1,4 +1,4 @@
-//! A snapshot on its way from the leader.
+//! Receives a snapshot from the leader.
 //!
 //! A chunk is acknowledged as soon as it is queued, so that the leader can keep many in flight.
 //! Nothing rests on that, since the last chunk is acknowledged only when the whole file is durable and
@@ -30,7 +30,7 @@ pub(super) struct Incoming {
     /// It has replaced the log, and waits for that record to be durable.
     installed: Option<(Snapshot, Loaded)>,
     backoff: Backoff,
-    /// Why the last snapshot was of no use, and where the log ended then.
+    /// Why the last snapshot was rejected, and the last log index at that time.
     refusal: Option<(String, EntryId)>,
 }
 
@@ -54,7 +54,7 @@ impl Incoming {
         self.expected.is_some_and(is_ahead)
     }
 
-    /// Why the last snapshot was of no use, unless the log has gone on without it.
+    /// Why the last snapshot was rejected, unless the log has advanced since.
     pub(super) fn refusal(&self, raft: &Machine) -> Option<&str> {
         let (why, last) = self.refusal.as_ref()?;
         (*last == raft.last()).then_some(why)

@@ -1,5 +1,5 @@
-//! Brings Raft's configuration in line with the [list of members](crate::server::roster), and ends the
-//! calls that wait for that. A cluster of bare commands has no list, and lets every node in.
+//! Reconciles Raft's configuration with the [list of members](crate::server::roster), and completes
+//! the calls that wait for that. A cluster of bare commands has no list, and admits every node.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -39,10 +39,10 @@ pub(super) struct Membership {
     transfer: Option<(Option<NodeId>, Term)>,
     /// The term in which this node has proposed the first list.
     begun: Term,
-    /// The commit index at the last two looks, and when the next one is due. A learner that has
+    /// The commit index at the last two samples, and when the next one is due. A learner that has
     /// reached the older one has caught up.
     marks: ([LogIndex; 2], Instant),
-    /// The leader's last refusal to let this node in, and until when it counts.
+    /// The leader's last refusal to admit this node, and when it expires.
     refusal: Option<(u8, Instant)>,
     /// Incarnations that this leader has replaced, and until when their late requests are ignored.
     replaced: Vec<(Identity, Instant)>,
@@ -173,7 +173,7 @@ impl Membership {
         }
     }
 
-    /// At the leader: a node asks to be let in, or for a vote.
+    /// At the leader: handles a request for admission or promotion.
     pub(super) fn admit(
         &mut self,
         env: &mut Env,
@@ -202,7 +202,8 @@ impl Membership {
             (Some(_), None) => raft
                 .change(env.now, &[Step::AddLearner(newcomer)])
                 .map(drop),
-            // Its directory was emptied, and what its last incarnation has promised is forgotten.
+            // Its directory was emptied, so the votes and acknowledgements of its last incarnation
+            // are lost.
             (Some(_), Some(old)) if old.identity != newcomer => {
                 let until = env.now.saturating_add(admission.request_age_max());
                 let removed = raft.change(env.now, &[Step::Remove(node)]);
@@ -216,7 +217,7 @@ impl Membership {
         }
     }
 
-    /// Reports a refusal that does not pass by itself.
+    /// Reports a refusal that is not transient.
     fn is_blocked(&mut self, env: &Env, node: NodeId, result: Result<(), ChangeError>) -> bool {
         use ReconfigureError::{NotEstablished, NotLeader, Pending, Transferring};
         let error = match result {
@@ -241,7 +242,7 @@ impl Membership {
         self.refusal = Some((reason, env.now.saturating_add(lately)));
     }
 
-    /// Why the leader does not let this node in.
+    /// Why the leader does not admit this node.
     pub(super) fn refusal(&self, env: &Env) -> Option<Waiting> {
         match self.refusal.filter(|(_, until)| env.now < *until)? {
             (NOT_LISTED, _) => Some(Waiting::NotAdded),
@@ -258,7 +259,8 @@ impl Membership {
     ) {
         let me = raft.identity();
         if raft.is_seated() {
-            // Only an operator of a cluster without a list can let the same incarnation in again.
+            // The same incarnation can be added again only by an operator, in a cluster without a
+            // list.
             self.is_removed &= env.format.has_envelopes || raft.leader().is_none();
         } else if admission.was_let_in() && is_settled(raft) && !raft.is_leader() {
             let is_unlisted = self.list(raft).is_some_and(|it| it.get(me.node).is_none());
@@ -274,7 +276,7 @@ impl Membership {
             && term == raft.term()
             && let Some(to) = to.or_else(|| successor(env, raft))
         {
-            // Elsewhere than at the leader this fails. The caller sees what comes of it.
+            // This fails on any node but the leader. The caller observes the result.
             let _ = raft.transfer(env.now, to);
         }
         if !env.format.has_envelopes
@@ -297,7 +299,7 @@ impl Membership {
         }
     }
 
-    /// Takes one step. Voters come before others go, so that the cluster does not get weaker.
+    /// Takes one step. Voters are added before others are removed, to preserve fault tolerance.
     fn reconcile(&mut self, env: &Env, raft: &mut Machine) {
         let Some(list) = self.current_list(raft) else {
             return;

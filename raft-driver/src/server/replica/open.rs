@@ -46,7 +46,7 @@ use crate::server::{Settings, Stop};
 
 const REJOIN: &str = "start the node with an empty directory, and it joins again";
 
-/// What a start does beyond going on from the directory.
+/// What a start does besides resuming from the directory.
 pub(crate) enum Begin {
     /// With an empty directory it bootstraps or joins, by its seeds.
     Seeds,
@@ -56,7 +56,7 @@ pub(crate) enum Begin {
     Recover(GroupId),
 }
 
-/// All that a replica is made of.
+/// The inputs for building a replica.
 pub(crate) struct Parts {
     pub(crate) id: NodeId,
     pub(crate) settings: Settings,
@@ -295,7 +295,7 @@ impl Replica {
         found: Found,
         seed: u64,
     ) -> io::Result<Self> {
-        // After a panic in the state machine nothing of it is looked at again.
+        // After a panic in the state machine, the state is never used again.
         let build = AssertUnwindSafe(|| Self::build(parts, storage, found, seed));
         catch_unwind(build).unwrap_or_else(|panic| Err(Stop::panicked(&*panic).into()))
     }

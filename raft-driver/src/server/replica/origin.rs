@@ -31,8 +31,8 @@ use crate::server::{Machine, Stop};
 const FILE: &str = "origin";
 /// Holds the id of the cluster that this directory was recovered from.
 const RECOVERED: &str = "recovered";
-/// A restored node listens for so many of the longest election timeouts. In that time the members
-/// elect a leader, which finds this node silent and invites it.
+/// How long a restored node listens, in multiples of the longest election timeout. In that time the
+/// members elect a leader, which finds this node silent and invites it.
 const LISTENING_TIMEOUTS: u32 = 4;
 /// The members may have the default timeouts, even if this node has shorter ones.
 const LISTENING_TIME_MIN: Duration = Duration::from_secs(4);
@@ -177,7 +177,7 @@ impl Origin {
         self.store()
     }
 
-    /// Refuses the state of another cluster. One without commands is anybody's.
+    /// Refuses the state of another cluster. A state without commands fits any cluster.
     pub(super) fn check_owner(&self, app: &dyn App) -> io::Result<()> {
         let owner = app.owner().filter(|_| app.applied_index() != Some(0));
         match owner.map(GroupId::value).zip(self.facts.last()) {
@@ -276,7 +276,7 @@ impl Origin {
 
 impl Replica {
     /// Stores what admission has decided, before the journal gets a record that depends on it. That
-    /// happens twice in the life of a directory, so the loop may wait for it.
+    /// happens only twice for a directory, so the event loop may block on it.
     pub(super) fn review_origin(&mut self) -> Result<(), Stop> {
         let (origin, Some(raft)) = (&mut self.origin, self.machine.raft()) else {
             return match self.env.now >= self.listening_end() {

@@ -24,7 +24,7 @@ use crate::server::prelude::*;
 use crate::server::storage::fetcher::{Fetcher, Task};
 
 const CHUNK_BYTES_MAX: usize = 256 << 10;
-/// So many chunks are read by one job.
+/// How many chunks one job reads.
 const CHUNKS_PER_READ: u64 = 8;
 const LOAN_BYTES_MAX: usize = 4 << 20;
 /// The log is kept for a member that has been silent for less than this.
@@ -91,7 +91,7 @@ impl Outgoing {
         }
     }
 
-    /// Ends transfers that are done or of no use. Returns the index after which the log is needed.
+    /// Ends transfers that are done or obsolete. Returns the index after which the log is needed.
     pub(super) fn review(&mut self, env: &mut Env, raft: &Machine, store: &Store) -> LogIndex {
         let start = store.index.start().index;
         if mem::replace(&mut self.term, raft.term()) != raft.term() {
@@ -180,7 +180,7 @@ impl Outgoing {
         self.transfers.insert(to, transfer);
     }
 
-    /// Loans and transfers take turns, and so do the members.
+    /// Reads of old entries alternate with snapshot transfers, and the members take turns.
     fn next_task(&mut self, link: &dyn Link, store: &Store) -> Option<Task> {
         let ready = self.transfers.iter().filter(|(to, _)| !link.is_busy(**to));
         let ranges =

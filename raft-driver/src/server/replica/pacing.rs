@@ -1,7 +1,7 @@
 //! Sends Raft's frames, except to members whose link is busy.
 //!
-//! When a leader has committed all of its log, the news waits a moment for the next append. With
-//! one client that saves each follower a wake-up per command.
+//! When a leader has committed all of its log, it briefly delays the new commit index, to send it
+//! with the next append. With one client that saves each follower a wake-up per command.
 //!
 //! On a slow link one frame can take longer than an election timeout. So votes, heartbeats and
 //! acknowledgements overtake entries, a transfer that advances counts as contact, and the protocol
@@ -18,7 +18,7 @@ use super::Replica;
 use crate::network::Link;
 use crate::server::prelude::*;
 
-/// For this long the news of a commit waits for the next append, if no follower waits for it.
+/// How long a new commit index waits for the next append, if no follower waits for it.
 const COMMIT_DELAY: Duration = Duration::from_millis(2);
 /// A link with a larger backlog is congested. A smaller one may only await its receipt.
 const CONGESTED_BYTES: usize = 64 << 10;
@@ -27,7 +27,7 @@ pub(super) fn is_congested(link: &dyn Link, to: NodeId) -> bool {
     link.backlog(to) > CONGESTED_BYTES
 }
 
-/// When something has last happened for each node, as far as that was lately.
+/// The time of each node's last activity, if that was recent.
 #[derive(Default)]
 struct Recent(Vec<(NodeId, Instant)>);
 
@@ -76,7 +76,7 @@ impl Replica {
         self.pacing.contacts.note(peer, now);
     }
 
-    /// Tells the protocol which transfers are under way.
+    /// Tells the protocol which transfers are in progress.
     fn review_links(&mut self, link: &dyn Link) {
         let (pacing, env) = (&mut self.pacing, &self.env);
         let Some(raft) = self.machine.raft_mut() else {

@@ -1,4 +1,4 @@
-//! What members tell each other about themselves, once per election timeout and when it changes.
+//! The status summaries that members exchange, once per election timeout and on every change.
 //!
 //! The message is `11 | postcard`, and may grow at its end. Members of commit 14c6d6c0 drop it and
 //! send none, so a member without a summary may be down or of that release.
@@ -51,7 +51,7 @@ impl Peers {
 }
 
 impl Env {
-    /// For this long a summary describes a running member.
+    /// How long a summary counts as current.
     pub(super) const fn summary_age_max(&self) -> Duration {
         self.election_max.saturating_mul(2)
     }

@@ -30,11 +30,11 @@ use crate::server::prelude::*;
 
 /// How long a follower forwards nothing after the leader has refused a command.
 const PAUSE: Duration = Duration::from_millis(20);
-/// What a forwarded command is taken to cost beside its bytes.
+/// The accounted overhead of a forwarded command, in bytes.
 const OVERHEAD_BYTES: usize = 256;
 /// Forwarded commands without an answer take at most this much, and at most 32 frames.
 const SENT_BYTES_MAX: usize = 1 << 20;
-/// A longer command is not sent again. Its sender asks what has become of it instead.
+/// A longer command is not retransmitted. Its sender asks for its status instead.
 const REPEATED_BYTES_MAX: usize = 1 << 10;
 /// A leader drops forwarded commands while this much of them waits. They are sent again.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
@@ -275,7 +275,7 @@ impl Proposals {
         }
     }
 
-    /// A member wants a command proposed.
+    /// Handles a command that a member has forwarded.
     pub(super) fn handle_command(
         &mut self,
         env: &mut Env,
@@ -337,7 +337,8 @@ impl Proposals {
         env.send(link, to, Letter::Taken { number, id });
     }
 
-    /// The leader has said where a command stands. Entries up to `delivered` have passed.
+    /// Handles the leader's answer with a command's log index. Entries up to `delivered` are
+    /// already delivered.
     pub(super) fn handle_taken(
         &mut self,
         env: &Env,
@@ -415,7 +416,7 @@ impl Proposals {
         }
     }
 
-    /// A snapshot stands for the log up to here, and does not say which commands it contains.
+    /// A snapshot has replaced the log up to here, and does not say which commands it contains.
     pub(super) fn skip_to(&mut self, last: EntryId) {
         while let Some((_, it)) = self.proposed.pop_front_if(|(id, _)| id.index <= last.index) {
             it.reply.fail(Error::Unknown);

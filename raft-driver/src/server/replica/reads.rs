@@ -77,7 +77,7 @@ impl Reads {
                 .extract_if(.., |it| it.ticket == outcome.ticket());
             for round in ended {
                 match outcome {
-                    // The node uses no leases, so no clock has to be looked at.
+                    // The node uses no leases, so no clock check is needed.
                     ReadOutcome::Ready { .. } => {
                         self.confirmed = self.confirmed.max(Some(round.began));
                         for (look, reply) in round.reads {

@@ -186,7 +186,7 @@ impl Replica {
                 Waiting::Backlog
             }
             Role::Leader if self.health.is_commit_stalled(env) => Waiting::Backlog,
-            // Its seat is in the log, and the list of members has not been delivered yet.
+            // It is in the log's configuration, but the list of members has not been delivered yet.
             Role::Follower
                 if !raft.is_voter() && env.format.has_envelopes && listing().is_none() =>
             {

@@ -50,11 +50,11 @@ enum Saving {
 
 pub(super) struct Store {
     pub(super) log: Option<Box<Log>>,
-    /// When the journal's job has left.
+    /// When the running journal job was started.
     log_left: Instant,
     chores: Chores,
     pub(super) index: Index,
-    /// The clone that all jobs but the journal's are cancelled by.
+    /// The clone through which all jobs but the journal's are cancelled.
     storage: Storage,
     saver: Option<Box<Saver>>,
     tasks: VecDeque<Task>,

@@ -10,7 +10,7 @@ use crate::server::prelude::*;
 
 /// The most chunks in flight.
 const WINDOW_MAX: u64 = 64;
-/// The limit grows by one chunk after so many acknowledgements.
+/// The limit grows by one chunk after this many acknowledgements.
 const ACKS_PER_STEP: u64 = 32;
 
 pub(super) struct Transfer {
@@ -18,7 +18,7 @@ pub(super) struct Transfer {
     pub(super) configuration: Vec<u8>,
     pub(super) chunk_bytes: usize,
     pub(super) acknowledged: u64,
-    /// What the member has said last. It is less if that came late, or the member has begun again.
+    /// The offset that the member acknowledged last. It can fall after a late message or a restart.
     reported: u64,
     /// The offset of the next chunk. `None` once the last one has left.
     pub(super) next: Option<u64>,
@@ -71,7 +71,7 @@ impl Transfer {
         self.waits_since = self.waits_since.map(|since| since.max(at));
     }
 
-    /// The receiver has so many bytes.
+    /// Handles an acknowledgement with the number of bytes that the receiver has.
     pub(super) fn handle_ack(&mut self, now: Instant, stored: u64) {
         self.reported = stored;
         if stored > self.acknowledged && stored <= self.name.size {

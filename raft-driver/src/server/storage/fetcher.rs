@@ -27,13 +27,13 @@ pub(crate) enum Task {
 pub(crate) struct Fetcher {
     journal: Journal<Storage>,
     engine: Engine,
-    /// The batch that was read last, since one may serve many loans.
+    /// The batch that was read last, since one may serve many fetches.
     batch: Option<(Position, Batch)>,
     snapshot: Option<(Snapshot, Reader)>,
     pub(crate) task: Option<Task>,
     /// What was read.
     pub(crate) bytes: Vec<u8>,
-    /// For a loan, the entry that they follow.
+    /// For a fetch of entries, the entry that they follow.
     pub(crate) result: io::Result<EntryId>,
 }
 

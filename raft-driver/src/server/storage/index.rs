@@ -1,4 +1,4 @@
-//! Where the entries of the log are in the journal.
+//! Maps log indexes to positions in the journal.
 //!
 //! The window in memory is emptied by a *cut*: Raft compacts it without a snapshot, and writes a full
 //! record whose snapshot has the size [`CUT_SIZE`]. The records before a cut stay. A snapshot is
@@ -13,7 +13,7 @@ use raft_core::{EntryId, LogIndex, Snapshot};
 use crate::protocol::{CUT_SIZE, Record};
 use crate::server::prelude::*;
 
-/// Bounds the reads for one loan where each entry has a batch of its own.
+/// Bounds the reads for one fetch where each entry has a batch of its own.
 const SPANS_MAX: usize = 2048;
 
 /// What the index needs to know of a record.

@@ -220,8 +220,8 @@ impl Cell {
         later.is_some()
     }
 
-    /// The machine is gone with what it was doing. What it may have written has happened or not;
-    /// the rest is done anew.
+    /// The Paxos instance is lost with its operation. A write that it may have made has an unknown
+    /// outcome, and everything else is retried.
     fn interrupt(&mut self, out: &mut Outbox) {
         match self.current.take() {
             Some((Wish::Client(request), turns)) if turns > 0 && request.want != Want::Read => {

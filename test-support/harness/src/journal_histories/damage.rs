@@ -1,4 +1,4 @@
-//! Damage to a file at rest, and what a start may make of it.
+//! Corruption of a stored file, and the results that recovery may then have.
 
 use node_io::journal::{BLOCK_BYTES, Recovery};
 use node_io::testing::SimulatedDirectory;
@@ -16,7 +16,7 @@ pub enum Damage {
     Zero(usize),
     /// The bit with this index is inverted.
     Flip(usize),
-    /// The file ends after so many bytes.
+    /// The file is truncated to this many bytes.
     Truncate(usize),
     /// The file is gone.
     Remove,

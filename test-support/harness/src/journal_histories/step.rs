@@ -29,9 +29,9 @@ pub enum Step {
     Kill,
     /// The machine loses power. The seed decides what becomes of unsynced writes.
     PowerCut(u64),
-    /// An operation of the disk fails after so many others.
+    /// A disk operation fails after this many others.
     Inject(u64, Fault),
-    /// The disk holds so many bytes.
+    /// The disk's capacity is set to this many bytes.
     Capacity(Option<u64>),
 }
 
