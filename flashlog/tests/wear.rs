@@ -12,8 +12,8 @@ use simulator::contract::Flash;
 
 use crate::backend::Backend;
 use crate::backend::queue::Queue;
-use crate::life;
-use crate::life::{Step, life};
+use crate::workload;
+use crate::workload::{Step, life};
 
 const PAGE: usize = 4096;
 const PAGES: usize = 6;
@@ -159,7 +159,7 @@ fn a_rewrite_erases_nothing_while_a_large_page_has_room() {
 #[test]
 fn table_of_the_readme_is_what_is_counted() {
     let steps = life(10_000);
-    println!("{}", life::describe(&steps));
+    println!("{}", workload::describe(&steps));
     let mut table = String::from(
         "| | on | erases of each page | programs | bytes programmed | reads | bytes read |\n\
          |---|---|---:|---:|---:|---:|---:|\n",

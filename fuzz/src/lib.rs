@@ -102,7 +102,7 @@ pub use coordination_calls::coordination_calls;
 pub use egalitarian_calls::egalitarian_calls;
 pub use files_frames::files_frames;
 pub use harness::bytes::Bytes;
-pub use harness::driver_letters::driver_letters as driver_messages;
+pub use harness::driver_messages::driver_messages;
 pub use harness::flash_histories::flash_journal;
 pub use harness::link_histories::{link_fragments, link_sealed};
 pub use harness::peer_histories::peer_handshakes;

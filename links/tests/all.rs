@@ -3,11 +3,11 @@
 mod can;
 mod congestion;
 mod executor;
+mod fixtures;
 mod fragments;
 mod incarnations;
 mod lora;
 mod sealed;
 mod serial;
-mod specimens;
 mod stacked;
 mod udp;

@@ -4,8 +4,8 @@ use links::Error;
 use links::sealed::{Sessions, Start};
 
 use crate::executor::id;
+use crate::fixtures::frames;
 use crate::sealed::{KEY, Node, connect, number};
-use crate::specimens::frames;
 
 const OLD: u32 = 70;
 const NEW: u32 = 71;

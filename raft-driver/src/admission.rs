@@ -32,7 +32,7 @@ use raft_core::{Change, EntryKind, GroupId, Identity, LogIndex, Standing};
 
 use crate::Origin;
 use crate::disk::low_half;
-use crate::letter::Letter;
+use crate::message::Letter;
 use crate::protocol::Protocol;
 use crate::state::fnv1a;
 pub(crate) use founders::Founders;

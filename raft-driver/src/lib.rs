@@ -119,9 +119,9 @@ mod disk;
 pub mod files;
 #[cfg(feature = "flash")]
 mod flash;
-mod letter;
 #[cfg(feature = "std")]
 mod member;
+mod message;
 #[cfg(feature = "std")]
 mod network;
 mod node;

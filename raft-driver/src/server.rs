@@ -38,7 +38,6 @@
 
 mod alarm;
 pub(crate) mod applier;
-mod baton;
 pub(crate) mod builder;
 pub(crate) mod call;
 pub(crate) mod codec;
@@ -56,6 +55,7 @@ mod roster;
 pub(crate) mod runtime;
 mod settings;
 pub(crate) mod shared;
+mod standby;
 mod state;
 mod status;
 pub(crate) mod storage;

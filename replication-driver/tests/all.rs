@@ -1,9 +1,9 @@
 //! All tests of the crate, in one program.
 
 mod boards;
+mod fixtures;
 mod protocol;
 mod runner;
 mod sealed;
 mod simulation;
-mod specimens;
 mod technician;

@@ -9,8 +9,8 @@ use replication_driver::links::sealed::OVERHEAD_BYTES;
 use replication_driver::*;
 
 use crate::boards::{Sent, TWIN, World, beside, poll_times};
+use crate::fixtures::lines;
 use crate::runner::{Flash, GROUP, Node, Settings, board, first_bytes, flash, open, open_with};
-use crate::specimens::lines;
 
 const KEY: &[u8; 32] = &[7; 32];
 /// The last byte of the trailer of a frame that is no handshake.

@@ -17,10 +17,10 @@
 //! among *correct* nodes is left to the cluster simulation.
 
 mod begun;
-mod deed;
 pub mod draw;
 pub mod episode;
 pub mod input;
+mod local_input;
 pub mod opening;
 pub mod past;
 pub mod quietly;

@@ -3,8 +3,8 @@
 //! It is the usual simulation with all faults disabled: the same hosts, drivers, disks and oracles.
 //! `learn/lab` shows how to use it.
 
-mod deeds;
-mod story;
+mod export;
+mod operations;
 mod watch;
 
 use clocks::Duration;

@@ -4,7 +4,6 @@
 //! seed determines the run.
 
 pub mod app;
-mod calm;
 pub mod chain;
 pub mod clients;
 pub mod decision;
@@ -20,6 +19,7 @@ mod options;
 pub mod queue;
 pub mod quiet;
 mod reads;
+mod recovery_phase;
 pub mod reuse;
 pub mod sabotage;
 mod send;

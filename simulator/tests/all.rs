@@ -2,7 +2,6 @@
 
 mod contract;
 mod contract_flash;
-mod coverage_of_small_worlds;
 mod crash_points;
 mod determinism;
 mod documents;
@@ -11,7 +10,7 @@ mod flash_journal;
 mod forks;
 mod hostile;
 mod linear;
-mod museum;
+mod mutation_checkers;
 mod paxos_histories;
 mod raft_hazards;
 mod raft_trace;
@@ -23,4 +22,5 @@ mod scenarios;
 mod search_paxos;
 mod search_raft;
 mod seeded_faults;
+mod state_coverage;
 mod topologies;

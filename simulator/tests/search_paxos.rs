@@ -56,5 +56,8 @@ fn each_invariant_finds_its_fault_alone() {
 fn the_document_has_the_table_of_invariants() {
     let table = proof_kit::law::table(&laws());
     let page = include_str!("../../docs/model-checking.md");
-    assert!(page.contains(&table), "docs/model-checking.md lacks\n{table}");
+    assert!(
+        page.contains(&table),
+        "docs/model-checking.md lacks\n{table}"
+    );
 }

@@ -9,7 +9,7 @@ use raft_core::error::{ChangeError, RestoreError};
 use raft_core::{Identity, LogIndex};
 
 use crate::Origin;
-use crate::letter::Letter;
+use crate::message::Letter;
 pub(crate) use machine::Machine;
 
 #[derive(Clone, Debug)]

@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use node_io::ClusterId;
 use quorum::NodeId;
 
-use crate::letter::Letter;
+use crate::message::Letter;
 
 /// A member of a running cluster that has met this node's id at this address.
 pub(super) type Witness = Arc<OnceLock<(NodeId, ClusterId)>>;

@@ -19,7 +19,7 @@ use super::senders::{Arrival, REFUSED, SPAN, Senders};
 use super::{Machine, Node, Out};
 use crate::clients::Clients;
 use crate::disk::low_half;
-use crate::letter::{BYTES_MAX, COMMAND_HEADER_BYTES, Letter, Number};
+use crate::message::{BYTES_MAX, COMMAND_HEADER_BYTES, Letter, Number};
 use crate::protocol::{Protocol, Start};
 use crate::{Disk, Outcome, Output, Place, State, Why};
 

@@ -8,7 +8,7 @@ use raft_core::error::{ChangeError, ReconfigureError};
 use super::forward::send;
 use super::{Node, Out};
 use crate::admission::admit;
-use crate::letter::Letter;
+use crate::message::Letter;
 use crate::protocol::Start;
 use crate::{Disk, Failure, Place, State};
 

@@ -6,7 +6,7 @@ use quorum::NodeId;
 use raft_core::LogIndex;
 
 use crate::disk::low_half;
-use crate::letter::Number;
+use crate::message::Number;
 
 /// The most forwarded commands that one member can have in flight.
 pub(super) const SPAN: usize = 16;

@@ -16,7 +16,7 @@ use raft_core::{Change, GroupId, Identity, Incarnation, Standing};
 
 use super::CallError;
 use super::network::Outbox;
-use crate::letter::Letter;
+use crate::message::Letter;
 
 pub(super) type Raft<'a, const MEMBERS: usize> = raft_core::Raft<&'a mut [u8], MEMBERS>;
 

@@ -169,7 +169,7 @@ mod tests {
     use std::vec::Vec;
 
     use super::*;
-    use crate::letter::Letter;
+    use crate::message::Letter;
 
     const PEER: NodeId = NodeId::new(2);
 

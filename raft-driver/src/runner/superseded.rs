@@ -69,7 +69,7 @@ fn decode(message: &[u8]) -> Option<(GroupId, Incarnation, LogIndex)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::letter::Letter;
+    use crate::message::Letter;
 
     #[test]
     fn message_keeps_its_bytes_and_is_no_message_of_the_node() {

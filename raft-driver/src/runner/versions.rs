@@ -137,7 +137,7 @@ impl<const MEMBERS: usize> Versions<MEMBERS> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::letter::Letter;
+    use crate::message::Letter;
 
     #[test]
     fn message_keeps_its_kind_and_is_no_message_of_the_node() {

@@ -5,12 +5,12 @@
 
 #![allow(dead_code, unreachable_pub, clippy::duplicate_mod)]
 
-#[path = "baton.rs"]
-mod baton;
 #[path = "call.rs"]
 mod call;
 #[path = "shared.rs"]
 mod shared;
+#[path = "standby.rs"]
+mod standby;
 
 mod sync {
     pub(super) use loom::sync::atomic::AtomicU64;
@@ -32,9 +32,9 @@ use quorum::NodeId;
 
 use super::prelude::*;
 use super::{Error, Event, Status, Stop, applier, job, prelude};
-use baton::Baton;
 use call::{Call, Pending as _, Phase, Slot};
 use shared::{Mail, Request, Shared};
+use standby::Baton;
 
 /// Like the network's waker: it ends the current or the next wait.
 #[derive(Default)]

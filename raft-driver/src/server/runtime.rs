@@ -17,12 +17,12 @@ use std::time::{self, Duration, SystemTime};
 use clocks::Instant;
 
 use super::Stop;
-use super::baton::Baton;
 use super::job::Job;
 use super::prelude::*;
 use super::replica::Replica;
 use super::replica::open::{Found, Parts};
 use super::shared::{Mail, Shared};
+use super::standby::Baton;
 use super::storage::Storage;
 use crate::book::is_address;
 use crate::data::Data;

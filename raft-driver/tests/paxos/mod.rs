@@ -4,8 +4,8 @@ mod fixtures;
 mod hand_over;
 mod identity;
 mod power_cuts;
+mod regressions;
 mod simulation;
-mod standstills;
 mod votes;
 
 use std::ops::Range;

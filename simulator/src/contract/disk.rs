@@ -9,7 +9,7 @@ use raft_core::{Change, Config, Entry, GroupId, Identity};
 use raft_driver::{Disk, Failure, Node, Origin, Output, Place, Sink, Source, State};
 
 use super::application::Application;
-use super::medium::Medium;
+use super::fault_model::Medium;
 use super::rig::{Begin, FRAME_BYTES_MAX, Input, MEMBERS_MAX, Refusal, Rig, WINDOW_BYTES};
 
 /// So often a node is served after each input. A disk that answers later wakes it when it has

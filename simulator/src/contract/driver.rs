@@ -14,8 +14,8 @@ use raft_core::{
 };
 
 use super::application::{Application, checksum};
+use super::fault_model::{Failed, Medium};
 use super::flaw::Flaw;
-use super::medium::{Failed, Medium};
 use super::rig::{Begin, FRAME_BYTES_MAX, Input, MEMBERS_MAX, Refusal, Rig, WINDOW_BYTES};
 
 /// The storage of records and snapshots, which is where most driver bugs are.

@@ -2,8 +2,8 @@
 
 use core::fmt;
 
+use super::fault_model::{Fate, Fault};
 use super::history::History;
-use super::medium::{Fate, Fault};
 
 /// A requirement that Raft places on a driver and its storage.
 #[doc(alias = "Requirement")]

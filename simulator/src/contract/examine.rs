@@ -3,8 +3,8 @@
 use std::time::Instant as Clock;
 
 use super::duty::{Blow, Breach, Duty, Point};
+use super::fault_model::{Fate, Fault};
 use super::history::History;
-use super::medium::{Fate, Fault};
 use super::rig::{Refusal, Rig};
 use super::stage::{Flow, Stage};
 

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::medium::{Failed, Fate, Fault, Medium, Rest, Torn};
+use super::fault_model::{Failed, Fate, Fault, Medium, Rest, Torn};
 use super::power::Power;
 
 /// The unit in which a disk loses data.

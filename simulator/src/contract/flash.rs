@@ -24,7 +24,7 @@ use embedded_storage::nor_flash::{
     ErrorType, NorFlash, NorFlashErrorKind, ReadNorFlash, check_erase, check_read, check_write,
 };
 
-use super::medium::{Failed, Fate, Fault, Medium, Rest};
+use super::fault_model::{Failed, Fate, Fault, Medium, Rest};
 use super::power::Power;
 
 /// What the bits that hang between read as.

@@ -10,9 +10,9 @@ use raft_core::{RECORD_HEADER_BYTES_MAX, Snapshot, Write};
 
 use super::application::checksum;
 use super::driver::Store;
+use super::fault_model::{Failed, Medium};
 use super::files::Files;
 use super::flaw::{Flaw, with_term, without_entries};
-use super::medium::{Failed, Medium};
 use super::rig::Refusal;
 
 const JOURNAL: &str = "journal";

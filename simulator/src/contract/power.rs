@@ -1,6 +1,6 @@
 //! The operation counter and the scheduled fault, which every kind of simulated storage has.
 
-use super::medium::{Failed, Fault};
+use super::fault_model::{Failed, Fault};
 
 /// The power supply of a simulated storage device.
 #[derive(Clone, Copy, Debug, Default)]

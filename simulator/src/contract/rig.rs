@@ -8,7 +8,7 @@ use raft_core::error::RestoreError;
 use raft_core::{GroupId, Identity};
 
 use super::application::Application;
-use super::medium::Medium;
+use super::fault_model::Medium;
 
 /// The maximum number of members in the test cluster.
 pub const MEMBERS_MAX: usize = 5;

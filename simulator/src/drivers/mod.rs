@@ -10,9 +10,9 @@
 mod bare;
 mod disk;
 mod driven;
-mod laws;
+mod invariants;
 mod state;
 
 pub use driven::{Drivable, Driven, Fact, Wish};
-pub use laws::Laws;
+pub use invariants::Laws;
 pub use state::Asked;

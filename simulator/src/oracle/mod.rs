@@ -31,7 +31,6 @@ mod name;
 mod no_majority;
 mod one_vote;
 mod order;
-mod patience;
 mod persist_before_send;
 mod pre_vote_inert;
 mod purity;
@@ -42,6 +41,7 @@ mod recovery;
 mod reference;
 pub(crate) mod snapshot;
 mod state_machine_safety;
+mod stickiness;
 mod up_to_date_vote;
 mod view;
 mod vote_quorum;
@@ -122,7 +122,7 @@ pub struct Oracles {
     exactly_once: exactly_once::ExactlyOnce,
     deaf_leader: deaf_leader::DeafLeader,
     hung_disk: hung_disk::HungDisk,
-    patience: patience::Patience,
+    patience: stickiness::Patience,
     /// What clients asked for and were told.
     pub(crate) clients: Clients,
     /// Writes the steps for an external checker. A reset keeps it.

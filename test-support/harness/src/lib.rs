@@ -10,7 +10,7 @@ pub mod allocator;
 pub mod async_flash;
 pub mod bytes;
 #[cfg(feature = "driver-letters")]
-pub mod driver_letters;
+pub mod driver_messages;
 #[cfg(feature = "fault-table")]
 pub mod fault_table;
 #[cfg(feature = "flash-chips")]

@@ -36,7 +36,7 @@ const JARGON_IN_NAMES: [&str; 8] = [
 ];
 
 /// Released crates, modules and commands, and the fixtures, which never change.
-const RELEASED_PATHS: [&str; 10] = [
+const RELEASED_PATHS: [&str; 12] = [
     "examples/medium/",
     "proof-kit/src/law.rs",
     "proof-kit/src/storm",
@@ -44,6 +44,8 @@ const RELEASED_PATHS: [&str; 10] = [
     "proof-kit/src/draw/story.rs",
     "simulator/museum/",
     "simulator/src/museum",
+    "simulator/src/topology/sabotage.rs",
+    "simulator/src/world/sabotage.rs",
     "simulator/src/command/museum.rs",
     "tests/specimens/",
     "fuzz/corpus/",

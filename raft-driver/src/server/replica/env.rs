@@ -8,7 +8,7 @@ use quorum::NodeId;
 use raft_core::MemberProgress;
 
 use super::peers::{Peers, others};
-use crate::letter::Letter;
+use crate::message::Letter;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::applier::Format;

@@ -6,7 +6,7 @@
 use quorum::NodeId;
 use raft_core::{LogIndex, Term};
 
-use crate::letter::Number;
+use crate::message::Number;
 use crate::server::prelude::*;
 
 /// How many sequence numbers of each sender are remembered.

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::Replica;
 use super::env::Env;
 use super::verify::Digested;
-use crate::letter::Letter;
+use crate::message::Letter;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::prelude::*;

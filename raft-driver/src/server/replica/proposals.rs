@@ -20,7 +20,7 @@ use super::forwarded::{FORGOTTEN, Fate, Forwarded, REFUSED, SPAN};
 use super::membership;
 use super::pacing::is_congested;
 use crate::disk::low_half;
-use crate::letter::{COMMAND_HEADER_BYTES, Letter, Number};
+use crate::message::{COMMAND_HEADER_BYTES, Letter, Number};
 use crate::network::Link;
 use crate::server::Error;
 use crate::server::Machine;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::group::{Action, FRAMES_MAX, NONE, RaftSpace, State};
+use super::injected::Sabotage;
 use super::profile::{Profile, Reduction};
-use super::sabotage::Sabotage;
 use super::step::Input;
 use crate::search::space::{Space, Step};
 

@@ -15,11 +15,11 @@ use quorum::NodeId;
 
 use super::ghost::Counter;
 use super::group::{Action, NONE, RaftSpace, State};
+use super::injected::Sabotage;
 use super::names::NODES_MAX;
 use super::node::View;
 use super::pace::Pace;
 use super::profile::Time;
-use super::sabotage::Sabotage;
 use super::step::{Acting, Input};
 use crate::model;
 use crate::search::space::{Space, Step};

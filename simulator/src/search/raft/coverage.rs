@@ -24,9 +24,9 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use raft_core::wire;
 
 use super::group::{NONE, RaftSpace};
+use super::injected::Sabotage;
 use super::names::{Renaming, name, renamings};
 use super::profile::{Profile, Reduction};
-use super::sabotage::Sabotage;
 use super::shape::{self, Class, Prints};
 use super::situation::{FrameForm, Grain, NodeForm, Viewpoint};
 use super::wanderer::{MEMBERS, Wanderer};

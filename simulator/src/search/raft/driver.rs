@@ -5,11 +5,11 @@ use raft_core::{
     Vote, wire,
 };
 
+use super::injected::Sabotage;
 use super::judge;
 use super::names::place_of;
 use super::node::Writing;
 use super::profile::Profile;
-use super::sabotage::Sabotage;
 use super::step::Acting;
 
 impl Acting<'_> {

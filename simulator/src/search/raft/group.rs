@@ -2,13 +2,13 @@
 //! ghost state.
 
 use super::ghost::{Counter, Past, Pasts, Phase};
+use super::injected::Sabotage;
 use super::judge::Group;
 use super::names::{NODES_MAX, renamings};
 use super::node::{Locals, standing_of, weigh};
 use super::pace::Pace;
 use super::prefix::Prefixes;
 use super::profile::{Menu, Profile};
-use super::sabotage::Sabotage;
 use super::shape::Beginning;
 use super::step::{Input, Nodes};
 use super::{disks::Disks, frames::Frames, prelude};

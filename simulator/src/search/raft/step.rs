@@ -9,6 +9,7 @@ use raft_core::{Body, Identity, Role, wire};
 use super::changing::Move;
 use super::disks::{Content, Disks};
 use super::frames::Frames;
+use super::injected::Sabotage;
 use super::judge;
 use super::names::name;
 use super::node::{Local, Locals};
@@ -17,7 +18,6 @@ use super::prefix::Prefixes;
 use super::profile::Profile;
 use super::reading::Ended;
 use super::reference::{INVARIANT, Reference};
-use super::sabotage::Sabotage;
 use crate::model;
 use crate::search::table::Table;
 

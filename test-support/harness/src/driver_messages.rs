@@ -231,7 +231,7 @@ fn start(place: usize, disk: Memory, now: Instant) -> Machine {
 ///
 /// If a node panics, or stops for another reason than a forged notice of lost entries; if a client
 /// gets no outcome or two; or if members diverge without forgery or data loss.
-pub fn driver_letters(data: &[u8]) {
+pub fn driver_messages(data: &[u8]) {
     let (mut bytes, now) = (Bytes::new(data), Instant::from_micros(1_000_000));
     let mut world = World {
         now,

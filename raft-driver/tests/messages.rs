@@ -1,7 +1,7 @@
 //! Corrupt, forged, delayed and duplicated driver messages, mixed with commands, crashes and
 //! timeouts. This is a short run of the fuzz target `driver_messages`, on random input.
 
-use harness::driver_letters::driver_letters;
+use harness::driver_messages::driver_messages;
 
 use crate::world::World;
 
@@ -22,13 +22,13 @@ fn no_letter_stops_a_node_and_each_client_has_one_outcome() {
     let seeds = std::env::var("SEEDS").map_or(150, |seeds| seeds.parse().expect("a number"));
     for seed in harness::soak::seeds(1..seeds + 1) {
         println!("seed {seed}");
-        driver_letters(&input(seed));
+        driver_messages(&input(seed));
     }
 }
 
 #[test]
 fn a_frame_to_node_zero_overflowed_the_simulated_network() {
-    driver_letters(&input(100_001_250));
+    driver_messages(&input(100_001_250));
 }
 
 /// The two nodes answered each other at once, in a loop limited only by the network.
