@@ -7,7 +7,7 @@ use crate::format::{
 use crate::mode::both;
 use crate::records::Item;
 use crate::survey::{Active, FIRST_NUMBER};
-use crate::wear::{Attempts, BadPages, Setback};
+use crate::wear::{Attempts, BadPages, Failure};
 use crate::{Error, Misfit, OpenError, Wear};
 
 /// The state of the flash after the acknowledged records. An operation changes this before its
@@ -89,15 +89,15 @@ impl<F, Mode> Log<F, Mode> {
 
     /// Whether to repeat an attempt that has ended with this error, if it had one of the journal.
     fn should_retry<E>(&mut self, error: Option<&Error<E>>) -> bool {
-        let setback = match (self.device.suspect.take(), error) {
-            (Some(page), _) => Setback::Page(page),
-            (None, Some(Error::Damaged)) => Setback::Damaged,
-            (None, Some(Error::Full)) => Setback::Full,
+        let failure = match (self.device.suspect.take(), error) {
+            (Some(page), _) => Failure::Page(page),
+            (None, Some(Error::Damaged)) => Failure::Damaged,
+            (None, Some(Error::Full)) => Failure::Full,
             (None, None | Some(Error::Flash(_) | Error::BufferTooShort(_) | Error::Unfit)) => {
                 return false;
             }
         };
-        self.attempts.fail(setback, &self.device.layout, &self.live)
+        self.attempts.fail(failure, &self.device.layout, &self.live)
     }
 
     /// The empty segment that follows the active one, unless the numbers or the pages are used up.

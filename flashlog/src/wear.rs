@@ -106,7 +106,7 @@ impl BadPages {
 
 /// Why an attempt has failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Setback {
+pub(crate) enum Failure {
     /// A write or an erase of this page.
     Page(BadPage),
     /// Stored data did not verify. An unstable bit may read correctly the next time.
@@ -124,7 +124,7 @@ pub(crate) struct Attempts {
     has_been_full: bool,
     failures: u8,
     strikes: u8,
-    latest: Option<Setback>,
+    latest: Option<Failure>,
 }
 
 impl Attempts {
@@ -140,14 +140,14 @@ impl Attempts {
     }
 
     /// Counts a failure, and returns whether to try again.
-    pub(crate) fn fail(&mut self, setback: Setback, layout: &Layout, live: &Segment) -> bool {
-        if self.latest.replace(setback) != Some(setback) {
+    pub(crate) fn fail(&mut self, failure: Failure, layout: &Layout, live: &Segment) -> bool {
+        if self.latest.replace(failure) != Some(failure) {
             self.strikes = 0;
         }
         self.strikes += 1;
         self.failures += 1;
-        match setback {
-            Setback::Page(bad) if bad.is_faulty() || self.strikes == STRIKES_MAX => {
+        match failure {
+            Failure::Page(bad) if bad.is_faulty() || self.strikes == STRIKES_MAX => {
                 // The very first segment has a fixed place, and none is live before it.
                 let mut more = self.bad;
                 if live.pages != 0 && more.add(bad) && layout.can_skip(&more, live) {
@@ -157,12 +157,12 @@ impl Attempts {
                     self.bad = self.bad.only_faulty();
                 }
             }
-            Setback::Page(_) | Setback::Damaged => {}
+            Failure::Page(_) | Failure::Damaged => {}
             // The driver works now, so a page that refuses once more is to blame itself.
-            Setback::Full if self.failures > 1 && !self.has_been_full => {
+            Failure::Full if self.failures > 1 && !self.has_been_full => {
                 (self.has_been_full, self.is_retest_due) = (true, true);
             }
-            Setback::Full => return false,
+            Failure::Full => return false,
         }
         self.strikes < STRIKES_MAX && self.failures < ATTEMPTS_MAX
     }

@@ -68,7 +68,7 @@ fn flash() -> Flash<4, 4096> {
 }
 
 #[test]
-fn queue_keeps_all_where_nothing_is_done_by_halves() {
+fn queue_loses_nothing_without_torn_operations() {
     let options = Options {
         stride: 3,
         decays_max: 0,
@@ -100,7 +100,7 @@ fn queue_starts_without_a_damaged_record() {
 }
 
 #[test]
-fn what_has_no_room_changes_nothing() {
+fn a_write_that_does_not_fit_changes_nothing() {
     let flash = Flash::<4, 1024>::new(3);
     let mut buffer = [0; 1024];
     let opened = Journal::open(flash.clone(), &mut buffer, |_| panic!("it is blank"));

@@ -45,7 +45,7 @@ fn open(chip: &mut Chip) -> Opened<'_> {
 
 #[test]
 #[ignore = "writes a specimen, which is the affair of the first release"]
-fn the_specimen_is_written() {
+fn the_fixture_is_written() {
     let mut chip = Chip::new(3);
     let (mut journal, _) = open(&mut chip).expect("a blank flash");
     let records = records();
@@ -237,7 +237,7 @@ fn version_2_is_written_and_read_as_in_its_fixtures() {
 
 /// One wrong byte in a record that was whole is damage, never a shorter journal.
 #[test]
-fn a_damaged_specimen_is_refused_by_name() {
+fn a_damaged_fixture_is_refused_as_damaged() {
     let last = records().pop().expect("there are some");
     let is_there = |bytes: &[u8]| bytes == last;
     let place = IMAGE.windows(last.len()).position(is_there);

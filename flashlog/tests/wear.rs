@@ -13,7 +13,7 @@ use simulator::contract::Flash;
 use crate::backend::Backend;
 use crate::backend::queue::Queue;
 use crate::workload;
-use crate::workload::{Step, life};
+use crate::workload::{Step, generate};
 
 const PAGE: usize = 4096;
 const PAGES: usize = 6;
@@ -81,7 +81,7 @@ fn row<J: Backend<Counting>>(name: &str, steps: &[Step], starts: usize) -> Strin
     for step in steps {
         let stored = match step {
             Step::Append(record) => journal.append(&[record], &mut buffer),
-            Step::BeginAnew { snapshot, record } => journal.begin_anew(&[&[snapshot], &[record]]),
+            Step::Rewrite { snapshot, record } => journal.begin_anew(&[&[snapshot], &[record]]),
         };
         stored.expect("there is room");
     }
@@ -121,7 +121,7 @@ fn worst_wear(steps: &[Step], pages: usize) -> [u32; 2] {
     for step in steps {
         let stored = match step {
             Step::Append(record) => journal.append(&[record], &mut buffer),
-            Step::BeginAnew { snapshot, record } => journal.begin_anew(&[&[snapshot], &[record]]),
+            Step::Rewrite { snapshot, record } => journal.begin_anew(&[&[snapshot], &[record]]),
         };
         stored.expect("there is room");
     }
@@ -135,7 +135,7 @@ fn worst_wear(steps: &[Step], pages: usize) -> [u32; 2] {
 
 #[test]
 fn wear_did_not_fall_with_more_pages() {
-    let steps = life(1_500);
+    let steps = generate(1_500);
     let [commands, _] = worst_wear(&steps, 6);
     for pages in [6, 12, 24, 48] {
         let wear = worst_wear(&steps, pages as usize);
@@ -157,8 +157,8 @@ fn a_rewrite_erases_nothing_while_a_large_page_has_room() {
 }
 
 #[test]
-fn table_of_the_readme_is_what_is_counted() {
-    let steps = life(10_000);
+fn readme_table_matches_the_measured_wear() {
+    let steps = generate(10_000);
     println!("{}", workload::describe(&steps));
     let mut table = String::from(
         "| | on | erases of each page | programs | bytes programmed | reads | bytes read |\n\

@@ -22,7 +22,7 @@ use crate::{Error, Link, Timer};
 const PREFIX_MAX: u16 = (1 << 13) - 1;
 /// The lengths above 8 that a CAN FD frame can have.
 const FD_LENGTHS: [usize; 7] = [12, 16, 20, 24, 32, 48, 64];
-/// After so many frames in one poll, other tasks get a turn.
+/// After this many frames in one poll, it yields to other tasks.
 const BURST_FRAMES_MAX: usize = 64;
 
 /// A CAN controller that wakes a task. `embedded-can` has no async trait.
@@ -108,7 +108,7 @@ pub struct Settings {
     /// higher priority.
     pub prefix: u16,
     /// How long one frame may wait for room in the controller before `send` returns
-    /// [`Error::Busy`]. A node that is alone on the bus waits so long in each `send`.
+    /// [`Error::Busy`]. A node that is alone on the bus waits that long in each `send`.
     pub frame_timeout: Duration,
 }
 
@@ -188,7 +188,7 @@ impl<C: Controller, T: Timer, const FRAME: usize, const BYTES: usize, const SLOT
         })
     }
 
-    /// What reassembly has dropped.
+    /// The counters of what reassembly has dropped.
     pub fn counters(&self) -> Counters {
         self.port.reassembler.counters()
     }

@@ -138,7 +138,7 @@ impl<L: Link, const FRAME: usize, const BYTES: usize, const SLOTS: usize>
         })
     }
 
-    /// What reassembly has dropped.
+    /// The counters of what reassembly has dropped.
     pub fn counters(&self) -> Counters {
         self.reassembler.counters()
     }

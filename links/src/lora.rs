@@ -20,7 +20,7 @@ use crate::link::deliver;
 use crate::timer::{until, yield_now};
 use crate::{Error, Timer, Transceiver};
 
-/// A look at the channel takes up to four symbols, and a preamble is noticed after two.
+/// Carrier sensing takes up to four symbols, and a preamble is detected after two.
 const SLOT_SYMBOLS: u64 = 6;
 /// Between two attempts, the sender waits for a quarter of the longest frame.
 const ATTEMPTS_MAX: usize = 16;
@@ -93,7 +93,7 @@ where
         self.dropped
     }
 
-    /// Takes what the chip has to report.
+    /// Reads the chip's pending events.
     fn service(&mut self) -> Result<(), Failure<Spi>> {
         let mut frame = Vec::from_array([0; FRAME_BYTES_MAX]);
         let is_dropped = match self.radio.poll(&mut frame) {

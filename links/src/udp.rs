@@ -1,8 +1,7 @@
 //! Links over UDP, for boards and for nodes with an operating system.
 //!
-//! Both send one message in each datagram, behind the ids of its sender and receiver. The source
-//! address means nothing, so only a sealed
-//! link above can vouch for the sender.
+//! Both send one message in each datagram, after the ids of its sender and receiver. The source
+//! address is ignored, so only a sealed link on top can authenticate the sender.
 
 #[cfg(feature = "embassy-net")]
 pub mod embassy;

@@ -21,21 +21,23 @@
 //!   the previous period. [`Pace`] defines all intervals.
 
 mod founders;
+mod leader;
 mod machine;
 mod pace;
 
 use clocks::{Duration, Instant};
 use heapless::Vec;
 use quorum::NodeId;
-use raft_core::error::{ChangeError, RestoreError};
-use raft_core::{Change, EntryKind, GroupId, Identity, LogIndex, Standing};
+use raft_core::error::RestoreError;
+use raft_core::{EntryKind, GroupId, Identity, LogIndex, Standing};
 
 use crate::Origin;
 use crate::disk::low_half;
-use crate::message::Letter;
+use crate::message::DriverMessage;
 use crate::protocol::Protocol;
 use crate::state::fnv1a;
 pub(crate) use founders::Founders;
+pub(crate) use leader::admit;
 pub(crate) use machine::{Holder, Machine};
 #[cfg(feature = "runner")]
 pub(crate) use pace::Backoff;
@@ -55,7 +57,7 @@ pub(crate) struct Admission<const N: usize> {
     is_stored: bool,
     /// A committed configuration has, or may have, included this incarnation. A later one without
     /// it means that it was removed.
-    was_let_in: bool,
+    was_admitted: bool,
     stage: Stage,
     /// Requests admission even if the local configuration lists this node.
     #[cfg(feature = "std")]
@@ -113,7 +115,7 @@ impl<const N: usize> Admission<N> {
             next: Instant::ZERO,
             pace: Pace::DEFAULT,
             is_stored: false,
-            was_let_in: false,
+            was_admitted: false,
             stage: Stage::Formed,
             #[cfg(feature = "std")]
             is_in_doubt: false,
@@ -147,7 +149,7 @@ impl<const N: usize> Admission<N> {
                 admission.stage = Stage::Forming;
             }
             admission.is_stored = true;
-            admission.was_let_in = raft.was_member();
+            admission.was_admitted = raft.was_member();
         }
         admission
     }
@@ -182,7 +184,11 @@ impl<const N: usize> Admission<N> {
 
     /// The initial members, until they all vote.
     pub(crate) fn founders(&self) -> &[NodeId] {
-        if self.is_alone() { &self.seeds } else { &[] }
+        if self.is_bootstrapping() {
+            &self.seeds
+        } else {
+            &[]
+        }
     }
 
     /// The seeds, if this node is one of them. Other nodes use the seeds only as contacts.
@@ -193,7 +199,7 @@ impl<const N: usize> Admission<N> {
 
     /// Whether this incarnation is not admitted yet, or is a learner. A removed node does not ask
     /// to rejoin.
-    fn wants_in<P: Protocol + ?Sized>(&self, raft: &P) -> bool {
+    fn wants_admission<P: Protocol + ?Sized>(&self, raft: &P) -> bool {
         #[cfg(feature = "std")]
         if self.is_in_doubt {
             return true;
@@ -201,7 +207,7 @@ impl<const N: usize> Admission<N> {
         let mut seats = raft.members().peekable();
         let is_unknown = seats.peek().is_none();
         let own = seats.find(|seat| seat.identity == raft.identity());
-        own.map_or(is_unknown || !self.was_let_in, |seat| {
+        own.map_or(is_unknown || !self.was_admitted, |seat| {
             seat.standing == Standing::Learner
         })
     }
@@ -209,12 +215,12 @@ impl<const N: usize> Admission<N> {
     /// Admission counts only once it is committed. If the leader is replaced before that, the
     /// joining node has to ask again.
     fn note_membership<P: Protocol + ?Sized>(&mut self, raft: &P) {
-        if !self.was_let_in && raft.configuration_index() <= raft.commit() {
-            self.was_let_in = raft.is_seated();
+        if !self.was_admitted && raft.configuration_index() <= raft.commit() {
+            self.was_admitted = raft.is_seated();
         }
     }
 
-    pub(crate) const fn is_alone(&self) -> bool {
+    pub(crate) const fn is_bootstrapping(&self) -> bool {
         !matches!(self.stage, Stage::Formed)
     }
 
@@ -234,8 +240,8 @@ impl<const N: usize> Admission<N> {
 
     /// Whether a committed configuration has included this incarnation.
     #[cfg(feature = "std")]
-    pub(crate) const fn was_let_in(&self) -> bool {
-        self.was_let_in
+    pub(crate) const fn was_admitted(&self) -> bool {
+        self.was_admitted
     }
 
     /// An upper bound on the age of a valid admission request, which echoes the leader's stamp.
@@ -246,8 +252,8 @@ impl<const N: usize> Admission<N> {
 
     /// The message with which a leader tells a member where to request admission.
     #[cfg(feature = "std")]
-    pub(crate) fn invitation(&self, group: GroupId, now: Instant) -> Letter<'static> {
-        Letter::Member {
+    pub(crate) fn invitation(&self, group: GroupId, now: Instant) -> DriverMessage<'static> {
+        DriverMessage::Member {
             group,
             stamp: stamp(self.seed, self.pace.period(now)),
             leader: self.id,
@@ -271,7 +277,8 @@ impl<const N: usize> Admission<N> {
     }
 
     pub(crate) fn deadline<P: Protocol + ?Sized>(&self, raft: Option<&P>) -> Option<Instant> {
-        let is_waiting = !self.seeds.is_empty() && raft.is_none_or(|raft| self.wants_in(raft));
+        let is_waiting =
+            !self.seeds.is_empty() && raft.is_none_or(|raft| self.wants_admission(raft));
         is_waiting.then_some(self.next)
     }
 
@@ -320,8 +327,8 @@ impl<const N: usize> Admission<N> {
         machine: &mut Machine<B, P, N>,
         now: Instant,
         from: NodeId,
-        letter: Letter<'_>,
-        send: &mut dyn FnMut(NodeId, Letter<'_>),
+        message: DriverMessage<'_>,
+        send: &mut dyn FnMut(NodeId, DriverMessage<'_>),
     ) -> Result<Option<Identity>, RestoreError> {
         let (seed, period) = (self.seed, self.pace.period(now));
         if let Some(position) = self.seeds.iter().position(|seed| *seed == from)
@@ -337,14 +344,14 @@ impl<const N: usize> Admission<N> {
         let raft = match machine {
             Machine::Member(raft) => raft.get(),
             Machine::Blank(_, blanks) => {
-                match letter {
-                    Letter::Blank { stamp } => {
-                        send(from, Letter::BlankToo { stamp });
+                match message {
+                    DriverMessage::Blank { stamp } => {
+                        send(from, DriverMessage::BlankToo { stamp });
                     }
-                    Letter::BlankToo { stamp } if is_fresh(stamp) => {
+                    DriverMessage::BlankToo { stamp } if is_fresh(stamp) => {
                         self.note_blank(blanks, from, now);
                     }
-                    Letter::Member { group, stamp, .. } => {
+                    DriverMessage::Member { group, stamp, .. } => {
                         // The stamp depends on the sender's incarnation and clock, so even a device
                         // without an entropy source gets a new incarnation.
                         self.seed = fnv1a(Some(self.seed), &stamp.to_le_bytes());
@@ -358,27 +365,27 @@ impl<const N: usize> Admission<N> {
         };
         let group = raft.group();
         let leader = raft.leader().unwrap_or(self.id);
-        let who_i_am = Letter::Member {
+        let redirect = DriverMessage::Member {
             group,
             stamp: stamp(seed, period),
             leader,
         };
-        let answer = match letter {
+        let answer = match message {
             // The requester derives its incarnation from this stamp, so it differs each time. A
             // bootstrap node announces its group only once that is durable.
-            Letter::Blank { .. } if self.is_stored && raft.members().next().is_some() => {
-                Letter::Member {
+            DriverMessage::Blank { .. } if self.is_stored && raft.members().next().is_some() => {
+                DriverMessage::Member {
                     group,
                     stamp: stamp(seed, now.as_micros()),
                     leader,
                 }
             }
             // A node must not be admitted under an incarnation that is not durable yet.
-            Letter::Member {
+            DriverMessage::Member {
                 group: other,
                 stamp,
                 leader,
-            } if other == group && self.is_stored && self.wants_in(raft) => {
+            } if other == group && self.is_stored && self.wants_admission(raft) => {
                 self.leader = leader;
                 if leader != from {
                     // Wait for the next retry, or two nodes that name each other as leader would
@@ -390,19 +397,19 @@ impl<const N: usize> Admission<N> {
                 self.next = self.next.min(now.saturating_add(self.pace.interval()));
                 newcomer(raft, stamp)
             }
-            Letter::Newcomer {
+            DriverMessage::Newcomer {
                 group: other,
-                life,
+                incarnation,
                 stamp,
             } if other == group => {
                 if raft.is_leader() && is_fresh(stamp) {
-                    return Ok(Some(Identity::new(from, life)));
+                    return Ok(Some(Identity::new(from, incarnation)));
                 }
                 if raft.leader().is_none() {
                     // Its answer would name itself as leader, and cause another request at once.
                     return Ok(None);
                 }
-                who_i_am
+                redirect
             }
             _ => return Ok(None),
         };
@@ -416,7 +423,7 @@ impl<const N: usize> Admission<N> {
         machine: &mut Machine<B, P, N>,
         now: Instant,
         latest: Instant,
-        send: &mut dyn FnMut(NodeId, Letter<'_>),
+        send: &mut dyn FnMut(NodeId, DriverMessage<'_>),
     ) -> Result<(), RestoreError> {
         if let Machine::Blank(_, blanks) = machine
             && self.may_found(blanks, latest)
@@ -430,7 +437,7 @@ impl<const N: usize> Admission<N> {
             0 | 1 => changes_voters(raft),
             _ => !raft.is_joint(),
         };
-        if self.is_alone() && raft.is_some_and(is_formed) {
+        if self.is_bootstrapping() && raft.is_some_and(is_formed) {
             self.stage = Stage::Formed;
         }
         raft.into_iter().for_each(|raft| self.note_membership(raft));
@@ -442,8 +449,8 @@ impl<const N: usize> Admission<N> {
             return Ok(());
         }
         let is_direct = self.pace.note_asked() && self.leader != self.id;
-        let letter = match raft {
-            None => Letter::Blank {
+        let message = match raft {
+            None => DriverMessage::Blank {
                 stamp: stamp(self.seed, self.pace.period(now)),
             },
             Some(_) if !self.is_stored => return Ok(()),
@@ -453,60 +460,17 @@ impl<const N: usize> Admission<N> {
         let leader = Some(self.leader).filter(|it| !self.seeds.contains(it));
         for to in seeds.chain(leader) {
             if to != self.id && (!is_direct || to == self.leader) {
-                send(to, letter);
+                send(to, message);
             }
         }
         Ok(())
     }
 }
 
-pub(crate) fn newcomer<P: Protocol + ?Sized>(raft: &P, stamp: u32) -> Letter<'static> {
-    Letter::Newcomer {
+pub(crate) fn newcomer<P: Protocol + ?Sized>(raft: &P, stamp: u32) -> DriverMessage<'static> {
+    DriverMessage::Newcomer {
         group: raft.group(),
-        life: raft.identity().incarnation,
+        incarnation: raft.identity().incarnation,
         stamp,
     }
-}
-
-/// Takes the next step of a node's admission, if one is possible. A learner is promoted once its
-/// log matches up to `caught_up`.
-pub(crate) fn admit<P: Protocol + ?Sized, const N: usize>(
-    raft: &mut P,
-    now: Instant,
-    newcomer: Identity,
-    founders: &[NodeId],
-    level: LogIndex,
-) -> Result<(), ChangeError> {
-    let node = newcomer.node;
-    let is_first = founders.len() > 1 && voters(raft) == 1;
-    if is_first && !founders.contains(&node) {
-        // The initial members go first, because later nodes discover the group through them.
-        return Ok(());
-    }
-    let known = raft.members().find(|seat| seat.identity.node == node);
-    let changed = match known {
-        None => raft.change(now, &[Change::AddLearner(newcomer)]),
-        Some(seat) if seat.identity != newcomer => raft.change(now, &[Change::Remove(node)]),
-        Some(_) => {
-            let level = level.max(raft.base().index);
-            let is_level = |node| {
-                let matched = raft.matched(node).unwrap_or_default();
-                matched > LogIndex::ZERO && matched >= level
-            };
-            let learners = raft
-                .members()
-                .filter(|seat| seat.standing == Standing::Learner)
-                .map(|seat| seat.identity.node);
-            let changes: Vec<_, N> = learners
-                .filter(|node| is_level(*node))
-                .map(Change::Promote)
-                .take(N)
-                .collect();
-            if changes.is_empty() || is_first && changes.len() + 1 < founders.len() {
-                return Ok(());
-            }
-            raft.change(now, &changes)
-        }
-    };
-    changed.map(drop)
 }

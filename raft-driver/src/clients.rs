@@ -97,7 +97,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     }
 
     /// The slot for the forwarded command with this number.
-    fn letter(&mut self, count: u32) -> Option<&mut Place<C>> {
+    fn forwarded(&mut self, count: u32) -> Option<&mut Place<C>> {
         let [_, sent, _] = self.parts();
         let at = (count as usize).checked_rem(sent.len())?;
         sent.get_mut(at)
@@ -160,12 +160,12 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
 
     /// Whether the slot for forwarding a command with this number is free.
     pub(crate) fn can_send(&mut self, count: u32) -> bool {
-        self.letter(count).is_some_and(|place| place.0.is_none())
+        self.forwarded(count).is_some_and(|place| place.0.is_none())
     }
 
     /// Whether the forwarded command with this number is in flight.
     pub(crate) fn is_sent(&mut self, count: u32) -> bool {
-        let waiting = self.letter(count).and_then(|place| place.0.as_ref());
+        let waiting = self.forwarded(count).and_then(|place| place.0.as_ref());
         waiting.is_some_and(|waiting| waiting.key.is_sent(count))
     }
 
@@ -180,7 +180,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     where
         C: AsRef<[u8]>,
     {
-        let waiting = self.letter(count).and_then(|place| place.0.as_ref());
+        let waiting = self.forwarded(count).and_then(|place| place.0.as_ref());
         waiting.is_some_and(|waiting| {
             matches!(waiting.key, Key::Sent(sent, commit) if sent == count && commit < entry.id.index)
                 && waiting.client.as_ref() == entry.payload
@@ -190,7 +190,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     /// Puts the client of a forwarded command into its slot, which must be free.
     pub(crate) fn send(&mut self, count: u32, commit: LogIndex, since: Instant, client: C) {
         let key = Key::Sent(count, commit);
-        if let Some(place) = self.letter(count) {
+        if let Some(place) = self.forwarded(count) {
             place.0 = Some(Waiting { key, since, client });
             self.note(since);
         }
@@ -199,7 +199,7 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     /// Takes the client of a forwarded command that the leader has answered, with its start time.
     pub(crate) fn sent(&mut self, count: u32) -> Option<(Instant, C)> {
         let is_it = |waiting: &mut Waiting<C>| waiting.key.is_sent(count);
-        let waiting = self.letter(count)?.0.take_if(is_it)?;
+        let waiting = self.forwarded(count)?.0.take_if(is_it)?;
         self.count -= 1;
         Some((waiting.since, waiting.client))
     }
@@ -256,10 +256,10 @@ impl<C, W: AsMut<[Place<C>]>> Clients<C, W> {
     pub(crate) fn expire(
         &mut self,
         now: Instant,
-        patience: Duration,
+        client_timeout: Duration,
         mut each: impl FnMut(C, bool),
     ) {
-        let is_over = |since: Instant| since.saturating_add(patience) <= now;
+        let is_over = |since: Instant| since.saturating_add(client_timeout) <= now;
         if self.count == 0 || !is_over(self.oldest) {
             return;
         }

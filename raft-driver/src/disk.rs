@@ -71,14 +71,18 @@ pub trait Disk<S> {
 
     /// Stores the concatenation of these parts as one record. A node passes at most five parts.
     ///
-    /// If `anew` is set, this is a full record: it replaces all earlier records, and names the
+    /// If `rewrite` is set, this is a full record: it replaces all earlier records, and names the
     /// snapshot that precedes it. Once it is durable, all other records and older snapshots may be
     /// deleted.
     ///
     /// # Errors
     ///
     /// The storage failed.
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, Self::Error>;
+    fn append(
+        &mut self,
+        record: &[&[u8]],
+        rewrite: Option<&Snapshot>,
+    ) -> Result<Stored, Self::Error>;
 
     /// Stores the state as a snapshot that covers the log up to `last`, and returns its descriptor.
     /// [`save`] does most of the work.

@@ -292,10 +292,10 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
     fn append(
         &mut self,
         record: &[&[u8]],
-        anew: Option<&Snapshot>,
+        rewrite: Option<&Snapshot>,
     ) -> std::result::Result<Stored, Self::Error> {
         let mut batch = Batch::new();
-        let repacks = anew.is_none() && self.is_mostly_padding();
+        let repacks = rewrite.is_none() && self.is_mostly_padding();
         if repacks {
             let reread = self.journal.close().and_then(|()| {
                 let each = |_, record: Record<'_>| batch.push(STREAM, &[record.bytes]);
@@ -304,7 +304,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
             reread.map_err(told)?;
         }
         batch.push(STREAM, record);
-        let (replaces, len) = (repacks || anew.is_some(), batch.len() as u64);
+        let (replaces, len) = (repacks || rewrite.is_some(), batch.len() as u64);
         match self.write(&mut batch, replaces) {
             // The disk counts as short of space now, so this appends the record alone.
             Err(error) if repacks && error.is_full() => {
@@ -313,7 +313,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
             written => written.map_err(told)?,
         }
         self.record_bytes = len + if replaces { 0 } else { self.record_bytes };
-        if let Some(name) = anew {
+        if let Some(name) = rewrite {
             snapshots::prune(self.directory(), name);
             self.note_snapshot(name);
         }

@@ -92,8 +92,12 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         Ok(())
     }
 
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, Self::Error> {
-        let is_fresh = anew.is_some_and(|name| self.is_fresh(name));
+    fn append(
+        &mut self,
+        record: &[&[u8]],
+        rewrite: Option<&Snapshot>,
+    ) -> Result<Stored, Self::Error> {
+        let is_fresh = rewrite.is_some_and(|name| self.is_fresh(name));
         let Medium::Open(journal) = &mut self.medium else {
             return Err(Error::Unfit);
         };
@@ -103,7 +107,7 @@ impl<S: State, F: NorFlash, B: AsMut<[u8]>, const BYTES: usize> Disk<S> for Flas
         if len > self.record.as_mut().len() {
             return Err(Error::BufferTooShort(len));
         }
-        let stored = if anew.is_some() {
+        let stored = if rewrite.is_some() {
             let snapshot = if is_fresh {
                 &self.fresh.1
             } else {

@@ -52,7 +52,7 @@ pub(crate) struct Number {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Letter<'a> {
+pub(crate) enum DriverMessage<'a> {
     Frame(&'a [u8]),
     Blank {
         stamp: u32,
@@ -67,7 +67,7 @@ pub(crate) enum Letter<'a> {
     },
     Newcomer {
         group: GroupId,
-        life: Incarnation,
+        incarnation: Incarnation,
         stamp: u32,
     },
     Command {
@@ -119,9 +119,9 @@ impl Reader<'_> {
     }
 }
 
-impl From<Acknowledged> for Letter<'_> {
+impl From<Acknowledged> for DriverMessage<'_> {
     fn from(told: Acknowledged) -> Self {
-        Letter::Acknowledged {
+        DriverMessage::Acknowledged {
             group: told.group,
             incarnation: told.member.incarnation,
             term: told.term,
@@ -130,10 +130,10 @@ impl From<Acknowledged> for Letter<'_> {
     }
 }
 
-impl<'a> Letter<'a> {
+impl<'a> DriverMessage<'a> {
     /// Whether it shows that its receiver has lost entries which it had acknowledged.
     pub(crate) fn proves_loss(&self, raft: &(impl Protocol + ?Sized)) -> bool {
-        let Letter::Acknowledged {
+        let DriverMessage::Acknowledged {
             group,
             incarnation,
             term,
@@ -154,20 +154,20 @@ impl<'a> Letter<'a> {
         let (kind, rest) = bytes.split_first()?;
         let mut from = Reader(rest);
         Some(match kind {
-            0 => Letter::Blank {
+            0 => DriverMessage::Blank {
                 stamp: from.word()?,
             },
-            1 => Letter::Member {
+            1 => DriverMessage::Member {
                 group: GroupId::new(from.long()?),
                 stamp: from.word()?,
                 leader: NodeId::new(from.long()?),
             },
-            2 => Letter::Newcomer {
+            2 => DriverMessage::Newcomer {
                 group: GroupId::new(from.long()?),
-                life: Incarnation::new(from.word()?),
+                incarnation: Incarnation::new(from.word()?),
                 stamp: from.word()?,
             },
-            3 | 7 => Letter::Command {
+            3 | 7 => DriverMessage::Command {
                 group: match kind {
                     3 => None,
                     _ => Some(GroupId::new(from.long()?)),
@@ -176,25 +176,25 @@ impl<'a> Letter<'a> {
                 number: from.number()?,
                 command: from.0,
             },
-            4 => Letter::Taken {
+            4 => DriverMessage::Taken {
                 number: from.number()?,
                 id: from.entry()?,
             },
-            5 => Letter::BlankToo {
+            5 => DriverMessage::BlankToo {
                 stamp: from.word()?,
             },
-            6 => Letter::Acknowledged {
+            6 => DriverMessage::Acknowledged {
                 group: GroupId::new(from.long()?),
                 incarnation: Incarnation::new(from.word()?),
                 term: Term::new(from.word()?),
                 entry: from.entry()?,
             },
             #[cfg(feature = "std")]
-            8 => Letter::Refused {
+            8 => DriverMessage::Refused {
                 group: GroupId::new(from.long()?),
                 reason: *from.0.first()?,
             },
-            16.. => Letter::Frame(bytes),
+            16.. => DriverMessage::Frame(bytes),
             _ => return None,
         })
     }
@@ -202,10 +202,10 @@ impl<'a> Letter<'a> {
     /// Adds the bytes to `out`, if there is room.
     pub(crate) fn write(&self, out: &mut VecView<u8>) -> Option<()> {
         match *self {
-            Letter::Frame(bytes) => out.extend_from_slice(bytes).ok(),
-            Letter::Blank { stamp } => put(out, 0, &[stamp]),
-            Letter::BlankToo { stamp } => put(out, 5, &[stamp]),
-            Letter::Member {
+            DriverMessage::Frame(bytes) => out.extend_from_slice(bytes).ok(),
+            DriverMessage::Blank { stamp } => put(out, 0, &[stamp]),
+            DriverMessage::BlankToo { stamp } => put(out, 5, &[stamp]),
+            DriverMessage::Member {
                 group,
                 stamp,
                 leader,
@@ -213,11 +213,15 @@ impl<'a> Letter<'a> {
                 let ([low, high], [first, last]) = (halves(group.value()), halves(leader.value()));
                 put(out, 1, &[low, high, stamp, first, last])
             }
-            Letter::Newcomer { group, life, stamp } => {
+            DriverMessage::Newcomer {
+                group,
+                incarnation,
+                stamp,
+            } => {
                 let [low, high] = halves(group.value());
-                put(out, 2, &[low, high, life.value(), stamp])
+                put(out, 2, &[low, high, incarnation.value(), stamp])
             }
-            Letter::Command {
+            DriverMessage::Command {
                 group,
                 term,
                 number,
@@ -232,7 +236,7 @@ impl<'a> Letter<'a> {
                 }
                 out.extend_from_slice(command).ok()
             }
-            Letter::Taken { number, id } => {
+            DriverMessage::Taken { number, id } => {
                 let [low, high] = halves(id.index.value());
                 put(
                     out,
@@ -240,7 +244,7 @@ impl<'a> Letter<'a> {
                     &[number.start, number.count, low, high, id.term.value()],
                 )
             }
-            Letter::Acknowledged {
+            DriverMessage::Acknowledged {
                 group,
                 incarnation,
                 term,
@@ -251,7 +255,7 @@ impl<'a> Letter<'a> {
                 put(out, 6, &[a, b, incarnation, term, c, d, entry.term.value()])
             }
             #[cfg(feature = "std")]
-            Letter::Refused { group, reason } => {
+            DriverMessage::Refused { group, reason } => {
                 put(out, 8, &halves(group.value()))?;
                 out.push(reason).ok()
             }
@@ -263,7 +267,9 @@ impl<'a> Letter<'a> {
     pub(crate) fn write_to(&self, out: &mut std::vec::Vec<u8>) {
         let mut header = *self;
         let rest = match &mut header {
-            Letter::Frame(bytes) | Letter::Command { command: bytes, .. } => core::mem::take(bytes),
+            DriverMessage::Frame(bytes) | DriverMessage::Command { command: bytes, .. } => {
+                core::mem::take(bytes)
+            }
             _ => &[],
         };
         let mut bytes = heapless::Vec::<u8, BYTES_MAX>::new();
@@ -291,17 +297,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn letters_are_as_written() {
+    fn messages_have_the_documented_bytes() {
         let number = Number { start: 7, count: 8 };
         let id = EntryId::new(LogIndex::new(9), Term::new(10));
-        let (group, life) = (GroupId::new(1), Incarnation::new(2));
+        let (group, incarnation) = (GroupId::new(1), Incarnation::new(2));
         let (term, command) = (Term::new(4), b"go".as_slice());
         let frame = [16, 1, 2];
-        let letters: [(Letter<'_>, &[u8]); 10] = [
-            (Letter::Blank { stamp: 6 }, &[0, 6, 0, 0, 0]),
-            (Letter::BlankToo { stamp: 6 }, &[5, 6, 0, 0, 0]),
+        let messages: [(DriverMessage<'_>, &[u8]); 10] = [
+            (DriverMessage::Blank { stamp: 6 }, &[0, 6, 0, 0, 0]),
+            (DriverMessage::BlankToo { stamp: 6 }, &[5, 6, 0, 0, 0]),
             (
-                Letter::Member {
+                DriverMessage::Member {
                     group,
                     stamp: 3,
                     leader: NodeId::new(5),
@@ -311,15 +317,15 @@ mod tests {
                 ],
             ),
             (
-                Letter::Newcomer {
+                DriverMessage::Newcomer {
                     group,
-                    life,
+                    incarnation,
                     stamp: 3,
                 },
                 &[2, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0],
             ),
             (
-                Letter::Command {
+                DriverMessage::Command {
                     group: None,
                     term,
                     number,
@@ -328,7 +334,7 @@ mod tests {
                 &[3, 4, 0, 0, 0, 7, 0, 0, 0, 8, 0, 0, 0, b'g', b'o'],
             ),
             (
-                Letter::Command {
+                DriverMessage::Command {
                     group: Some(group),
                     term,
                     number,
@@ -339,9 +345,9 @@ mod tests {
                 ],
             ),
             (
-                Letter::Acknowledged {
+                DriverMessage::Acknowledged {
                     group,
-                    incarnation: life,
+                    incarnation,
                     term,
                     entry: id,
                 },
@@ -351,28 +357,28 @@ mod tests {
                 ],
             ),
             (
-                Letter::Taken { number, id },
+                DriverMessage::Taken { number, id },
                 &[
                     4, 7, 0, 0, 0, 8, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 10, 0, 0, 0,
                 ],
             ),
             (
-                Letter::Refused { group, reason: 3 },
+                DriverMessage::Refused { group, reason: 3 },
                 &[8, 1, 0, 0, 0, 0, 0, 0, 0, 3],
             ),
-            (Letter::Frame(&frame), &frame),
+            (DriverMessage::Frame(&frame), &frame),
         ];
-        for (letter, bytes) in letters {
+        for (message, bytes) in messages {
             let mut written = heapless::Vec::<_, BYTES_MAX>::new();
-            assert_eq!(letter.write(&mut written), Some(()));
+            assert_eq!(message.write(&mut written), Some(()));
             assert_eq!(written, bytes);
             let mut appended = std::vec![99];
-            letter.write_to(&mut appended);
+            message.write_to(&mut appended);
             assert_eq!(appended.split_first(), Some((&99, bytes)));
-            assert_eq!(Letter::read(bytes), Some(letter));
+            assert_eq!(DriverMessage::read(bytes), Some(message));
         }
-        assert_eq!(Letter::read(&[5, 1]), None);
-        assert_eq!(Letter::read(&[]), None);
-        assert_eq!(Letter::read(&[4, 7]), None);
+        assert_eq!(DriverMessage::read(&[5, 1]), None);
+        assert_eq!(DriverMessage::read(&[]), None);
+        assert_eq!(DriverMessage::read(&[4, 7]), None);
     }
 }

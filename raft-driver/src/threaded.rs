@@ -170,7 +170,7 @@ where
         self.disk.open(each)?;
         let (mut appender, mut keeper) = (self.disk.clone(), self.disk.clone());
         let journal = Worker::start(&self.wake, move |write| match write {
-            Write::Append(record, anew) => Some(appender.append(&[&record], anew.as_ref())),
+            Write::Append(record, rewrite) => Some(appender.append(&[&record], rewrite.as_ref())),
             Write::Close => Some(appender.close().map(Stored::Done)),
         });
         let snapshots = Worker::start(&self.wake, move |job| match job {
@@ -198,9 +198,13 @@ where
         Ok(())
     }
 
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, Self::Error> {
+    fn append(
+        &mut self,
+        record: &[&[u8]],
+        rewrite: Option<&Snapshot>,
+    ) -> Result<Stored, Self::Error> {
         if let Some(Workers { journal, .. }) = &self.workers {
-            journal.submit(Write::Append(record.concat(), anew.copied()));
+            journal.submit(Write::Append(record.concat(), rewrite.copied()));
         }
         Ok(Stored::Later)
     }

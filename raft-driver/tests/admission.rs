@@ -7,7 +7,7 @@ use raft_driver::{Node, Outcome, Why};
 
 use crate::world::{World, name};
 
-fn lives(world: &World, place: usize) -> Vec<raft_core::Seat> {
+fn members_of(world: &World, place: usize) -> Vec<raft_core::Seat> {
     let raft = world.node(place).raft().expect("it has a group");
     raft.members().collect()
 }
@@ -18,7 +18,7 @@ fn is_joint(world: &World, place: usize) -> bool {
 }
 
 #[test]
-fn founder_that_lost_its_disk_founds_no_second_group() {
+fn bootstrap_node_that_lost_its_disk_creates_no_second_group() {
     let mut world = World::new(3, 3, 1);
     world.settle();
     world.execute(0);
@@ -202,7 +202,7 @@ raft_only! {
 
 /// Two old reports of empty storage arrived again after the bootstrap node had lost its disk.
 #[test]
-fn old_answers_of_blank_seeds_found_no_second_group() {
+fn old_answers_of_empty_seeds_bootstrap_no_second_group() {
     let mut world = World::new(3, 3, 1);
     world.settle();
     let is_answer = |bytes: &[u8]| bytes.first() == Some(&5);
@@ -220,12 +220,12 @@ fn old_answers_of_blank_seeds_found_no_second_group() {
 /// Later nodes discover the group through the seeds. If the bootstrap node admitted others first,
 /// it was the only seed through which the group could be found.
 #[test]
-fn seeds_are_let_in_first() {
+fn seeds_are_admitted_first() {
     let mut world = World::new(5, 3, 1);
     world.run_until(|world| world.node(0).raft().is_some());
     world.cut = vec![1, 2];
     world.run(5000);
-    assert_eq!(lives(&world, 0).len(), 1);
+    assert_eq!(members_of(&world, 0).len(), 1);
     world.cut.clear();
     world.run(10_000);
     assert!((0..5).all(|place| world.is_voter(place)));
@@ -264,7 +264,7 @@ raft_only! {
 }
 
 #[test]
-fn old_letter_of_a_newcomer_removes_nobody() {
+fn old_admission_request_removes_no_member() {
     let mut world = World::new(3, 3, 1);
     world.settle();
     let is_newcomer = |bytes: &[u8]| bytes.first() == Some(&2);
@@ -275,15 +275,15 @@ fn old_letter_of_a_newcomer_removes_nobody() {
     world.wipe(1);
     world.run(5000);
     assert!(world.is_voter(1));
-    let before = lives(&world, 0);
+    let before = members_of(&world, 0);
     world.replay(old);
     world.run(3000);
-    assert_eq!(lives(&world, 0), before);
+    assert_eq!(members_of(&world, 0), before);
     assert!(world.is_voter(1));
 }
 
 #[test]
-fn node_that_is_no_seed_is_let_in_and_one_that_was_removed_stays_away() {
+fn non_seed_is_admitted_and_a_removed_node_stays_out() {
     let mut world = World::new(4, 3, 1);
     world.settle();
     world.run(5000);
@@ -296,22 +296,22 @@ fn node_that_is_no_seed_is_let_in_and_one_that_was_removed_stays_away() {
         changed.expect("three are left");
     });
     world.run(5000);
-    assert_eq!(lives(&world, leader).len(), 3);
+    assert_eq!(members_of(&world, leader).len(), 3);
     assert!(!world.is_voter(leaver));
     world.start(leaver);
     world.run(5000);
-    assert_eq!(lives(&world, leader).len(), 3);
+    assert_eq!(members_of(&world, leader).len(), 3);
 }
 
 /// Nodes that draw the same incarnation cannot be told apart.
 #[test]
-fn nodes_without_noise_have_different_names() {
+fn nodes_without_entropy_get_different_incarnations() {
     let mut world = World::new(3, 3, 1);
     world.settle();
-    let first = lives(&world, 0);
+    let first = members_of(&world, 0);
     world.wipe(2);
     world.run(5000);
-    let second = lives(&world, 0);
+    let second = members_of(&world, 0);
     assert!(world.is_voter(2));
     let identity = |place: usize| {
         world.nodes[place]
@@ -349,7 +349,7 @@ fn learner_gets_its_vote_when_it_lacks_at_most_64_entries() {
         world.deliver(&request);
         // With Paxos, a change is in force once it is chosen.
         world.run(by_protocol!(0, 20));
-        let votes = lives(&world, leader)[3].standing.is_in_incoming();
+        let votes = members_of(&world, leader)[3].standing.is_in_incoming();
         assert_eq!(votes, is_promoted, "it lacks {lag}");
     }
 }
@@ -363,7 +363,7 @@ fn node_that_knows_no_members_names_its_cluster_to_no_empty_node() {
     world.wipe(2);
     world.sent.clear();
     world.run(2000);
-    assert_eq!(lives(&world, 1), []);
+    assert_eq!(members_of(&world, 1), []);
     let mut answers = world.sent.iter().filter(|frame| frame.from == 1);
     assert!(answers.all(|frame| frame.bytes[0] != 1));
 }

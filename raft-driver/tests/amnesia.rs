@@ -8,7 +8,7 @@ use raft_driver::protocol::Protocol as _;
 use raft_driver::{Duration, Failure, Files, Node, NodeId, Origin, Output};
 
 use crate::cluster::{Cluster, start};
-use crate::world::{Weather, World};
+use crate::world::{NetworkFaults, World};
 
 const ACKNOWLEDGED: u8 = by_protocol!(6, 0xf1);
 const SEEDS: Origin<'_> = Origin::Seeds(&[NodeId::new(1), NodeId::new(2), NodeId::new(3)]);
@@ -80,7 +80,7 @@ fn a_follower_on_an_older_image_stayed_behind_silently() {
 #[test]
 fn late_refusals_and_late_statements_stop_no_healthy_follower() {
     let (mut world, leader, follower) = World::settled();
-    world.weather = Weather {
+    world.network_faults = NetworkFaults {
         lost: 6,
         doubled: 6,
         delay_max: 20,

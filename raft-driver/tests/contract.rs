@@ -22,9 +22,9 @@ impl<D: Disk<Applied>> Disk<Applied> for Slow<D> {
         self.disk.open(each)
     }
 
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, D::Error> {
+    fn append(&mut self, record: &[&[u8]], rewrite: Option<&Snapshot>) -> Result<Stored, D::Error> {
         assert!(self.record.is_none(), "one at a time");
-        (self.record, self.questions) = (Some((record.concat(), anew.copied())), 2);
+        (self.record, self.questions) = (Some((record.concat(), rewrite.copied())), 2);
         Ok(Stored::Later)
     }
 
@@ -49,8 +49,8 @@ impl<D: Disk<Applied>> Disk<Applied> for Slow<D> {
         if self.questions > 0 {
             return Ok(Stored::Later);
         }
-        let (record, anew) = self.record.take().expect("asked once");
-        self.disk.append(&[&record], anew.as_ref())
+        let (record, rewrite) = self.record.take().expect("asked once");
+        self.disk.append(&[&record], rewrite.as_ref())
     }
 
     fn poll_save(&mut self) -> Result<Stored<Snapshot>, D::Error> {
@@ -80,7 +80,7 @@ fn judge(mut node: impl Rig, options: &Options) {
 }
 
 #[test]
-fn on_flash_nothing_promised_is_forgotten_whenever_power_fails() {
+fn on_flash_no_power_cut_loses_acknowledged_state() {
     let options = Options {
         histories: 1,
         first: 1,
@@ -98,7 +98,7 @@ fn on_flash_nothing_promised_is_forgotten_whenever_power_fails() {
 }
 
 #[test]
-fn on_files_nothing_promised_is_forgotten_whenever_power_fails() {
+fn on_files_no_power_cut_loses_acknowledged_state() {
     let options = Options {
         histories: 2,
         fates_max: 12,
@@ -122,7 +122,7 @@ fn on_files_a_zeroed_block_is_refused_or_harmless() {
 }
 
 #[test]
-fn disk_that_takes_its_time_is_waited_for() {
+fn node_waits_for_an_asynchronous_disk() {
     let options = Options {
         histories: 1,
         fates_max: 12,

@@ -281,7 +281,7 @@ fn on_a_full_disk_the_node_compacts_into_its_reserve() {
 }
 
 #[test]
-fn without_any_space_the_disk_says_the_cure_and_opens_again() {
+fn without_any_space_the_error_says_what_to_do_and_the_disk_opens_again() {
     let directory = SimulatedDirectory::new();
     let mut disk = small(directory.clone());
     records(&mut disk).unwrap();
@@ -327,8 +327,8 @@ fn the_clone_that_saves_did_not_free_the_segments_that_the_writer_had_dropped() 
     records(&mut writer).unwrap();
     let mut keeper = writer.clone();
     let name = save(&mut keeper, &List(Vec::new()));
-    for anew in (0..=30).map(|at| (at == 30).then_some(&name)) {
-        let _ = Disk::<List>::append(&mut writer, &[b"x"], anew).unwrap();
+    for rewrite in (0..=30).map(|at| (at == 30).then_some(&name)) {
+        let _ = Disk::<List>::append(&mut writer, &[b"x"], rewrite).unwrap();
     }
     directory.set_capacity(Some(bytes(&directory)));
     assert!(save(&mut keeper, &List(vec![1; 16_000])).size >= 16_000);

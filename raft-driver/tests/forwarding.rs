@@ -14,7 +14,7 @@ fn set(world: &mut World, place: usize, mode: Forwarding) {
 /// the same ids, leader and term.
 fn is_committed(staging_mode: Forwarding, production_mode: Forwarding) -> bool {
     let (mut production, leader, follower) = World::settled();
-    let mut staging = World::with_noise(3, 3, 1, 8);
+    let mut staging = World::with_entropy(3, 3, 1, 8);
     staging.settle();
     staging.run(20);
     let [ours, theirs] = [&production, &staging].map(|it| it.node(leader).raft().unwrap());

@@ -128,7 +128,7 @@ fn connection_without_an_answer_is_replaced() {
 }
 
 #[test]
-fn mistakes_are_told_by_name() {
+fn errors_name_the_mistake() {
     let folder = tempfile::tempdir().expect("a folder");
     let all = addresses(1);
     let member = tcp::start::<Map>(1, &all, folder.path()).expect("a free port");

@@ -18,7 +18,7 @@ fn input(seed: u64) -> Vec<u8> {
 }
 
 #[test]
-fn no_letter_stops_a_node_and_each_client_has_one_outcome() {
+fn no_message_stops_a_node_and_each_client_has_one_outcome() {
     let seeds = std::env::var("SEEDS").map_or(150, |seeds| seeds.parse().expect("a number"));
     for seed in harness::soak::seeds(1..seeds + 1) {
         println!("seed {seed}");
@@ -45,5 +45,5 @@ fn newcomer_asks_a_member_without_a_leader_no_faster_than_others() {
     let is_of_both = |bytes: &[u8]| matches!(bytes.first(), Some(1 | 2));
     let sent = world.sent[before..].iter();
     let count = sent.filter(|frame| is_of_both(&frame.bytes)).count();
-    assert!((1..60).contains(&count), "{count} letters");
+    assert!((1..60).contains(&count), "{count} messages");
 }

@@ -7,7 +7,7 @@ use raft_driver::{
     Change, Config, Duration, Flash, Instant, Node, Origin, Outcome, Output, Place, Why,
 };
 
-use crate::world::{CALM, List, Medium, World, name};
+use crate::world::{List, Medium, NO_FAULTS, World, name};
 
 /// When the leader died, a follower's client got no outcome for five seconds.
 #[test]
@@ -31,9 +31,9 @@ fn command_that_was_lost_is_sent_again() {
     let mut world = World::new(3, 3, 1);
     world.settle();
     let follower = (world.leader().expect("settled") + 1) % 3;
-    world.weather.lost = 1;
+    world.network_faults.lost = 1;
     let id = world.execute(follower);
-    world.weather = CALM;
+    world.network_faults = NO_FAULTS;
     world.run(100);
     assert!(matches!(world.outcomes[&id], Some(Outcome::Done(_))));
 }
@@ -96,7 +96,7 @@ fn late_copy_of_a_command_takes_no_effect_after_two_restarts() {
 /// A leader forgot a member's forwarded commands when its old incarnation was removed, and proposed
 /// a command of the new incarnation twice.
 #[test]
-fn command_of_a_new_life_was_taken_again_when_that_was_let_in() {
+fn command_of_a_new_incarnation_was_proposed_again_after_its_admission() {
     let mut world = World::new(3, 3, 1);
     world.settle();
     let leader = world.leader().expect("settled");

@@ -142,8 +142,8 @@ impl<D: Disk<List>> Disk<List> for Damaged<D> {
         self.0.open(each)
     }
 
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, D::Error> {
-        self.0.append(record, anew)
+    fn append(&mut self, record: &[&[u8]], rewrite: Option<&Snapshot>) -> Result<Stored, D::Error> {
+        self.0.append(record, rewrite)
     }
 
     fn save(&mut self, state: &List, last: EntryId) -> Result<Stored<Snapshot>, D::Error> {

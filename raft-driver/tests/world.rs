@@ -70,13 +70,13 @@ pub(crate) type Machine = Node<
 
 /// The network's faults. A rate of N affects one frame in N.
 #[derive(Clone, Copy)]
-pub(crate) struct Weather {
+pub(crate) struct NetworkFaults {
     pub(crate) lost: u64,
     pub(crate) doubled: u64,
     pub(crate) delay_max: u64,
 }
 
-pub(crate) const CALM: Weather = Weather {
+pub(crate) const NO_FAULTS: NetworkFaults = NetworkFaults {
     lost: u64::MAX,
     doubled: u64::MAX,
     delay_max: 2,
@@ -93,7 +93,7 @@ pub(crate) struct Frame {
 pub(crate) struct World {
     pub(crate) now: Instant,
     pub(crate) nodes: Vec<Option<Machine>>,
-    pub(crate) weather: Weather,
+    pub(crate) network_faults: NetworkFaults,
     /// The log window of the nodes that start from now on.
     pub(crate) window_bytes: usize,
     /// The idle time before quiescence, for the nodes that start from now on.
@@ -132,15 +132,15 @@ pub(crate) fn disk(flash: &Medium) -> Flash<Medium, Vec<u8>, SNAPSHOT_BYTES> {
 impl World {
     /// Creates `nodes` nodes, of which the first `seeds` are the initial members.
     pub(crate) fn new(nodes: usize, seeds: usize, chance: u64) -> Self {
-        Self::with_noise(nodes, seeds, chance, 7)
+        Self::with_entropy(nodes, seeds, chance, 7)
     }
 
     /// Like `new`, with other entropy for the nodes, from which they derive the id of their group.
-    pub(crate) fn with_noise(nodes: usize, seeds: usize, chance: u64, noise: u64) -> Self {
+    pub(crate) fn with_entropy(nodes: usize, seeds: usize, chance: u64, noise: u64) -> Self {
         let mut world = World {
             now: Instant::ZERO,
             nodes: (0..nodes).map(|_| None).collect(),
-            weather: CALM,
+            network_faults: NO_FAULTS,
             window_bytes: 4096,
             quiet_after: None,
             lost_kind: None,
@@ -254,14 +254,15 @@ impl World {
     }
 
     fn post(&mut self, from: usize, to: NodeId, bytes: &[u8]) {
-        let copies =
-            if self.roll(self.weather.lost) == 0 || bytes.first().copied() == self.lost_kind {
-                0
-            } else {
-                1 + usize::from(self.roll(self.weather.doubled) == 0)
-            };
+        let copies = if self.roll(self.network_faults.lost) == 0
+            || bytes.first().copied() == self.lost_kind
+        {
+            0
+        } else {
+            1 + usize::from(self.roll(self.network_faults.doubled) == 0)
+        };
         for copy in 0..=copies {
-            let delay = Duration::from_millis(1 + self.roll(self.weather.delay_max));
+            let delay = Duration::from_millis(1 + self.roll(self.network_faults.delay_max));
             let frame = Frame {
                 at: self.now.saturating_add(delay),
                 from,

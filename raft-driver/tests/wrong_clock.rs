@@ -2,7 +2,7 @@
 
 use raft_driver::{Duration, Instant, Outcome};
 
-use crate::world::{CALM, World};
+use crate::world::{NO_FAULTS, World};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -50,9 +50,9 @@ fn answer_of_an_empty_seed_counted_until_the_wrong_time() {
 #[test]
 fn command_forwarded_at_a_reading_far_ahead_was_never_sent_again() {
     let (mut world, _, follower) = World::settled();
-    world.weather.lost = 1;
+    world.network_faults.lost = 1;
     let id = tomorrow(&mut world, |world| world.execute(follower));
-    world.weather = CALM;
+    world.network_faults = NO_FAULTS;
     world.run(100);
     assert!(matches!(world.outcomes[&id], Some(Outcome::Done(_))));
 }

@@ -196,7 +196,7 @@ impl<const KEYS: usize, const VALUE: usize, const PEERS: usize> Replica<KEYS, VA
     }
 
     /// The key whose last change is the first after `revision`, and the revision to pass next.
-    /// Revisions are local and start anew with the replica; 0 precedes all changes.
+    /// Revisions are local and restart with the replica; 0 precedes all changes.
     pub fn changed_after(&self, revision: u32) -> Option<(u8, u32)> {
         self.map.changed_after(revision)
     }

@@ -96,7 +96,7 @@ fn a_node_that_a_refusal_makes_campaign_is_caught_by_the_model_alone() {
 
 /// Profiles with every kind of request are fully explored, and some requests are answered.
 #[test]
-fn worlds_of_wishes_close() {
+fn profiles_with_all_requests_are_fully_explored() {
     let worlds = [
         small("reads", &[("terms", 1)]),
         small("transfer", &[("proposals", 0), ("terms", 1)]),

@@ -46,6 +46,7 @@ const SUBJECTS: [Subject; 13] = [
     Subject {
         files: &[
             "admission.rs",
+            "admission/leader.rs",
             "book.rs",
             "clients.rs",
             "node.rs",

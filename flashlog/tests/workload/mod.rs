@@ -12,13 +12,13 @@ const COMMAND: [u8; 16] = [7; 16];
 /// A snapshot of the size that a small device has.
 const SNAPSHOT: [u8; 200] = [5; 200];
 /// The number of commands between two partitions of the leader.
-const PEACE: usize = 500;
+const PARTITION_INTERVAL: usize = 500;
 
 /// One write to storage.
 pub(crate) enum Step {
     Append(Vec<u8>),
     /// A rewrite, which replaces all earlier records.
-    BeginAnew {
+    Rewrite {
         snapshot: Vec<u8>,
         record: Vec<u8>,
     },
@@ -33,7 +33,7 @@ struct Group {
 }
 
 /// The writes of a node until this many commands are committed.
-pub(crate) fn life(commands: usize) -> Vec<Step> {
+pub(crate) fn generate(commands: usize) -> Vec<Step> {
     let found = Raft::found(config(1), vec![0; WINDOW_BYTES], 1, Instant::ZERO);
     let founder = found.expect("the window is long enough");
     let join = |id| {
@@ -57,7 +57,7 @@ pub(crate) fn life(commands: usize) -> Vec<Step> {
             .all(|node| node.is_voter() && !node.is_joint())
     });
     for command in 1..=commands {
-        if command % PEACE == 0 {
+        if command % PARTITION_INTERVAL == 0 {
             group.lose_commands();
         }
         group.propose();
@@ -68,19 +68,19 @@ pub(crate) fn life(commands: usize) -> Vec<Step> {
 /// Summarises the lengths of the records.
 pub(crate) fn describe(steps: &[Step]) -> String {
     let len = |step: &Step| match step {
-        Step::Append(record) | Step::BeginAnew { record, .. } => record.len(),
+        Step::Append(record) | Step::Rewrite { record, .. } => record.len(),
     };
     let lens: Vec<usize> = steps.iter().map(len).collect();
-    let anew = steps
+    let rewrites = steps
         .iter()
-        .filter(|step| matches!(step, Step::BeginAnew { .. }));
+        .filter(|step| matches!(step, Step::Rewrite { .. }));
     format!(
         "{} records of {} to {} bytes, {} in all; {} begin anew",
         lens.len(),
         lens.iter().min().expect("there are some"),
         lens.iter().max().expect("there are some"),
         lens.iter().sum::<usize>(),
-        anew.count()
+        rewrites.count()
     )
 }
 
@@ -149,7 +149,7 @@ impl Group {
             if place == 0 {
                 self.steps.push(if write.begins_anew() {
                     let snapshot = SNAPSHOT.to_vec();
-                    Step::BeginAnew { snapshot, record }
+                    Step::Rewrite { snapshot, record }
                 } else {
                     Step::Append(record)
                 });

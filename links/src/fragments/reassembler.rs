@@ -71,7 +71,7 @@ struct Fragment<'f> {
 }
 
 impl<const FRAME: usize, const BYTES: usize, const SLOTS: usize> Reassembler<FRAME, BYTES, SLOTS> {
-    /// With all slots free.
+    /// Creates a reassembler with all slots free.
     #[must_use]
     pub const fn new() -> Self {
         const { assert!(FRAME > HEADER_BYTES, "FRAME has no room for a fragment") };
@@ -145,7 +145,7 @@ impl<const FRAME: usize, const BYTES: usize, const SLOTS: usize> Reassembler<FRA
         Some(deliver(message, buffer).map(|len| (slot.from, len)))
     }
 
-    /// What it has dropped.
+    /// The counters of what it has dropped.
     pub fn counters(&self) -> Counters {
         self.counters
     }

@@ -69,7 +69,8 @@ struct Peer {
     sent: u64,
     /// The messages from its current start.
     window: Window,
-    /// It has said what it remembers of this start of ours, and that was no more than we sent.
+    /// The peer has reported what it remembers of our current start, and that was no more than we
+    /// sent.
     is_connected: bool,
     /// It is never forgotten, because then `sent` could repeat or `window` accept a replay.
     is_pinned: bool,
@@ -351,7 +352,7 @@ impl<const PEERS: usize> Sessions<PEERS> {
         self.handle_handshake_sent(to);
     }
 
-    /// What it has refused.
+    /// The counters of refused frames.
     pub fn counters(&self) -> Counters {
         self.counters
     }

@@ -30,8 +30,8 @@ use crate::{ADDRESS_BYTES, EmbassyTimer, Error, Link, Timer};
 
 /// `send` waits for room only in a queue that has moved within this time.
 const ROOM_TIMEOUT: Duration = Duration::from_millis(20);
-/// A queue that has not moved for so long is stalled. It is also the length of a turn, which has to
-/// outlast two of smoltcp's pauses of one second: that of the stack and that of the socket.
+/// A queue that has not moved for this long is stalled. It is also the length of a turn, which has
+/// to outlast two of smoltcp's pauses of one second: that of the stack and that of the socket.
 const TURN: Duration = Duration::from_secs(3);
 
 /// The memory of a [`Udp`] link: for receiving and for each of `PEERS`, a queue of `QUEUE`

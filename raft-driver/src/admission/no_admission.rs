@@ -9,7 +9,7 @@ use raft_core::error::{ChangeError, RestoreError};
 use raft_core::{Identity, LogIndex};
 
 use crate::Origin;
-use crate::message::Letter;
+use crate::message::DriverMessage;
 pub(crate) use machine::Machine;
 
 #[derive(Clone, Debug)]
@@ -42,7 +42,7 @@ impl<const N: usize> Admission<N> {
         self
     }
 
-    pub(crate) const fn is_alone(&self) -> bool {
+    pub(crate) const fn is_bootstrapping(&self) -> bool {
         false
     }
 
@@ -74,8 +74,8 @@ impl<const N: usize> Admission<N> {
         _: &mut Machine<B, P, N>,
         _: Instant,
         _: NodeId,
-        _: Letter<'_>,
-        _: &mut dyn FnMut(NodeId, Letter<'_>),
+        _: DriverMessage<'_>,
+        _: &mut dyn FnMut(NodeId, DriverMessage<'_>),
     ) -> Result<Option<Identity>, RestoreError> {
         Ok(None)
     }
@@ -85,7 +85,7 @@ impl<const N: usize> Admission<N> {
         _: &mut Machine<B, P, N>,
         _: Instant,
         _: Instant,
-        _: &mut dyn FnMut(NodeId, Letter<'_>),
+        _: &mut dyn FnMut(NodeId, DriverMessage<'_>),
     ) -> Result<(), RestoreError> {
         Ok(())
     }

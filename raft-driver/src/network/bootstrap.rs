@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use node_io::ClusterId;
 use quorum::NodeId;
 
-use crate::message::Letter;
+use crate::message::DriverMessage;
 
 /// A member of a running cluster that has met this node's id at this address.
 pub(super) type Witness = Arc<OnceLock<(NodeId, ClusterId)>>;
@@ -37,7 +37,7 @@ impl Bootstrap {
     }
 
     pub(super) fn handle_frame(&mut self, from: NodeId, frame: &[u8]) {
-        if let Some(Letter::BlankToo { .. }) = Letter::read(frame) {
+        if let Some(DriverMessage::BlankToo { .. }) = DriverMessage::read(frame) {
             self.undecided.remove(&from);
         }
     }

@@ -19,7 +19,7 @@ use super::senders::{Arrival, REFUSED, SPAN, Senders};
 use super::{Machine, Node, Out};
 use crate::clients::Clients;
 use crate::disk::low_half;
-use crate::message::{BYTES_MAX, COMMAND_HEADER_BYTES, Letter, Number};
+use crate::message::{BYTES_MAX, COMMAND_HEADER_BYTES, DriverMessage, Number};
 use crate::protocol::{Protocol, Start};
 use crate::{Disk, Outcome, Output, Place, State, Why};
 
@@ -139,7 +139,7 @@ where
         let Machine::Member(raft) = &mut self.machine else {
             return answer(client, Outcome::Not(Why::NoLeader), out);
         };
-        if self.admission.is_alone() {
+        if self.admission.is_bootstrapping() {
             return answer(client, Outcome::Not(Why::Alone), out);
         }
         let place = self.clients.room(raft.last().index.next());
@@ -164,7 +164,7 @@ where
             Err(ProposeError::TooLarge { .. }) => self.too_large(),
             Err(ProposeError::Faulted(_)) => Why::Stopped,
             Err(ProposeError::Full) => {
-                self.shelf.note_lack_of_room();
+                self.snapshots.note_lack_of_room();
                 Why::Busy
             }
             Err(_) => Why::Busy,
@@ -210,7 +210,7 @@ where
     }
 
     /// The client timeout. It is longer than an election plus a round trip.
-    pub(super) fn patience(&self) -> Duration {
+    pub(super) fn client_timeout(&self) -> Duration {
         Duration::from_micros(self.interval().as_micros().saturating_mul(16))
     }
 
@@ -298,7 +298,7 @@ where
         out: &mut Out<'_, S, C>,
     ) {
         self.enter_term(out);
-        let (now, timeout) = (self.latest.now(), self.patience());
+        let (now, timeout) = (self.latest.now(), self.client_timeout());
         let Machine::Member(raft) = &mut self.machine else {
             return;
         };
@@ -319,10 +319,10 @@ where
         };
         let index = match heard.arrive(now, timeout, number) {
             Arrival::First => {
-                let is_open = !self.admission.is_alone();
+                let is_open = !self.admission.is_bootstrapping();
                 let proposed = is_open.then(|| raft.propose(command));
                 if matches!(proposed, Some(Err(ProposeError::Full))) {
-                    self.shelf.note_lack_of_room();
+                    self.snapshots.note_lack_of_room();
                 }
                 let id = proposed.and_then(Result::ok);
                 match id {
@@ -343,7 +343,7 @@ where
             Arrival::Doubtful => return,
         };
         let id = EntryId::new(index, term);
-        send::<S, C>(from, Letter::Taken { number, id }, out);
+        send::<S, C>(from, DriverMessage::Taken { number, id }, out);
     }
 
     /// Handles the leader's answer, which has the log index of a forwarded command.
@@ -396,14 +396,14 @@ fn send_command<S: State, C, const F: usize>(
     command: &[u8],
     out: &mut Out<'_, S, C>,
 ) {
-    let letter = Letter::Command {
+    let message = DriverMessage::Command {
         group,
         term,
         number,
         command,
     };
     let mut bytes = Vec::<u8, F>::new();
-    if letter.write(&mut bytes).is_some() {
+    if message.write(&mut bytes).is_some() {
         let bytes = &bytes;
         out(Output::Send { to, bytes });
     }
@@ -411,9 +411,9 @@ fn send_command<S: State, C, const F: usize>(
 
 /// Sends a driver message that carries no command.
 #[inline(never)]
-pub(super) fn send<S: State, C>(to: NodeId, letter: Letter<'_>, out: &mut Out<'_, S, C>) {
+pub(super) fn send<S: State, C>(to: NodeId, message: DriverMessage<'_>, out: &mut Out<'_, S, C>) {
     let mut bytes = Vec::<u8, BYTES_MAX>::new();
-    if letter.write(&mut bytes).is_some() {
+    if message.write(&mut bytes).is_some() {
         let bytes = &bytes;
         out(Output::Send { to, bytes });
     }

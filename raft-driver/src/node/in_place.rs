@@ -8,7 +8,9 @@ use raft_core::{ConfigBuilder, Raft, Ready, Recovered, Snapshot};
 
 use super::forward::send;
 use super::serve::Frames;
-use super::{Buffer, Forward, Forwarding, Loaded, Node, Origin, Out, Shelf, complete, sizes};
+use super::{
+    Buffer, Forward, Forwarding, Loaded, Node, Origin, Out, SnapshotState, complete, sizes,
+};
 use crate::admission::{Admission, Backoff, Blanks, Machine, newcomer};
 use crate::clients::Clients;
 use crate::disk::low_half;
@@ -24,7 +26,7 @@ where
     /// Puts an uninitialised node into `slot`. Not inlined, so that it takes stack space only
     /// during this call, if at all.
     #[inline(never)]
-    pub(crate) fn vacant_in(slot: &mut Option<Self>, state: S, disk: D, places: W) -> &mut Self {
+    pub(crate) fn uninit_in(slot: &mut Option<Self>, state: S, disk: D, places: W) -> &mut Self {
         slot.insert(Node {
             machine: Machine::Blank(None, Blanks::new()),
             admission: Admission::without_seeds(NodeId::new(0), 0),
@@ -32,7 +34,7 @@ where
             disk,
             state,
             writing: None,
-            shelf: Shelf::default(),
+            snapshots: SnapshotState::default(),
             loaded: Loaded::default(),
             frame: Buffer::new(),
             chunk: Buffer::new(),

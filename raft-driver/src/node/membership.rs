@@ -8,7 +8,7 @@ use raft_core::error::{ChangeError, ReconfigureError};
 use super::forward::send;
 use super::{Node, Out};
 use crate::admission::admit;
-use crate::message::Letter;
+use crate::message::DriverMessage;
 use crate::protocol::Start;
 use crate::{Disk, Failure, Place, State};
 
@@ -29,10 +29,11 @@ where
         &mut self,
         now: Instant,
         from: NodeId,
-        letter: Letter<'_>,
+        message: DriverMessage<'_>,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
-        if let (Letter::Newcomer { group, .. }, Some(raft)) = (letter, self.machine.raft_mut())
+        if let (DriverMessage::Newcomer { group, .. }, Some(raft)) =
+            (message, self.machine.raft_mut())
             && cfg!(feature = "admission")
             && raft.is_quiet()
             && group == raft.group()
@@ -40,18 +41,18 @@ where
             // The leader that the newcomer is sent to may be gone.
             raft.wake(now)?;
         }
-        let send = &mut |to, letter: Letter<'_>| send::<S, C>(to, letter, out);
+        let send = &mut |to, message: DriverMessage<'_>| send::<S, C>(to, message, out);
         let met = self
             .admission
-            .meet(&mut self.machine, now, from, letter, send);
+            .meet(&mut self.machine, now, from, message, send);
         if let Some(newcomer) = met.map_err(Failure::Restore)?
             && let Some(raft) = self.machine.raft_mut()
         {
-            let level = LogIndex::new(raft.last().index.value().saturating_sub(LAG_MAX));
+            let caught_up = LogIndex::new(raft.last().index.value().saturating_sub(LAG_MAX));
             // A refused change is retried, because the joining node repeats its request.
-            let result = admit::<_, N>(raft, now, newcomer, self.admission.founders(), level);
+            let result = admit::<_, N>(raft, now, newcomer, self.admission.founders(), caught_up);
             if matches!(result, Err(ChangeError::Refused(ReconfigureError::Full))) {
-                self.shelf.note_lack_of_room();
+                self.snapshots.note_lack_of_room();
             }
             #[cfg(feature = "runner")]
             self.admitted.replace((newcomer.node, result));
@@ -65,7 +66,7 @@ where
         now: Instant,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
-        let send = &mut |to, letter: Letter<'_>| send::<S, C>(to, letter, out);
+        let send = &mut |to, message: DriverMessage<'_>| send::<S, C>(to, message, out);
         let (latest, was_founding) = (self.latest.now(), self.admission.is_founding());
         let introduced = self
             .admission

@@ -35,8 +35,8 @@ pub(crate) fn check_frames<const N: usize>(
         return Ok(());
     }
     // Version, stickiness of up to four minutes and count; then id, incarnation and standing.
-    let seat_bytes = |id: &NodeId| (id.value() | 1).ilog2() as usize / 7 + 1 + 5 + 1;
-    let configuration = 1 + 4 + 1 + seeds.iter().map(seat_bytes).sum::<usize>();
+    let member_bytes = |id: &NodeId| (id.value() | 1).ilog2() as usize / 7 + 1 + 5 + 1;
+    let configuration = 1 + 4 + 1 + seeds.iter().map(member_bytes).sum::<usize>();
     let needed = CHUNK_HEADER_BYTES + configuration + 1;
     match frame_bytes < needed {
         true => Err(ConfigError::FrameTooSmall { needed }),

@@ -14,7 +14,7 @@ use super::keys::OldKey;
 use super::membership::Request;
 use super::{CallError, Event, StateMachine};
 
-/// So many calls are in flight at a time. Others wait for their turn.
+/// The most calls in flight at a time. Others wait for their turn.
 pub(super) const CALLS: usize = 2;
 /// If more tasks wait, they wake each other in turns.
 const WAITING_TASKS: usize = 8;

@@ -1,4 +1,4 @@
-//! Why a call or the runner has failed, and what has happened short of that.
+//! The errors of calls and of the runner, and the events that do not stop it.
 
 use core::fmt;
 

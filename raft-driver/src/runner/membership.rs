@@ -16,7 +16,7 @@ use raft_core::{Change, GroupId, Identity, Incarnation, Standing};
 
 use super::CallError;
 use super::network::Outbox;
-use crate::message::Letter;
+use crate::message::DriverMessage;
 
 pub(super) type Raft<'a, const MEMBERS: usize> = raft_core::Raft<&'a mut [u8], MEMBERS>;
 
@@ -139,8 +139,8 @@ pub(super) fn check_growth<const MEMBERS: usize>(
 ) -> Result<(), ChangeError> {
     let members = raft.members().count();
     let asks = matches!(
-        Letter::read(message),
-        Some(Letter::Newcomer { stamp: 1.., .. })
+        DriverMessage::read(message),
+        Some(DriverMessage::Newcomer { stamp: 1.., .. })
     );
     if !raft.is_leader() || asks && incarnation(raft, from).is_some() {
         *held = members;
@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(encode(group, member), bytes);
         assert_eq!(decode(&bytes), Some((group, member)));
         assert_eq!(decode(&bytes[..20]), None);
-        assert_eq!(Letter::read(&bytes), None);
+        assert_eq!(DriverMessage::read(&bytes), None);
     }
 
     #[test]

@@ -169,7 +169,7 @@ mod tests {
     use std::vec::Vec;
 
     use super::*;
-    use crate::message::Letter;
+    use crate::message::DriverMessage;
 
     const PEER: NodeId = NodeId::new(2);
 
@@ -217,7 +217,10 @@ mod tests {
         let short = send(&mut idle_pair().0, &heartbeat(0x0107));
         assert_eq!(short, *b"\x0d\xda\x22\x24\x91\x07\x01");
         assert_eq!(
-            (Letter::read(&short), Letter::read(&short[..5])),
+            (
+                DriverMessage::read(&short),
+                DriverMessage::read(&short[..5])
+            ),
             (None, None)
         );
     }

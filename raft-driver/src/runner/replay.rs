@@ -1,4 +1,4 @@
-//! What a start reads from the journal.
+//! Replays the journal at a start.
 
 use raft_core::Recovered;
 use raft_core::error::RestoreError;

@@ -1,4 +1,4 @@
-//! Turns the troubles of the link and of admission into events, at a limited rate.
+//! Turns link errors and admission problems into rate-limited events.
 
 use core::mem::{Discriminant, discriminant};
 

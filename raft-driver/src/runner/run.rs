@@ -206,7 +206,7 @@ where
         let state = disk.load(&snapshot).ok_or(Error::UnreadableState)?;
         let (mut places, mut slot) = (None, None);
         let places = Places::new_in(&mut places);
-        let node = Node::<S, FRAME, MEMBERS>::vacant_in(&mut slot, state, disk, places);
+        let node = Node::<S, FRAME, MEMBERS>::uninit_in(&mut slot, state, disk, places);
         node.start_in(
             (
                 settings.raft.clone(),

@@ -166,7 +166,7 @@ impl<'a, S: StateMachine> Staging<'a, S> {
         Some(Lent(Some(self.shared)))
     }
 
-    fn stage(&mut self, parts: &[&[u8]], anew: Option<&Snapshot>) -> Option<Job> {
+    fn stage(&mut self, parts: &[&[u8]], rewrite: Option<&Snapshot>) -> Option<Job> {
         let mut record = self.staged.record.try_borrow_mut().ok()?;
         record.len = 0;
         for part in parts {
@@ -175,7 +175,7 @@ impl<'a, S: StateMachine> Staging<'a, S> {
         }
         // The buffer must hold it with its tag at the next start.
         (record.len < record.room.len()).then_some(())?;
-        let Some(of) = anew else {
+        let Some(of) = rewrite else {
             return Some(Job::Append);
         };
         if *of != self.named {
@@ -202,8 +202,8 @@ impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
         Ok(())
     }
 
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, ()> {
-        let job = self.stage(record, anew);
+    fn append(&mut self, record: &[&[u8]], rewrite: Option<&Snapshot>) -> Result<Stored, ()> {
+        let job = self.stage(record, rewrite);
         self.staged
             .job
             .set(job.unwrap_or(Job::Finished(Stored::Full)));

@@ -31,7 +31,7 @@ mod sealed {
         /// Whether it has to remember the retirement of an old key.
         const HAS_OLD_KEY: bool = false;
 
-        /// The length of a range with so many bytes free, if this storage is smaller.
+        /// The length of a range with this many bytes free, if this storage is smaller.
         fn larger_range_needed(&self, _free: usize) -> Option<usize> {
             None
         }

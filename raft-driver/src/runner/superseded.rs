@@ -69,7 +69,7 @@ fn decode(message: &[u8]) -> Option<(GroupId, Incarnation, LogIndex)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::Letter;
+    use crate::message::DriverMessage;
 
     #[test]
     fn message_keeps_its_bytes_and_is_no_message_of_the_node() {
@@ -78,6 +78,6 @@ mod tests {
         assert_eq!(encode(group, member, commit), bytes);
         assert_eq!(decode(&bytes), Some((group, member, commit)));
         assert_eq!(decode(&bytes[..20]), None);
-        assert_eq!(Letter::read(&bytes), None);
+        assert_eq!(DriverMessage::read(&bytes), None);
     }
 }

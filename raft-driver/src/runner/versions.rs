@@ -137,11 +137,11 @@ impl<const MEMBERS: usize> Versions<MEMBERS> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::Letter;
+    use crate::message::DriverMessage;
 
     #[test]
     fn message_keeps_its_kind_and_is_no_message_of_the_node() {
         assert_eq!(VERSION, 12);
-        assert_eq!(Letter::read(&[VERSION, 1, 1, 0]), None);
+        assert_eq!(DriverMessage::read(&[VERSION, 1, 1, 0]), None);
     }
 }

@@ -34,7 +34,7 @@ use super::prelude::*;
 use super::{Error, Event, Status, Stop, applier, job, prelude};
 use call::{Call, Pending as _, Phase, Slot};
 use shared::{Mail, Request, Shared};
-use standby::Baton;
+use standby::SharedLoop;
 
 /// Like the network's waker: it ends the current or the next wait.
 #[derive(Default)]
@@ -180,13 +180,13 @@ fn the_loop_gets_back_from_a_standby_thread_that_waits_for_input() {
     use std::sync::atomic::{AtomicBool, Ordering};
     static HAS_STOOD_IN: AtomicBool = AtomicBool::new(false);
     model(|| {
-        let pair = Arc::new((Baton::new(()), Signal::default()));
-        let ((baton, signal), own) = (&*pair, Arc::clone(&pair));
-        let mut held = baton.take();
+        let pair = Arc::new((SharedLoop::new(()), Signal::default()));
+        let ((shared_loop, signal), own) = (&*pair, Arc::clone(&pair));
+        let mut held = shared_loop.take();
         let standby = spawn(move || {
-            let ((baton, signal), mut seen) = (&*own, 0);
+            let ((shared_loop, signal), mut seen) = (&*own, 0);
             for _ in 0..3 {
-                baton.stand_in(&mut seen, |()| {
+                shared_loop.stand_in(&mut seen, |()| {
                     HAS_STOOD_IN.store(true, Ordering::Relaxed);
                     signal.wait();
                     true
@@ -194,7 +194,7 @@ fn the_loop_gets_back_from_a_standby_thread_that_waits_for_input() {
             }
         });
         for _ in 0..2 {
-            held = baton.put_down(held, loom::thread::yield_now, || signal.set());
+            held = shared_loop.release_for(held, loom::thread::yield_now, || signal.set());
         }
         drop(held);
         standby.join().unwrap();

@@ -45,7 +45,7 @@ use super::shared::{Mail, Request};
 use super::{Error, Stop, envelope};
 use crate::admission::{self, Admission, Holder};
 use crate::member::MEMBERS_MAX;
-use crate::message::Letter;
+use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use applying::Applying;
@@ -245,15 +245,15 @@ impl Replica {
         let env = &mut self.env;
         env.now = now;
         env.counters.received_bytes += bytes.len() as u64;
-        let Some(letter) = Letter::read(bytes) else {
+        let Some(message) = DriverMessage::read(bytes) else {
             if let Some((&peers::KIND, summary)) = bytes.split_first() {
                 self.handle_summary(from, summary);
             }
             return Ok(());
         };
-        match (letter, self.machine.raft_mut()) {
-            (letter, None) if self.origin.is_listening() => self.overhear(letter)?,
-            (Letter::Frame(frame), Some(raft)) => {
+        match (message, self.machine.raft_mut()) {
+            (message, None) if self.origin.is_listening() => self.overhear(message)?,
+            (DriverMessage::Frame(frame), Some(raft)) => {
                 if let Some(told) = raft.disputed(from, frame) {
                     env.send(link, from, told.into());
                 }
@@ -273,27 +273,28 @@ impl Replica {
                     env.leader_heard = now;
                 }
             }
-            (Letter::Acknowledged { .. }, Some(raft)) => {
-                if letter.proves_loss(raft) {
+            (DriverMessage::Acknowledged { .. }, Some(raft)) => {
+                if message.proves_loss(raft) {
                     return Err(Stop::Amnesia);
                 }
             }
-            (Letter::Command { .. }, Some(raft)) => {
-                self.proposals.handle_command(env, raft, link, from, letter);
+            (DriverMessage::Command { .. }, Some(raft)) => {
+                self.proposals
+                    .handle_command(env, raft, link, from, message);
             }
-            (Letter::Taken { number, id }, Some(raft)) => {
+            (DriverMessage::Taken { number, id }, Some(raft)) => {
                 self.proposals
                     .handle_taken(env, raft.delivered(), number, id)
             }
-            (Letter::Refused { group, reason }, Some(raft)) if group == raft.group() => {
+            (DriverMessage::Refused { group, reason }, Some(raft)) if group == raft.group() => {
                 self.membership.note_refusal(env, reason);
             }
-            (letter, _) => {
+            (message, _) => {
                 self.report.note_peer(now, from);
-                let send = &mut |to, letter: Letter<'_>| env.send(link, to, letter);
+                let send = &mut |to, message: DriverMessage<'_>| env.send(link, to, message);
                 let newcomer = self
                     .admission
-                    .meet(&mut self.machine, now, from, letter, send)?;
+                    .meet(&mut self.machine, now, from, message, send)?;
                 if let (Some(newcomer), Some(raft)) = (newcomer, self.machine.raft_mut()) {
                     self.membership
                         .admit(env, raft, link, newcomer, &self.admission);
@@ -338,7 +339,7 @@ impl Replica {
         let is_cut_off = env.since(env.leader_heard) > env.election_max.saturating_mul(2)
             && self.machine.raft().is_some_and(|raft| !raft.is_leader());
         self.admission.is_in_doubt = env.format.has_envelopes && is_cut_off;
-        let send = &mut |to, letter: Letter<'_>| env.send(link, to, letter);
+        let send = &mut |to, message: DriverMessage<'_>| env.send(link, to, message);
         self.admission
             .introduce(&mut self.machine, now, now, send)?;
         self.review_origin()?;
@@ -474,7 +475,7 @@ impl Replica {
             match event {
                 RaftEvent::WindowFull | RaftEvent::NoRoomToCampaign => self.store.is_cramped = true,
                 // The notice for an earlier incarnation of this node also arrives here.
-                RaftEvent::Removed => self.membership.is_removed |= self.admission.was_let_in(),
+                RaftEvent::Removed => self.membership.is_removed |= self.admission.was_admitted(),
                 RaftEvent::Faulted(fault) => Err(HandleError::Faulted(fault))?,
                 RaftEvent::Dropped { from, reason, .. } => {
                     tracing::debug!("dropped a message of node {from}: {reason:?}");

@@ -22,7 +22,7 @@ use super::prelude::*;
 use super::replica::Replica;
 use super::replica::open::{Found, Parts};
 use super::shared::{Mail, Shared};
-use super::standby::Baton;
+use super::standby::SharedLoop;
 use super::storage::Storage;
 use crate::book::is_address;
 use crate::data::Data;
@@ -105,7 +105,7 @@ pub(crate) fn start(
         inbound: Inbound::default(),
         mail: Vec::new(),
         quick: VecDeque::new(),
-        lanes: Default::default(),
+        job_threads: Default::default(),
         stop: None,
     };
     let thread = Some(spawn("loop", move || run(event_loop, &*wake, tick))?);
@@ -118,7 +118,7 @@ pub(crate) fn start(
 
 /// The thread for one kind of job, once it has been needed.
 #[derive(Default)]
-struct Lane {
+struct JobThread {
     thread: Option<(Sender<Job>, JoinHandle<()>)>,
     /// A moving average of the jobs that were not known to be long.
     usual: Duration,
@@ -149,7 +149,7 @@ struct Loop {
     mail: Vec<Mail>,
     /// Jobs for the loop's own thread.
     quick: VecDeque<Job>,
-    lanes: [Lane; Job::KINDS.len()],
+    job_threads: [JobThread; Job::KINDS.len()],
     stop: Option<Stop>,
 }
 
@@ -266,11 +266,11 @@ impl Loop {
         noted.map_err(|error| Stop::Network(error.to_string()))?;
         while let Some(job) = self.replica.poll_job() {
             let is_long = job.is_long();
-            let Some(lane) = self.lanes.get_mut(job.kind()) else {
+            let Some(job_thread) = self.job_threads.get_mut(job.kind()) else {
                 continue;
             };
-            lane.is_measured = !is_long;
-            match is_long || lane.usual >= QUICK {
+            job_thread.is_measured = !is_long;
+            match is_long || job_thread.usual >= QUICK {
                 true => self.send(job)?,
                 false => self.quick.push_back(job),
             }
@@ -319,10 +319,13 @@ impl Loop {
 
     fn handle(&mut self, now: Instant, mail: Mail) -> Result<(), Stop> {
         if let Mail::Done(job) = &mail
-            && let Some(lane) = self.lanes.get_mut(job.kind()).filter(|it| it.is_measured)
+            && let Some(job_thread) = self
+                .job_threads
+                .get_mut(job.kind())
+                .filter(|it| it.is_measured)
         {
             // One very slow job should not keep later ones away from the loop for long.
-            lane.usual = (lane.usual * 7 + job.took.min(QUICK * 16)) / 8;
+            job_thread.usual = (job_thread.usual * 7 + job.took.min(QUICK * 16)) / 8;
         }
         let has_only_applied = matches!(&mail, Mail::Done(job) if job.has_only_applied());
         let handled = catch_unwind(AssertUnwindSafe(|| self.replica.handle_mail(now, mail)));
@@ -331,11 +334,13 @@ impl Loop {
     }
 
     fn send(&mut self, job: Job) -> Result<(), Stop> {
-        let (Some(lane), Some(name)) = (self.lanes.get_mut(job.kind()), Job::KINDS.get(job.kind()))
-        else {
+        let (Some(job_thread), Some(name)) = (
+            self.job_threads.get_mut(job.kind()),
+            Job::KINDS.get(job.kind()),
+        ) else {
             return Ok(());
         };
-        let (sender, _) = match &mut lane.thread {
+        let (sender, _) = match &mut job_thread.thread {
             Some(thread) => thread,
             none => {
                 let ((sender, jobs), shared) = (channel::<Job>(), Arc::clone(&self.shared));
@@ -355,7 +360,11 @@ impl Loop {
     /// Frees the port, waits for the jobs, closes the journal, and drops the state.
     fn finish(mut self) {
         drop(self.network);
-        for (sender, thread) in self.lanes.into_iter().filter_map(|lane| lane.thread) {
+        for (sender, thread) in self
+            .job_threads
+            .into_iter()
+            .filter_map(|job_thread| job_thread.thread)
+        {
             drop(sender);
             // Jobs catch their panics.
             let _ = thread.join();
@@ -375,10 +384,10 @@ impl Loop {
 
 fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
     let shared = Arc::clone(&event_loop.shared);
-    let pair = Arc::new((Baton::new(event_loop), AtomicBool::new(false)));
-    let ((baton, is_over), watched) = (&*pair, Arc::clone(&pair));
+    let pair = Arc::new((SharedLoop::new(event_loop), AtomicBool::new(false)));
+    let ((shared_loop, is_over), watched) = (&*pair, Arc::clone(&pair));
     let standby = spawn("standby", move || stand_by(&watched.0, &watched.1, tick));
-    let mut held = baton.take();
+    let mut held = shared_loop.take();
     if let Err(error) = &standby {
         held.attempt(|_| {
             Err(Stop::Internal(format!(
@@ -395,7 +404,7 @@ fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
         };
         if held.stop.is_none() {
             let mut ended = held.began;
-            held = baton.put_down(held, || ended = timed(&mut job), wake);
+            held = shared_loop.release_for(held, || ended = timed(&mut job), wake);
             // The standby thread may have read the clock since.
             held.now = held.now.max(held.instant(ended));
         }
@@ -411,8 +420,8 @@ fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
         // It catches the panics of the node.
         let _ = standby.join();
     }
-    if let Some((baton, _)) = Arc::into_inner(pair) {
-        let event_loop = baton.into_inner();
+    if let Some((shared_loop, _)) = Arc::into_inner(pair) {
+        let event_loop = shared_loop.into_inner();
         // A state that panics when it is dropped changes nothing any more.
         let _ = catch_unwind(AssertUnwindSafe(|| event_loop.finish()));
     }
@@ -420,11 +429,11 @@ fn run(event_loop: Loop, wake: &dyn Fn(), tick: Duration) {
 }
 
 /// Runs the loop while its own thread has been in one job for a whole tick.
-fn stand_by(baton: &Baton<Loop>, is_over: &AtomicBool, tick: Duration) {
+fn stand_by(shared_loop: &SharedLoop<Loop>, is_over: &AtomicBool, tick: Duration) {
     let mut seen = 0;
     while !is_over.load(Ordering::SeqCst) {
         thread::park_timeout(tick);
-        baton.stand_in(&mut seen, |held| {
+        shared_loop.stand_in(&mut seen, |held| {
             held.attempt(|it| {
                 while let Some(job) = it.quick.pop_front() {
                     it.send(job)?;

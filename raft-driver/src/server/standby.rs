@@ -7,15 +7,15 @@ use std::sync::{PoisonError, TryLockError};
 use super::sync::{AtomicU64, Mutex, MutexGuard, lock};
 
 /// The event loop behind a lock, and a counter by which the standby thread detects a slow job.
-pub(super) struct Baton<T> {
+pub(super) struct SharedLoop<T> {
     event_loop: Mutex<T>,
     /// Counts up when a quick job begins and when it ends, so it is odd during one.
     jobs: AtomicU64,
 }
 
-impl<T> Baton<T> {
+impl<T> SharedLoop<T> {
     pub(super) fn new(event_loop: T) -> Self {
-        Baton {
+        SharedLoop {
             event_loop: Mutex::new(event_loop),
             jobs: AtomicU64::new(0),
         }
@@ -27,7 +27,7 @@ impl<T> Baton<T> {
 
     /// Releases the loop for one job, and locks it again. `wake` interrupts the loop's current or
     /// next wait, in which the standby thread may be blocked.
-    pub(super) fn put_down<'a>(
+    pub(super) fn release_for<'a>(
         &'a self,
         held: MutexGuard<'a, T>,
         job: impl FnOnce(),

@@ -99,7 +99,7 @@ fn frames_of_another_group_change_nothing() {
     for node in world.nodes.iter_mut().flatten() {
         node.set_forwarding(Forwarding::RequireGroup);
     }
-    let mut other = World::with_noise(3, 3, 1, 8);
+    let mut other = World::with_entropy(3, 3, 1, 8);
     other.settle();
     other.run(20);
     other.cut = vec![2];

@@ -12,7 +12,7 @@ use crate::world::{Frame, List, World, name};
 
 /// The flags of a status, the one that says that the receiver is a member, and its longest frame.
 const FLAGS: usize = 27;
-const HAS_SEAT: u8 = 1 << 5;
+const IS_MEMBER: u8 = 1 << 5;
 const FRAME_BYTES: usize = 60;
 
 impl World {
@@ -59,7 +59,7 @@ fn a_source_that_sends_and_does_not_hear_was_kept_for_ever() {
 }
 
 #[test]
-fn an_answer_to_a_guest_denied_the_seat_that_it_had_got_meanwhile() {
+fn an_answer_to_a_non_member_denied_the_membership_that_it_had_got_meanwhile() {
     let mut world = World::new(4, 3, 1);
     world.nodes[3] = None;
     world.settle();
@@ -82,8 +82,8 @@ fn an_answer_to_a_guest_denied_the_seat_that_it_had_got_meanwhile() {
         .sent
         .iter()
         .filter(|it| (it.kind(), it.to) == (STATUS, name(3)));
-    let flags: Vec<u8> = answers.map(|it| it.bytes[FLAGS] & HAS_SEAT).collect();
-    assert_eq!(flags, [HAS_SEAT; 2]);
+    let flags: Vec<u8> = answers.map(|it| it.bytes[FLAGS] & IS_MEMBER).collect();
+    assert_eq!(flags, [IS_MEMBER; 2]);
 }
 
 #[test]

@@ -125,7 +125,7 @@ fn restore(cluster: &mut Cluster, path: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-fn restore_anew(cluster: &mut Cluster, path: &Path) {
+fn restore_again(cluster: &mut Cluster, path: &Path) {
     cluster.stop(1);
     cluster.wipe(1);
     restore(cluster, path).unwrap();
@@ -153,7 +153,7 @@ fn a_restart_with_the_same_backup_was_warned_like_one_with_another() {
     let (mut cluster, path) = with_backup(Site::switched());
     let other = cluster.site.path("other");
     cluster[1].backup(&other).wait().unwrap();
-    restore_anew(&mut cluster, &path);
+    restore_again(&mut cluster, &path);
     push(&cluster[1], 3..=3);
     cluster.stop(1);
     let error = restore(&mut cluster, &other).unwrap_err();
@@ -170,7 +170,7 @@ fn a_restart_with_the_same_backup_was_warned_like_one_with_another() {
 fn a_restored_node_that_lost_its_disk_founded_a_second_cluster() {
     for site in [Site::tcp(), Site::switched()] {
         let (mut cluster, path) = with_backup(site);
-        restore_anew(&mut cluster, &path);
+        restore_again(&mut cluster, &path);
         for id in 2..=3 {
             cluster.start(id);
             cluster[1].add(id, cluster.site.address(id)).wait().unwrap();
@@ -178,7 +178,7 @@ fn a_restored_node_that_lost_its_disk_founded_a_second_cluster() {
         push(&cluster[1], 3..=3);
         // On a loaded machine the others may be too slow to be heard.
         let stop = (0..5).find_map(|_| {
-            restore_anew(&mut cluster, &path);
+            restore_again(&mut cluster, &path);
             status_when(&cluster[1], |it| it.stop.is_some() || it.is_ready()).stop
         });
         assert_says(stop.unwrap(), "knows this node");
@@ -205,12 +205,12 @@ fn a_restore_of_a_running_clusters_own_backup_founded_a_second_cluster() {
         cluster[1].backup(&path).wait().unwrap();
         // On a loaded machine the others may be too slow to be heard.
         let stop = (0..5).find_map(|_| {
-            restore_anew(&mut cluster, &path);
+            restore_again(&mut cluster, &path);
             status_when(&cluster[1], |it| it.stop.is_some() || it.is_ready()).stop
         });
         assert_says(stop.unwrap(), "stop all members first");
         (2..=3).for_each(|id| cluster.stop(id));
-        restore_anew(&mut cluster, &path);
+        restore_again(&mut cluster, &path);
         push(&cluster[1], 2..=2);
         assert_eq!(numbers(&cluster[1]), [1, 2]);
     }

@@ -34,7 +34,7 @@ pub(super) enum Action {
     Partition,
     CutLink,
     Heal,
-    Weather,
+    NetworkFaults,
     Change,
     Transfer,
     Snapshot,
@@ -154,7 +154,7 @@ impl Operator {
                 world.watch.is_connected = false;
             }
             Action::Heal => world.heal(),
-            Action::Weather => world.change_weather(&mut self.random),
+            Action::NetworkFaults => world.change_network_faults(&mut self.random),
             Action::Change => self.change(world, id, other),
             Action::Transfer => {
                 let to = self.random.chance(600).then_some(id);

@@ -48,7 +48,7 @@ impl Plan {
     /// Each run leaves some kinds of faults out, so that the others get further.
     fn draw(random: &mut Random, operations: Vec<Operation>) -> Self {
         use Action::*;
-        let mut actions = vec![Heal, Heal, Weather];
+        let mut actions = vec![Heal, Heal, NetworkFaults];
         for action in [
             Kill, FailDisk, FillDisk, ShutDown, Wipe, Partition, CutLink, Change, Transfer,
         ] {
@@ -153,7 +153,7 @@ impl World {
         files.values().map(|bytes| bytes.len() as u64).sum()
     }
 
-    pub(super) fn change_weather(&mut self, random: &mut Random) {
+    pub(super) fn change_network_faults(&mut self, random: &mut Random) {
         let latency = Duration::from_micros(random.pick(&[100, 100, 2000, 30_000, 200_000]));
         let loss = random.pick(&[0.0, 0.0, 0.01, 0.1, 0.3]);
         let chaos = Chaos {
@@ -239,7 +239,7 @@ impl Run {
     }
 
     fn disturb(&mut self) {
-        self.world.change_weather(&mut self.random);
+        self.world.change_network_faults(&mut self.random);
         if self.world.has(Operation::InterruptBootstrap) {
             self.operator.interrupt_bootstrap(&mut self.world);
         }

@@ -1,4 +1,4 @@
-//! Runs the worker over a sealed link, and makes that link anew when it needs another start.
+//! Runs the worker over a sealed link, and recreates that link when it needs another start.
 //!
 //! A start number is durable before anything is sealed under it. Unlike a Raft node, a device whose
 //! flash was erased or restored may go on at once, because its peers refill the map.

@@ -1,4 +1,4 @@
-//! The runner's loop. It borrows the link, so that a sealed one can be made anew around it.
+//! The runner's loop. It borrows the link, so that a sealed link can be recreated around it.
 
 use core::convert::Infallible;
 use core::future::poll_fn;

@@ -18,7 +18,7 @@ const NODES: usize = 4;
 /// The last node is not a seed, and joins later.
 const SEEDS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
 const OPERATIONS_MAX: usize = 300;
-const LETTERS_MAX: usize = 64;
+const MESSAGES_MAX: usize = 64;
 /// More deliveries than the messages in flight can cause while the clock is stopped.
 const DELIVERIES_MAX: usize = 3000;
 const FRAME_BYTES_MAX: usize = 256;
@@ -79,8 +79,8 @@ struct Memory {
 }
 
 impl Memory {
-    fn store(&mut self, record: Vec<u8>, anew: Option<Snapshot>) {
-        if let Some(name) = anew {
+    fn store(&mut self, record: Vec<u8>, rewrite: Option<Snapshot>) {
+        if let Some(name) = rewrite {
             self.records.clear();
             let is_fresh = |image: &mut Image| image.0 == name;
             if let Some(fresh) = self.images[1].take_if(is_fresh) {
@@ -99,13 +99,17 @@ impl Disk<Digest> for Memory {
         Ok(())
     }
 
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, Infallible> {
+    fn append(
+        &mut self,
+        record: &[&[u8]],
+        rewrite: Option<&Snapshot>,
+    ) -> Result<Stored, Infallible> {
         assert!(self.writing.is_none(), "one at a time");
         if self.questions == 0 {
-            self.store(record.concat(), anew.copied());
+            self.store(record.concat(), rewrite.copied());
             return Ok(Stored::Done(()));
         }
-        (self.writing, self.asked) = (Some((record.concat(), anew.copied())), 0);
+        (self.writing, self.asked) = (Some((record.concat(), rewrite.copied())), 0);
         Ok(Stored::Later)
     }
 
@@ -114,8 +118,8 @@ impl Disk<Digest> for Memory {
         if self.asked < self.questions {
             return Ok(Stored::Later);
         }
-        let (record, anew) = self.writing.take().expect("it is on its way");
-        self.store(record, anew);
+        let (record, rewrite) = self.writing.take().expect("it is on its way");
+        self.store(record, rewrite);
         Ok(Stored::Done(()))
     }
 
@@ -156,7 +160,7 @@ impl AsRef<[u8]> for Client {
 type Machine = Node<Digest, Memory, Client, Vec<u8>, [Place<Client>; 16], 5, FRAME_BYTES_MAX>;
 
 #[derive(Clone)]
-struct Letter {
+struct Message {
     from: NodeId,
     to: NodeId,
     bytes: Vec<u8>,
@@ -165,7 +169,7 @@ struct Letter {
 /// The outputs of the nodes.
 #[derive(Default)]
 struct Given {
-    letters: VecDeque<Letter>,
+    messages: VecDeque<Message>,
     /// Clients without an outcome, and the node that each of them asked.
     waiting: BTreeMap<u32, usize>,
     done: BTreeMap<u64, Digest>,
@@ -179,8 +183,8 @@ impl Given {
             Output::Send { to, bytes } => {
                 assert!(bytes.len() <= FRAME_BYTES_MAX);
                 let (from, bytes) = (name(from), bytes.to_vec());
-                if self.letters.len() < LETTERS_MAX {
-                    self.letters.push_back(Letter { from, to, bytes });
+                if self.messages.len() < MESSAGES_MAX {
+                    self.messages.push_back(Message { from, to, bytes });
                 }
             }
             Output::Answer { client, outcome } => {
@@ -265,8 +269,8 @@ impl World {
         match operation % 20 {
             0..=3 => self.deliver(bytes),
             4 => {
-                let letter = self.pick(bytes);
-                self.given.letters.extend(letter);
+                let message = self.pick(bytes);
+                self.given.messages.extend(message);
             }
             5 => drop(self.take(bytes)),
             6 => self.deliver_damaged(bytes),
@@ -292,55 +296,55 @@ impl World {
         }
     }
 
-    fn take(&mut self, bytes: &mut Bytes<'_>) -> Option<Letter> {
-        let count = self.given.letters.len();
-        self.given.letters.remove(bytes.below(count.max(1)))
+    fn take(&mut self, bytes: &mut Bytes<'_>) -> Option<Message> {
+        let count = self.given.messages.len();
+        self.given.messages.remove(bytes.below(count.max(1)))
     }
 
-    fn pick(&mut self, bytes: &mut Bytes<'_>) -> Option<Letter> {
-        let count = self.given.letters.len();
-        self.given.letters.get(bytes.below(count.max(1))).cloned()
+    fn pick(&mut self, bytes: &mut Bytes<'_>) -> Option<Message> {
+        let count = self.given.messages.len();
+        self.given.messages.get(bytes.below(count.max(1))).cloned()
     }
 
-    fn arrive(&mut self, letter: &Letter) {
+    fn arrive(&mut self, message: &Message) {
         // A forged frame can make a node send to any id, even to 0.
-        let place = (letter.to.value() as usize).wrapping_sub(1);
+        let place = (message.to.value() as usize).wrapping_sub(1);
         if let Some(node) = self.nodes.get_mut(place) {
             let mut out = |output: Output<'_, _, _>| self.given.take(place, output);
-            let handled = node.handle(self.now, letter.from, &letter.bytes, &mut out);
+            let handled = node.handle(self.now, message.from, &message.bytes, &mut out);
             handled.expect("no letter stops it");
         }
     }
 
     fn deliver(&mut self, bytes: &mut Bytes<'_>) {
-        if let Some(letter) = self.take(bytes) {
-            self.arrive(&letter);
+        if let Some(message) = self.take(bytes) {
+            self.arrive(&message);
         }
     }
 
     /// Delivers a message with changed bytes, to another node, or with another sender.
     fn deliver_damaged(&mut self, bytes: &mut Bytes<'_>) {
-        let Some(mut letter) = self.take(bytes) else {
+        let Some(mut message) = self.take(bytes) else {
             return;
         };
         self.given.is_deceived = true;
         let how = bytes.u8();
         for _ in 0..how % 4 {
             let (place, value) = (usize::from(bytes.u8()), bytes.u8());
-            if let Some(byte) = letter.bytes.get_mut(place) {
+            if let Some(byte) = message.bytes.get_mut(place) {
                 *byte = value;
             }
         }
         if how & 0x10 != 0 {
-            letter.bytes.truncate(bytes.u8().into());
+            message.bytes.truncate(bytes.u8().into());
         }
         if how & 0x20 != 0 {
-            letter.from = name(bytes.below(NODES + 1));
+            message.from = name(bytes.below(NODES + 1));
         }
         if how & 0x40 != 0 {
-            letter.to = name(bytes.below(NODES));
+            message.to = name(bytes.below(NODES));
         }
-        self.arrive(&letter);
+        self.arrive(&message);
     }
 
     /// Delivers a forged message: of a known kind with nearly correct fields, or arbitrary bytes.
@@ -353,9 +357,9 @@ impl World {
             (raft.term().value(), raft.last().index.value())
         });
         let kind = bytes.u8() % 6;
-        let mut letter = vec![kind];
+        let mut message = vec![kind];
         let mut put =
-            |number: u64, len: usize| letter.extend_from_slice(&number.to_le_bytes()[..len]);
+            |number: u64, len: usize| message.extend_from_slice(&number.to_le_bytes()[..len]);
         match kind {
             1 => {
                 put(bytes.number(group), 8);
@@ -381,12 +385,12 @@ impl World {
             _ => {}
         }
         let rest = bytes.u8() % 32;
-        letter.extend_from_slice(bytes.take(rest.into()));
+        message.extend_from_slice(bytes.take(rest.into()));
         if kind == 5 {
-            letter.remove(0);
+            message.remove(0);
         }
-        let (to, bytes) = (name(to), letter);
-        self.arrive(&Letter { from, to, bytes });
+        let (to, bytes) = (name(to), message);
+        self.arrive(&Message { from, to, bytes });
     }
 
     fn client(&mut self, place: usize, len: usize) -> Client {
@@ -416,10 +420,10 @@ impl World {
     fn crash(&mut self, bytes: &mut Bytes<'_>) {
         let place = bytes.below(NODES);
         let mut disk = mem::take(self.nodes[place].disk());
-        if let Some((record, anew)) = disk.writing.take()
+        if let Some((record, rewrite)) = disk.writing.take()
             && bytes.one_in(2)
         {
-            disk.store(record, anew);
+            disk.store(record, rewrite);
         }
         self.given.waiting.retain(|_, asked| *asked != place);
         self.nodes[place] = start(place, disk, self.now);
@@ -458,12 +462,12 @@ impl World {
             (0..NODES).for_each(|place| self.serve(place));
             for count in 0.. {
                 assert!(count < DELIVERIES_MAX, "letters without end");
-                let Some(letter) = self.given.letters.pop_front() else {
+                let Some(message) = self.given.messages.pop_front() else {
                     break;
                 };
-                self.arrive(&letter);
-                if (1..=NODES as u64).contains(&letter.to.value()) {
-                    self.serve(letter.to.value() as usize - 1);
+                self.arrive(&message);
+                if (1..=NODES as u64).contains(&message.to.value()) {
+                    self.serve(message.to.value() as usize - 1);
                 }
             }
         }

@@ -10,7 +10,7 @@ use replication_core::quorum_register::{self as register, Replica, Writer, slopp
 use replication_core::{Duration, Instant, Member, MemberSet, causal, chain};
 use serde::de::DeserializeOwned;
 
-const PATIENCE: Duration = Duration::from_millis(100);
+const TIMEOUT: Duration = Duration::from_millis(100);
 const SIZES: Sizes = Sizes { read: 2, write: 2 };
 const ME: Member = Member::new(1).unwrap();
 
@@ -44,7 +44,7 @@ fn said<T: Debug>(poll: impl FnMut() -> Option<T>) -> Vec<String> {
 }
 
 fn until(now: Instant) -> Instant {
-    now.saturating_add(PATIENCE.saturating_mul(5))
+    now.saturating_add(TIMEOUT.saturating_mul(5))
 }
 
 impl Machine for Replica<u8, 4> {
@@ -97,7 +97,7 @@ impl Machine for register::Client<u8, Threshold, Threshold> {
         Self::new(
             Writer(0),
             SIZES.among(MemberSet::first(3)).unwrap(),
-            PATIENCE,
+            TIMEOUT,
         )
     }
 
@@ -122,7 +122,7 @@ impl Machine for sloppy::Client<u8> {
 
     fn new() -> Self {
         let quorums = sloppy::Quorums::new(MemberSet::first(2), MemberSet::first(4), SIZES);
-        Self::new(Writer(0), quorums.unwrap(), PATIENCE)
+        Self::new(Writer(0), quorums.unwrap(), TIMEOUT)
     }
 
     fn call(&mut self, now: Instant, choice: u8, bytes: &[u8]) -> Option<bool> {
@@ -146,7 +146,7 @@ impl Machine for sloppy::StandIn<u8, 4> {
     timer!();
 
     fn new() -> Self {
-        Self::restore(None, PATIENCE)
+        Self::restore(None, TIMEOUT)
     }
 
     fn call(&mut self, _: Instant, choice: u8, bytes: &[u8]) -> Option<bool> {
@@ -172,7 +172,7 @@ impl Machine for chain::Node<u8, 4, 4> {
     fn new() -> Self {
         let config = chain::Config {
             me: ME,
-            lease: PATIENCE.saturating_mul(4),
+            lease: TIMEOUT.saturating_mul(4),
             drift: 200,
             life: 0,
         };
@@ -232,7 +232,7 @@ impl Machine for causal::Broadcast<u8, 4, 2> {
     timer!();
 
     fn new() -> Self {
-        Self::new(ME, PATIENCE).unwrap()
+        Self::new(ME, TIMEOUT).unwrap()
     }
 
     fn call(&mut self, now: Instant, choice: u8, bytes: &[u8]) -> Option<bool> {

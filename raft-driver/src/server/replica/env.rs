@@ -8,7 +8,7 @@ use quorum::NodeId;
 use raft_core::MemberProgress;
 
 use super::peers::{Peers, others};
-use crate::message::Letter;
+use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::applier::Format;
@@ -34,15 +34,15 @@ pub(super) struct Env {
     pub(super) jobs: VecDeque<Job>,
     /// Room for the longest frame.
     pub(super) frame: Vec<u8>,
-    pub(super) letter: Vec<u8>,
+    pub(super) message: Vec<u8>,
 }
 
 impl Env {
-    pub(super) fn send(&mut self, link: &mut dyn Link, to: NodeId, letter: Letter<'_>) {
-        self.letter.clear();
-        letter.write_to(&mut self.letter);
-        self.counters.sent_bytes += self.letter.len() as u64;
-        link.send(to, &self.letter);
+    pub(super) fn send(&mut self, link: &mut dyn Link, to: NodeId, message: DriverMessage<'_>) {
+        self.message.clear();
+        message.write_to(&mut self.message);
+        self.counters.sent_bytes += self.message.len() as u64;
+        link.send(to, &self.message);
     }
 
     pub(super) fn start(&mut self, work: Work) {

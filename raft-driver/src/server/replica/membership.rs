@@ -14,7 +14,7 @@ use super::floor;
 use super::proposals::{Proposal, Proposals};
 use crate::admission::{self, Admission};
 use crate::member::MEMBERS_MAX;
-use crate::message::Letter;
+use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::call::{Phase, Reply, Slot, answer};
@@ -23,7 +23,7 @@ use crate::server::prelude::*;
 use crate::server::roster::{Change, Listing, Roster};
 use crate::server::{Error, Event, Refusal, Waiting};
 
-/// The reasons in [`Letter::Refused`].
+/// The reasons in [`DriverMessage::Refused`].
 const NOT_LISTED: u8 = 1;
 const BLOCKED: u8 = 2;
 
@@ -110,7 +110,7 @@ impl Membership {
         raft: &Machine,
         admission: &Admission<MEMBERS_MAX>,
     ) -> bool {
-        admission.is_alone() && self.list(raft).is_none()
+        admission.is_bootstrapping() && self.list(raft).is_none()
     }
 
     pub(super) fn poll_addresses(&mut self, raft: &Machine) -> Option<BTreeMap<NodeId, String>> {
@@ -187,17 +187,17 @@ impl Membership {
         if self.replaced.iter().any(|(old, _)| *old == newcomer) {
             return;
         }
-        let (node, [level, _]) = (newcomer.node, self.marks.0);
+        let (node, [caught_up, _]) = (newcomer.node, self.marks.0);
         let is_bootstrapping =
             founders.contains(&node) && self.list(raft).is_none() && voters(raft).count() == 1;
         let changed = match (self.current_list(raft), seat(raft, node)) {
             _ if !env.format.has_envelopes || is_bootstrapping => {
-                admission::admit::<_, MEMBERS_MAX>(raft, env.now, newcomer, founders, level)
+                admission::admit::<_, MEMBERS_MAX>(raft, env.now, newcomer, founders, caught_up)
             }
             (None, _) => Ok(()),
             (Some(list), _) if list.get(node).is_none() => {
                 let (group, reason) = (raft.group(), NOT_LISTED);
-                return env.send(link, node, Letter::Refused { group, reason });
+                return env.send(link, node, DriverMessage::Refused { group, reason });
             }
             (Some(_), None) => raft
                 .change(env.now, &[Step::AddLearner(newcomer)])
@@ -213,7 +213,7 @@ impl Membership {
         };
         if self.is_blocked(env, node, changed) {
             let (group, reason) = (raft.group(), BLOCKED);
-            env.send(link, node, Letter::Refused { group, reason });
+            env.send(link, node, DriverMessage::Refused { group, reason });
         }
     }
 
@@ -262,7 +262,7 @@ impl Membership {
             // The same incarnation can be added again only by an operator, in a cluster without a
             // list.
             self.is_removed &= env.format.has_envelopes || raft.leader().is_none();
-        } else if admission.was_let_in() && is_settled(raft) && !raft.is_leader() {
+        } else if admission.was_admitted() && is_settled(raft) && !raft.is_leader() {
             let is_unlisted = self.list(raft).is_some_and(|it| it.get(me.node).is_none());
             self.is_removed |= is_unlisted || !env.format.has_envelopes;
         }
@@ -305,8 +305,8 @@ impl Membership {
             return;
         };
         // A learner without the current configuration may yet apply an earlier removal, and stop.
-        let level = self.marks.0[0].max(raft.configuration_index());
-        let level = level.max(LogIndex::new(1));
+        let caught_up = self.marks.0[0].max(raft.configuration_index());
+        let caught_up = caught_up.max(LogIndex::new(1));
         let step = |seat: Seat| {
             let (node, is_voter) = (seat.identity.node, seat.standing != Standing::Learner);
             match list.get(node).map(|listing| listing.is_voter) {
@@ -314,7 +314,7 @@ impl Membership {
                 Some(false) if is_voter => Some((node, Step::Demote(node))),
                 Some(true)
                     if !is_voter
-                        && raft.matched(node) >= Some(level)
+                        && raft.matched(node) >= Some(caught_up)
                         && floor::is_reached(env, raft, list, node) =>
                 {
                     Some((node, Step::Promote(node)))

@@ -388,7 +388,7 @@ impl Replica {
                 counters: Default::default(),
                 jobs: VecDeque::new(),
                 frame: vec![0; parts.frame_bytes],
-                letter: Vec::new(),
+                message: Vec::new(),
             },
             deadlines: Deadlines::new(),
             proposals: Proposals::new(seed.rotate_left(32)),

@@ -21,7 +21,7 @@ use super::open::Begin;
 use super::{Replica, backup};
 use crate::admission::{self, Admission};
 use crate::member::MEMBERS_MAX;
-use crate::message::Letter;
+use crate::message::DriverMessage;
 use crate::protocol::Replay;
 use crate::server::applier::{App, Format, Item};
 use crate::server::prelude::*;
@@ -245,7 +245,7 @@ impl Origin {
         format: Format,
     ) -> io::Result<()> {
         self.select(raft.group());
-        let is_alone = admission.is_alone() && raft.is_voter();
+        let is_bootstrapping = admission.is_bootstrapping() && raft.is_voter();
         match self.began().cloned() {
             Some(Began::Founding(members)) => {
                 let founders: Vec<_> = members.keys().copied().map(NodeId::new).collect();
@@ -256,7 +256,7 @@ impl Origin {
             }
             // A formed cluster has a list of members in its log. Without lists, it may as well
             // have shrunk before its first command, and the guess must not become permanent.
-            Some(Began::Unknown) if is_alone && format.has_envelopes => {
+            Some(Began::Unknown) if is_bootstrapping && format.has_envelopes => {
                 let founders = admission.founders().to_vec();
                 admission.resume_founding(&founders);
                 self.replace(raft.group(), self.founding(admission))?;
@@ -326,9 +326,11 @@ impl Replica {
     }
 
     /// Takes a message that arrives while the node listens.
-    pub(super) fn overhear(&mut self, letter: Letter<'_>) -> Result<(), Stop> {
-        match letter {
-            Letter::Member { group, .. } | Letter::Newcomer { group, .. } => self.note_known(group),
+    pub(super) fn overhear(&mut self, message: DriverMessage<'_>) -> Result<(), Stop> {
+        match message {
+            DriverMessage::Member { group, .. } | DriverMessage::Newcomer { group, .. } => {
+                self.note_known(group)
+            }
             _ => Ok(()),
         }
     }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::Replica;
 use super::env::Env;
 use super::verify::Digested;
-use crate::message::Letter;
+use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::prelude::*;
@@ -120,6 +120,6 @@ impl Replica {
         *due = env.now.saturating_add(env.election_min);
         // A summary has no part that postcard cannot write.
         let bytes = postcard::to_extend(&summary, vec![KIND]).unwrap_or_default();
-        others(raft).for_each(|to| env.send(link, to, Letter::Frame(&bytes)));
+        others(raft).for_each(|to| env.send(link, to, DriverMessage::Frame(&bytes)));
     }
 }

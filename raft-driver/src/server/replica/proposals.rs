@@ -20,7 +20,7 @@ use super::forwarded::{FORGOTTEN, Fate, Forwarded, REFUSED, SPAN};
 use super::membership;
 use super::pacing::is_congested;
 use crate::disk::low_half;
-use crate::message::{COMMAND_HEADER_BYTES, Letter, Number};
+use crate::message::{COMMAND_HEADER_BYTES, DriverMessage, Number};
 use crate::network::Link;
 use crate::server::Error;
 use crate::server::Machine;
@@ -200,8 +200,8 @@ impl Proposals {
                 if env.format.has_envelopes {
                     envelope::set_tag(&mut proposal.bytes, self.nonce.wrapping_add(self.next));
                 }
-                let letter = self.letter(env, raft, self.next, &proposal.bytes);
-                env.send(link, leader, letter);
+                let message = self.message(env, raft, self.next, &proposal.bytes);
+                env.send(link, leader, message);
                 env.counters.commands_forwarded += 1;
                 self.sent_bytes += cost(&proposal.bytes);
                 self.sent.insert(self.next, (raft.term(), proposal));
@@ -211,8 +211,14 @@ impl Proposals {
         }
     }
 
-    fn letter<'a>(&self, env: &Env, raft: &Machine, count: u64, command: &'a [u8]) -> Letter<'a> {
-        Letter::Command {
+    fn message<'a>(
+        &self,
+        env: &Env,
+        raft: &Machine,
+        count: u64,
+        command: &'a [u8],
+    ) -> DriverMessage<'a> {
+        DriverMessage::Command {
             // Commit a278bbd8 cannot read the group.
             group: env.format.has_envelopes.then(|| raft.group()),
             term: raft.term(),
@@ -237,7 +243,7 @@ impl Proposals {
             if *term == raft.term() && !link.is_busy(leader) {
                 let is_long = env.format.has_envelopes && proposal.bytes.len() > REPEATED_BYTES_MAX;
                 let command = if is_long { &[][..] } else { &proposal.bytes };
-                env.send(link, leader, self.letter(env, raft, *count, command));
+                env.send(link, leader, self.message(env, raft, *count, command));
             }
         }
     }
@@ -282,14 +288,14 @@ impl Proposals {
         raft: &Machine,
         link: &mut dyn Link,
         from: NodeId,
-        letter: Letter<'_>,
+        message: DriverMessage<'_>,
     ) {
-        let Letter::Command {
+        let DriverMessage::Command {
             group,
             term,
             number,
             command,
-        } = letter
+        } = message
         else {
             return;
         };
@@ -334,7 +340,7 @@ impl Proposals {
             *fate = Fate::Answered(index);
         }
         let id = EntryId::new(index, self.forwarded.term);
-        env.send(link, to, Letter::Taken { number, id });
+        env.send(link, to, DriverMessage::Taken { number, id });
     }
 
     /// Handles the leader's answer with a command's log index. Entries up to `delivered` are

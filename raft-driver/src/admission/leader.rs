@@ -1,0 +1,53 @@
+//! The leader's side of admission: the membership change that each request leads to.
+
+use clocks::Instant;
+use heapless::Vec;
+use quorum::NodeId;
+use raft_core::error::ChangeError;
+use raft_core::{Change, Identity, LogIndex, Standing};
+
+use super::voters;
+use crate::protocol::Protocol;
+
+/// Takes the next step of a node's admission, if one is possible. A learner is promoted once its
+/// log matches up to `caught_up`.
+pub(crate) fn admit<P: Protocol + ?Sized, const N: usize>(
+    raft: &mut P,
+    now: Instant,
+    newcomer: Identity,
+    founders: &[NodeId],
+    caught_up: LogIndex,
+) -> Result<(), ChangeError> {
+    let node = newcomer.node;
+    let is_first = founders.len() > 1 && voters(raft) == 1;
+    if is_first && !founders.contains(&node) {
+        // The initial members go first, because later nodes discover the group through them.
+        return Ok(());
+    }
+    let known = raft.members().find(|seat| seat.identity.node == node);
+    let changed = match known {
+        None => raft.change(now, &[Change::AddLearner(newcomer)]),
+        Some(seat) if seat.identity != newcomer => raft.change(now, &[Change::Remove(node)]),
+        Some(_) => {
+            let caught_up = caught_up.max(raft.base().index);
+            let is_caught_up = |node| {
+                let matched = raft.matched(node).unwrap_or_default();
+                matched > LogIndex::ZERO && matched >= caught_up
+            };
+            let learners = raft
+                .members()
+                .filter(|seat| seat.standing == Standing::Learner)
+                .map(|seat| seat.identity.node);
+            let changes: Vec<_, N> = learners
+                .filter(|node| is_caught_up(*node))
+                .map(Change::Promote)
+                .take(N)
+                .collect();
+            if changes.is_empty() || is_first && changes.len() + 1 < founders.len() {
+                return Ok(());
+            }
+            raft.change(now, &changes)
+        }
+    };
+    changed.map(drop)
+}
