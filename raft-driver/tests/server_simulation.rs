@@ -95,7 +95,7 @@ enum Operation {
 }
 
 impl Operation {
-    /// With the thousandths of the runs that have each. The last two are costly.
+    /// Each operation, with the runs per thousand that include it. The last two are costly.
     const ALL: [(Self, u64); 9] = [
         (Self::Snapshots, 300),
         (Self::InterruptBootstrap, 150),

@@ -42,20 +42,21 @@ fn start<const F: usize>(
 /// A record of Paxos also has up to eight votes.
 const VOTES: usize = by_protocol!(0, 1800);
 const PAGES: usize = by_protocol!(3, 6);
-const USUAL: (usize, usize) = (2048, 2400 + VOTES);
+const DEFAULT: (usize, usize) = (2048, 2400 + VOTES);
 const FRAME_BYTES_MIN: usize = by_protocol!(88, 140);
 
 #[test]
 fn more_seeds_than_members_were_cut_off() {
-    assert!(start::<256>((0, 5), &Medium::new(PAGES), USUAL).is_ok());
-    let failure = start::<256>((0, 6), &Medium::new(PAGES), USUAL).unwrap_err();
+    assert!(start::<256>((0, 5), &Medium::new(PAGES), DEFAULT).is_ok());
+    let failure = start::<256>((0, 6), &Medium::new(PAGES), DEFAULT).unwrap_err();
     assert_eq!(failure, Failure::Restore(RestoreError::TooManyMembers));
     assert!(failure.to_string().contains("seeds"));
 }
 
 #[test]
 fn frames_too_short_for_the_seeds_left_the_founder_alone() {
-    let failure = start::<{ FRAME_BYTES_MIN - 1 }>((0, 3), &Medium::new(PAGES), USUAL).unwrap_err();
+    let failure =
+        start::<{ FRAME_BYTES_MIN - 1 }>((0, 3), &Medium::new(PAGES), DEFAULT).unwrap_err();
     assert_eq!(
         failure,
         Failure::Config(ConfigError::FrameTooSmall {
@@ -63,8 +64,8 @@ fn frames_too_short_for_the_seeds_left_the_founder_alone() {
         })
     );
 
-    let mut boards =
-        [0, 1, 2].map(|it| start::<FRAME_BYTES_MIN>((it, 3), &Medium::new(PAGES), USUAL).unwrap());
+    let mut boards = [0, 1, 2]
+        .map(|it| start::<FRAME_BYTES_MIN>((it, 3), &Medium::new(PAGES), DEFAULT).unwrap());
     let mut frames = Vec::<(NodeId, NodeId, Vec<u8>)>::new();
     for step in 0..500 {
         let now = Instant::ZERO.saturating_add(Duration::from_millis(10 * step));
@@ -101,7 +102,7 @@ fn flash_or_buffer_too_small_for_the_window_stopped_the_node_later() {
 #[test]
 fn node_with_data_starts_whatever_its_sizes() {
     let flash = Medium::new(PAGES);
-    let mut board = start::<256>((0, 1), &flash, USUAL).unwrap();
+    let mut board = start::<256>((0, 1), &flash, DEFAULT).unwrap();
     board.serve(Instant::ZERO, &mut |_| {}).unwrap();
     assert!(start::<256>((0, 6), &flash, (8192, 1024)).is_ok());
 }

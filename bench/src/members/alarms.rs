@@ -6,7 +6,7 @@ use std::num::NonZeroU32;
 
 use clocks::{Duration, Instant};
 use foca::Timer;
-use harness::network::{Node, Sent, Weather, World};
+use harness::network::{NetworkFaults, Node, Sent, World};
 use membership_core::swim::{Config, Event, Swim};
 
 use super::foca::{Member, Name, Wants, member};
@@ -150,11 +150,11 @@ impl Contender for Theirs {
 }
 
 fn run<C: Contender>(name: &str) {
-    let weather = Weather {
+    let network_faults = NetworkFaults {
         lost: 100,
         delay: [Duration::from_millis(1), Duration::from_millis(20)],
     };
-    let mut world = World::new((0..MEMBERS).map(C::new).collect(), weather, 1);
+    let mut world = World::new((0..MEMBERS).map(C::new).collect(), network_faults, 1);
     for me in 1..MEMBERS as usize {
         world.tend(me, C::join);
     }

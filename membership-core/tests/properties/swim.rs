@@ -7,7 +7,7 @@ mod traps;
 mod wire;
 
 use clocks::{Duration, Instant};
-use harness::network::{Node, Sent, Weather, World};
+use harness::network::{NetworkFaults, Node, Sent, World};
 use membership_core::swim::{Config, Event, Swim};
 
 /// The packet size, which is typical of most networks.
@@ -78,8 +78,8 @@ impl<const N: usize> Node for Member<N> {
     }
 }
 
-pub(super) const fn lossy_network(lost: u64) -> Weather {
-    Weather {
+pub(super) const fn lossy_network(lost: u64) -> NetworkFaults {
+    NetworkFaults {
         lost,
         delay: [Duration::from_millis(1), Duration::from_millis(20)],
     }

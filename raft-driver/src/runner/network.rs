@@ -273,7 +273,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         let mut reports = Reports::new(shared, timeout, self.timer.now());
         let (mut has_receive_failed, mut restart_at, mut held) = (false, None, 0);
         let mut versions = None::<Versions<MEMBERS>>;
-        let (mut peers, mut short) = ([Peer::VACANT; MEMBERS], repeats::Short::default());
+        let (mut peers, mut short) = ([Peer::UNUSED; MEMBERS], repeats::Short::default());
         let assumed = match settings.raft.are_members_alike() {
             true => MEMBERS,
             false => settings.seeds.len(),

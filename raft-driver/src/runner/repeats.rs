@@ -82,7 +82,7 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    pub(super) const VACANT: Self = Self {
+    pub(super) const UNUSED: Self = Self {
         id: None,
         heard: Idle::NONE,
         repeats: 0,
@@ -206,7 +206,7 @@ mod tests {
     }
 
     fn idle_pair() -> ([Peer; 1], [Peer; 1]) {
-        let (mut sender, mut receiver) = ([Peer::VACANT], [Peer::VACANT]);
+        let (mut sender, mut receiver) = ([Peer::UNUSED], [Peer::UNUSED]);
         let passed = [1, 2, 3, 4].map(|it| pass(&mut sender, &mut receiver, &heartbeat(it)));
         assert_eq!(passed, [40, 40, 40, 7].map(|len| (len, true)));
         (sender, receiver)
@@ -237,7 +237,7 @@ mod tests {
     #[test]
     fn receiver_that_holds_no_frame_or_another_loses_one_short_frame() {
         for held in [None, Some(heartbeat(1 << 16))] {
-            let (mut sender, mut receiver) = (idle_pair().0, [Peer::VACANT]);
+            let (mut sender, mut receiver) = (idle_pair().0, [Peer::UNUSED]);
             held.inspect(|frame| drop(receive(&mut receiver, frame)));
             let passed = [5, 6].map(|it| pass(&mut sender, &mut receiver, &heartbeat(it)));
             assert_eq!(passed, [(7, false), (40, true)]);
@@ -253,7 +253,7 @@ mod tests {
 
     #[test]
     fn peer_that_ignores_offers_gets_few() {
-        let mut receiver = [Peer::VACANT];
+        let mut receiver = [Peer::UNUSED];
         let offers = (0..512).filter_map(|it| receive(&mut receiver, &heartbeat(it)).1);
         assert_eq!(offers.count(), 14);
     }

@@ -56,7 +56,7 @@ fn spawn(
     node
 }
 
-/// Executes and reads at a node, until the group has acknowledged so many commands.
+/// Executes and reads at a node, until the group has acknowledged this many commands.
 fn spawn_client(executor: &mut Executor, node: Node, tally: &Rc<Tally>, commands: u32) {
     let tally = tally.clone();
     executor.spawn(async move {

@@ -289,7 +289,7 @@ impl Sim {
         output.take().unwrap()
     }
 
-    /// Executes commands of 100 bytes until so many are acknowledged.
+    /// Executes commands of 100 bytes until this many are acknowledged.
     #[track_caller]
     pub(super) fn commit(&mut self, node: Handle<'static, impl Ledger>, commands: u32) {
         let tally = self.tally.clone();

@@ -64,7 +64,7 @@ pub(super) fn status_when<S: StateMachine>(
     })
 }
 
-/// Reads up to the first event that is meant.
+/// Reads events up to the first one that matches.
 #[track_caller]
 pub(super) fn event(events: &mut Events, is_meant: impl Fn(&Event) -> bool) -> Event {
     wait_for(|| std::iter::from_fn(|| events.try_recv()).find(&is_meant))

@@ -19,7 +19,7 @@ pub(super) enum Command {
     Resize(usize),
 }
 
-/// A number, where it stands, and the context of its command.
+/// A number, its log position, and the context of its command.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 pub(super) struct Line {
     pub(super) number: u64,

@@ -168,7 +168,7 @@ fn a_new_member_gets_a_snapshot_of_many_chunks_over_tcp() {
     cluster.assert_holds(1..=3);
 }
 
-/// Lets so many long frames reach node 2, and drops the later ones.
+/// Lets this many long frames reach node 2, and drops the later ones.
 fn ration(cluster: &Cluster, frames: usize) -> Arc<AtomicUsize> {
     let left = Arc::new(AtomicUsize::new(frames));
     let (own, order) = (Arc::clone(&left), Ordering::SeqCst);

@@ -1,4 +1,4 @@
-//! Faults of the engine that need an exact order of events, each named after its cause.
+//! Regression tests for bugs of the engine that need an exact order of events.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -209,7 +209,8 @@ fn node_that_was_added_again_before_it_knew_of_its_removal_never_asked() {
     let added = scene.cluster.handle(4).add(3, "three");
     scene.cluster.run_for(SECOND);
     scene.cluster.restart(3);
-    // It is let in. If its removal arrives before its new seat, it stops, and names the cure.
+    // It is admitted. If its removal arrives before its new membership, it stops and says what to
+    // do.
     let is_removed = |it: &Cluster<Ledger>| it.stop_reason(3) == Some(Stop::Removed);
     (scene.cluster).run_until(|it| is_removed(it) || added.is_finished());
     if is_removed(&scene.cluster) {

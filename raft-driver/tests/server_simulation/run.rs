@@ -26,7 +26,7 @@ pub(super) const FRAME_DELAY_MAX: Duration = Duration::from_millis(1500);
 const FAULTS_TIME: Duration = Duration::from_secs(25);
 /// The longest pause after failed snapshots is 64 seconds, at the leader and at a member.
 const RECOVERY_TIME_MAX: Duration = Duration::from_secs(150);
-const CALL_TIMEOUT: Option<Duration> = Some(Limits::USUAL.call_timeout);
+const CALL_TIMEOUT: Option<Duration> = Some(Limits::DEFAULT.call_timeout);
 
 #[derive(Debug)]
 pub(super) struct Plan {
@@ -65,7 +65,7 @@ impl Plan {
             window_bytes: random.pick(&[16 << 10, 16 << 10, 64 << 10]),
             log_bytes_min: random.pick(&[1, 16 << 10, 100 << 10, 1 << 20]),
             queue_bytes_max: random.pick(&[8 << 10, 1 << 20, 1 << 20]),
-            ..Limits::USUAL
+            ..Limits::DEFAULT
         };
         Plan {
             nodes,

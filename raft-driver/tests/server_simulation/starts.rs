@@ -1,7 +1,7 @@
 //! The arguments of each start: the origin, the list of members, the settings and the program.
 //!
 //! A node with data may get any arguments. An empty node keeps its origin and its list, because no
-//! program can tell a wrong list from the wish for another cluster.
+//! program can tell a wrong list from a deliberate new cluster.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -34,7 +34,7 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    pub(super) const USUAL: Limits = Limits {
+    pub(super) const DEFAULT: Limits = Limits {
         election_timeout: (ELECTION_MIN, ELECTION_MIN.saturating_mul(2)),
         heartbeat_interval: Duration::from_millis(100),
         call_timeout: Duration::from_secs(10),
@@ -300,7 +300,7 @@ impl Starts {
     }
 
     fn any_members(&mut self, id: u64, origin: &Origin) -> Vec<(u64, String)> {
-        // A node that is not let in yet has to know the founder.
+        // A node that is not admitted yet has to know the bootstrap node.
         let seed = if id == 1 { 2 } else { 1 };
         let mut members: Vec<u64> = (1..=NODES_MAX).collect();
         members.retain(|it| match origin {

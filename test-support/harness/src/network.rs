@@ -21,7 +21,7 @@ pub trait Node {
 
 /// The loss and delay of the network.
 #[derive(Clone, Copy, Debug)]
-pub struct Weather {
+pub struct NetworkFaults {
     /// The frames lost per thousand.
     pub lost: u64,
     /// The shortest and the longest delay.
@@ -47,7 +47,7 @@ pub struct World<N> {
     /// `None`: it has crashed.
     pub nodes: Vec<Option<N>>,
     /// The loss and delay of frames that are sent from now on.
-    pub weather: Weather,
+    pub network_faults: NetworkFaults,
     /// Frames pass only between nodes of one side.
     pub sides: Vec<u8>,
     /// Until when each is suspended.
@@ -62,12 +62,12 @@ pub struct World<N> {
 
 impl<N: Node> World<N> {
     /// A connected cluster at time zero. The seed decides every loss and delay.
-    pub fn new(nodes: Vec<N>, weather: Weather, seed: u64) -> Self {
+    pub fn new(nodes: Vec<N>, network_faults: NetworkFaults, seed: u64) -> Self {
         let len = nodes.len();
         World {
             now: Instant::ZERO,
             nodes: nodes.into_iter().map(Some).collect(),
-            weather,
+            network_faults,
             sides: vec![0; len],
             suspended: vec![Instant::ZERO; len],
             alarms: vec![None; len],
@@ -89,9 +89,9 @@ impl<N: Node> World<N> {
         for (to, frame) in sent {
             self.frames.0 += 1;
             self.frames.1 += frame.len() as u64;
-            let is_lost = self.chance.below(1_000) < self.weather.lost;
+            let is_lost = self.chance.below(1_000) < self.network_faults.lost;
             if !is_lost && self.sides[who] == self.sides[to] {
-                let [least, most] = self.weather.delay;
+                let [least, most] = self.network_faults.delay;
                 let at = self.now.saturating_add(self.chance.between(least, most));
                 self.push(
                     at,

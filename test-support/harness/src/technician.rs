@@ -73,7 +73,7 @@ pub trait Site<const WRITE: usize, const PAGE: usize> {
     fn switch_on(&mut self, socket: usize, board: &Board<WRITE, PAGE>);
     /// Cuts the power of a socket, which may be empty.
     fn switch_off(&mut self, socket: usize);
-    /// Lets about a tenth of the protocol's timeout pass, so many times.
+    /// Advances time by this many steps, each about a tenth of the protocol's timeout.
     fn run(&mut self, ticks: u64);
     /// Delivers some of the frames that were ever sent to or from this socket's id once more.
     fn replay(&mut self, socket: usize);

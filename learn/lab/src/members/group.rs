@@ -1,7 +1,7 @@
 //! A group with gossip-based membership and failure detection.
 
 use anyhow::{Result, ensure};
-use harness::network::{Node, Sent, Weather, World};
+use harness::network::{NetworkFaults, Node, Sent, World};
 use membership_core::swim::{Config, Event, Swim};
 use membership_core::{Duration, Instant};
 
@@ -71,7 +71,7 @@ fn failures(world: &mut World<Member>) -> Vec<u16> {
 
 /// Prints one run: ten minutes with message loss, a pause, a crash and a partition.
 pub(super) fn tell(len: u16, seed: u64) -> Result<()> {
-    let weather = Weather {
+    let network_faults = NetworkFaults {
         lost: 100,
         delay: [Duration::from_millis(1), Duration::from_millis(20)],
     };
@@ -85,7 +85,7 @@ pub(super) fn tell(len: u16, seed: u64) -> Result<()> {
         ),
         failures: Vec::new(),
     };
-    let mut world = World::new((0..len).map(member).collect(), weather, seed);
+    let mut world = World::new((0..len).map(member).collect(), network_faults, seed);
     for me in 1..usize::from(len) {
         world.tend(me, |member, now, sent| {
             let _ = member.swim.join(now, 0);

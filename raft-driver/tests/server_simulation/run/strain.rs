@@ -16,7 +16,7 @@ const LARGE: Limits = Limits {
     window_bytes: 8 * COMMAND_BYTES,
     log_bytes_min: 64 << 20,
     call_timeout: ANSWER_TIME_MAX.saturating_mul(3),
-    ..Limits::USUAL
+    ..Limits::DEFAULT
 };
 /// More than a node holds in its window and in the queue of its state machine.
 const FLOOD_COMMANDS: usize = 16;
