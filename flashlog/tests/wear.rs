@@ -1,4 +1,5 @@
-//! What a node's records cost a flash, in this journal and in a queue of `sequential-storage`.
+//! The flash wear that a node's records cause, in this journal and in a queue of
+//! `sequential-storage`.
 //!
 //! `cargo test -p flashlog --test all wear -- --nocapture` prints the table of the README.
 
@@ -11,14 +12,14 @@ use simulator::contract::Flash;
 
 use crate::backend::Backend;
 use crate::backend::queue::Queue;
-use crate::life;
-use crate::life::{Step, life};
+use crate::workload;
+use crate::workload::{Step, generate};
 
 const PAGE: usize = 4096;
 const PAGES: usize = 6;
 type Chip = Flash<4, PAGE>;
 
-/// What was done to a flash.
+/// The counts of operations on a flash.
 #[derive(Clone, Copy, Default)]
 struct Counts {
     programs: usize,
@@ -27,7 +28,7 @@ struct Counts {
     read: usize,
 }
 
-/// A flash that counts.
+/// A flash that counts its operations.
 #[derive(Clone)]
 struct Counting {
     flash: Chip,
@@ -69,7 +70,7 @@ impl NorFlash for Counting {
     }
 }
 
-/// A row of the table: what these steps cost, or so many starts behind them.
+/// A row of the table: the cost of these steps, or of a number of starts after them.
 fn row<J: Backend<Counting>>(name: &str, steps: &[Step], starts: usize) -> String {
     let flash = Counting {
         flash: Flash::new(PAGES),
@@ -80,7 +81,7 @@ fn row<J: Backend<Counting>>(name: &str, steps: &[Step], starts: usize) -> Strin
     for step in steps {
         let stored = match step {
             Step::Append(record) => journal.append(&[record], &mut buffer),
-            Step::BeginAnew { snapshot, record } => journal.begin_anew(&[&[snapshot], &[record]]),
+            Step::Rewrite { snapshot, record } => journal.begin_anew(&[&[snapshot], &[record]]),
         };
         stored.expect("there is room");
     }
@@ -120,7 +121,7 @@ fn worst_wear(steps: &[Step], pages: usize) -> [u32; 2] {
     for step in steps {
         let stored = match step {
             Step::Append(record) => journal.append(&[record], &mut buffer),
-            Step::BeginAnew { snapshot, record } => journal.begin_anew(&[&[snapshot], &[record]]),
+            Step::Rewrite { snapshot, record } => journal.begin_anew(&[&[snapshot], &[record]]),
         };
         stored.expect("there is room");
     }
@@ -134,7 +135,7 @@ fn worst_wear(steps: &[Step], pages: usize) -> [u32; 2] {
 
 #[test]
 fn wear_did_not_fall_with_more_pages() {
-    let steps = life(1_500);
+    let steps = generate(1_500);
     let [commands, _] = worst_wear(&steps, 6);
     for pages in [6, 12, 24, 48] {
         let wear = worst_wear(&steps, pages as usize);
@@ -156,9 +157,9 @@ fn a_rewrite_erases_nothing_while_a_large_page_has_room() {
 }
 
 #[test]
-fn table_of_the_readme_is_what_is_counted() {
-    let steps = life(10_000);
-    println!("{}", life::describe(&steps));
+fn readme_table_matches_the_measured_wear() {
+    let steps = generate(10_000);
+    println!("{}", workload::describe(&steps));
     let mut table = String::from(
         "| | on | erases of each page | programs | bytes programmed | reads | bytes read |\n\
          |---|---|---:|---:|---:|---:|---:|\n",

@@ -2,8 +2,8 @@
 //!
 //! The initial member with the lowest id creates the cluster once all other initial members have
 //! reported empty storage, and at once if it is the only one. Members that joined later are not
-//! asked. But they keep dialling it, and their hello says that they have met it. So the node
-//! listens for such a hello before it creates a cluster.
+//! asked. But they keep dialling it, and their handshake says that they have met it. So the node
+//! listens for such a handshake before it creates a cluster.
 
 use std::collections::BTreeSet;
 use std::format;
@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use node_io::ClusterId;
 use quorum::NodeId;
 
-use crate::letter::Letter;
+use crate::message::DriverMessage;
 
 /// A member of a running cluster that has met this node's id at this address.
 pub(super) type Witness = Arc<OnceLock<(NodeId, ClusterId)>>;
@@ -37,7 +37,7 @@ impl Bootstrap {
     }
 
     pub(super) fn handle_frame(&mut self, from: NodeId, frame: &[u8]) {
-        if let Some(Letter::BlankToo { .. }) = Letter::read(frame) {
+        if let Some(DriverMessage::BlankToo { .. }) = DriverMessage::read(frame) {
             self.undecided.remove(&from);
         }
     }

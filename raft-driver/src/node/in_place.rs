@@ -1,5 +1,5 @@
-//! The calls of the async runner. It reads its storage itself, builds the node where it stays, and
-//! takes frames one at a time.
+//! The node's interface for the async runner, which reads storage itself, constructs the node in
+//! place, and takes frames one at a time.
 
 use clocks::{Instant, Latest};
 use quorum::NodeId;
@@ -8,7 +8,9 @@ use raft_core::{ConfigBuilder, Raft, Ready, Recovered, Snapshot};
 
 use super::forward::send;
 use super::serve::Frames;
-use super::{Buffer, Forward, Forwarding, Loaded, Node, Origin, Out, Shelf, complete, sizes};
+use super::{
+    Buffer, Forward, Forwarding, Loaded, Node, Origin, Out, SnapshotState, complete, sizes,
+};
 use crate::admission::{Admission, Backoff, Blanks, Machine, newcomer};
 use crate::clients::Clients;
 use crate::disk::low_half;
@@ -21,10 +23,10 @@ where
     C: AsRef<[u8]>,
     W: AsMut<[Place<C>]>,
 {
-    /// Puts a node that does nothing into `slot`. Not inlined, so that it is on the stack only
-    /// meanwhile, if at all.
+    /// Puts an uninitialised node into `slot`. Not inlined, so that it takes stack space only
+    /// during this call, if at all.
     #[inline(never)]
-    pub(crate) fn vacant_in(slot: &mut Option<Self>, state: S, disk: D, places: W) -> &mut Self {
+    pub(crate) fn uninit_in(slot: &mut Option<Self>, state: S, disk: D, places: W) -> &mut Self {
         slot.insert(Node {
             machine: Machine::Blank(None, Blanks::new()),
             admission: Admission::without_seeds(NodeId::new(0), 0),
@@ -32,7 +34,7 @@ where
             disk,
             state,
             writing: None,
-            shelf: Shelf::default(),
+            snapshots: SnapshotState::default(),
             loaded: Loaded::default(),
             frame: Buffer::new(),
             chunk: Buffer::new(),
@@ -43,8 +45,9 @@ where
         })
     }
 
-    /// Starts a vacant node from the replayed records, or from the seeds if there were none. The
-    /// state is that of their snapshot. The first write of a restarted node is a full record.
+    /// Starts an uninitialised node from the replayed records, or from the seeds if there were
+    /// none. The state is that of their snapshot. The first write of a restarted node is a full
+    /// record.
     #[inline(never)]
     pub(crate) fn start_in(
         &mut self,
@@ -99,7 +102,7 @@ where
         self.admission.deadline(self.raft()).is_some()
     }
 
-    /// Takes the newcomer that has asked this leader last, and the result.
+    /// Takes the node that last requested admission from this leader, and the result.
     pub(crate) const fn poll_admission(&mut self) -> Option<(NodeId, Result<(), ChangeError>)> {
         self.admitted.take()
     }
@@ -123,7 +126,7 @@ where
         }
     }
 
-    /// Gives out the next frame of the Raft node, if one is due.
+    /// Outputs the next frame of the Raft node, if one is due.
     pub(crate) fn transmit_one(
         &mut self,
         now: Instant,

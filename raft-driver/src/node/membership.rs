@@ -8,11 +8,11 @@ use raft_core::error::{ChangeError, ReconfigureError};
 use super::forward::send;
 use super::{Node, Out};
 use crate::admission::admit;
-use crate::letter::Letter;
+use crate::message::DriverMessage;
 use crate::protocol::Start;
 use crate::{Disk, Failure, Place, State};
 
-/// A newcomer gets its vote when it lacks at most so many entries.
+/// A learner is promoted when it lags by at most this many entries.
 const LAG_MAX: u64 = 64;
 
 impl<S, D, C, B, W, const N: usize, const F: usize, P> Node<S, D, C, B, W, N, F, P>
@@ -24,15 +24,16 @@ where
     W: AsMut<[Place<C>]>,
     P: Start<B>,
 {
-    /// Handles a message about who belongs to the group.
+    /// Handles an admission message.
     pub(super) fn meet(
         &mut self,
         now: Instant,
         from: NodeId,
-        letter: Letter<'_>,
+        message: DriverMessage<'_>,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
-        if let (Letter::Newcomer { group, .. }, Some(raft)) = (letter, self.machine.raft_mut())
+        if let (DriverMessage::Newcomer { group, .. }, Some(raft)) =
+            (message, self.machine.raft_mut())
             && cfg!(feature = "admission")
             && raft.is_quiet()
             && group == raft.group()
@@ -40,18 +41,18 @@ where
             // The leader that the newcomer is sent to may be gone.
             raft.wake(now)?;
         }
-        let send = &mut |to, letter: Letter<'_>| send::<S, C>(to, letter, out);
+        let send = &mut |to, message: DriverMessage<'_>| send::<S, C>(to, message, out);
         let met = self
             .admission
-            .meet(&mut self.machine, now, from, letter, send);
+            .meet(&mut self.machine, now, from, message, send);
         if let Some(newcomer) = met.map_err(Failure::Restore)?
             && let Some(raft) = self.machine.raft_mut()
         {
-            let level = LogIndex::new(raft.last().index.value().saturating_sub(LAG_MAX));
-            // What is refused now is tried again, because the newcomer asks again.
-            let result = admit::<_, N>(raft, now, newcomer, self.admission.founders(), level);
+            let caught_up = LogIndex::new(raft.last().index.value().saturating_sub(LAG_MAX));
+            // A refused change is retried, because the joining node repeats its request.
+            let result = admit::<_, N>(raft, now, newcomer, self.admission.founders(), caught_up);
             if matches!(result, Err(ChangeError::Refused(ReconfigureError::Full))) {
-                self.shelf.note_lack_of_room();
+                self.snapshots.note_lack_of_room();
             }
             #[cfg(feature = "runner")]
             self.admitted.replace((newcomer.node, result));
@@ -59,13 +60,13 @@ where
         Ok(())
     }
 
-    /// Bootstraps the group if it is time, or asks to be let in.
+    /// Bootstraps the group if that is due, or requests admission.
     pub(super) fn introduce(
         &mut self,
         now: Instant,
         out: &mut Out<'_, S, C>,
     ) -> Result<(), Failure<D::Error>> {
-        let send = &mut |to, letter: Letter<'_>| send::<S, C>(to, letter, out);
+        let send = &mut |to, message: DriverMessage<'_>| send::<S, C>(to, message, out);
         let (latest, was_founding) = (self.latest.now(), self.admission.is_founding());
         let introduced = self
             .admission
@@ -74,7 +75,7 @@ where
             && !self.admission.is_founding()
             && let Some(raft) = self.machine.raft_mut()
         {
-            // Earlier releases cannot read the records with the initial members, so they go.
+            // Earlier releases cannot read records with the initial members, so replace them.
             raft.rewrite();
         }
         introduced.map_err(Failure::Restore)

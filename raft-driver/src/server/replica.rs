@@ -1,7 +1,8 @@
 //! The protocol of a server node, as a sans-IO machine.
 //!
-//! Its host gives it mail and frames, lets it [serve](Replica::serve), runs its [jobs](Job), and waits
-//! until [`poll_timeout`](Replica::poll_timeout). After an error the host [halts](Replica::halt) it.
+//! Its host passes it requests and frames, calls [`serve`](Replica::serve), runs its [jobs](Job),
+//! and waits until [`poll_timeout`](Replica::poll_timeout). After an error the host
+//! [halts](Replica::halt) it.
 
 mod applying;
 mod backup;
@@ -43,8 +44,8 @@ use super::prelude::*;
 use super::shared::{Mail, Request};
 use super::{Error, Stop, envelope};
 use crate::admission::{self, Admission, Holder};
-use crate::letter::Letter;
 use crate::member::MEMBERS_MAX;
+use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use applying::Applying;
@@ -64,7 +65,7 @@ use report::Report;
 use store::Store;
 use verify::Verifier;
 
-/// A blank node holds a vacant protocol.
+/// A node without a group holds an uninitialised protocol instance.
 impl Holder<Box<Machine>> for Box<Machine> {
     type Target = Machine;
 
@@ -137,7 +138,7 @@ impl Replica {
             self.proposals.poll_timeout(),
             self.pacing.held_until,
         ];
-        // All slower timers are looked at in the review.
+        // All slower timers are checked in `review`.
         let first = self.report.next_review.min(self.deadlines.next);
         timers.into_iter().flatten().fold(first, Instant::min)
     }
@@ -244,15 +245,15 @@ impl Replica {
         let env = &mut self.env;
         env.now = now;
         env.counters.received_bytes += bytes.len() as u64;
-        let Some(letter) = Letter::read(bytes) else {
+        let Some(message) = DriverMessage::read(bytes) else {
             if let Some((&peers::KIND, summary)) = bytes.split_first() {
                 self.handle_summary(from, summary);
             }
             return Ok(());
         };
-        match (letter, self.machine.raft_mut()) {
-            (letter, None) if self.origin.is_listening() => self.overhear(letter)?,
-            (Letter::Frame(frame), Some(raft)) => {
+        match (message, self.machine.raft_mut()) {
+            (message, None) if self.origin.is_listening() => self.overhear(message)?,
+            (DriverMessage::Frame(frame), Some(raft)) => {
                 if let Some(told) = raft.disputed(from, frame) {
                     env.send(link, from, told.into());
                 }
@@ -272,27 +273,28 @@ impl Replica {
                     env.leader_heard = now;
                 }
             }
-            (Letter::Acknowledged { .. }, Some(raft)) => {
-                if letter.proves_loss(raft) {
+            (DriverMessage::Acknowledged { .. }, Some(raft)) => {
+                if message.proves_loss(raft) {
                     return Err(Stop::Amnesia);
                 }
             }
-            (Letter::Command { .. }, Some(raft)) => {
-                self.proposals.handle_command(env, raft, link, from, letter);
+            (DriverMessage::Command { .. }, Some(raft)) => {
+                self.proposals
+                    .handle_command(env, raft, link, from, message);
             }
-            (Letter::Taken { number, id }, Some(raft)) => {
+            (DriverMessage::Taken { number, id }, Some(raft)) => {
                 self.proposals
                     .handle_taken(env, raft.delivered(), number, id)
             }
-            (Letter::Refused { group, reason }, Some(raft)) if group == raft.group() => {
+            (DriverMessage::Refused { group, reason }, Some(raft)) if group == raft.group() => {
                 self.membership.note_refusal(env, reason);
             }
-            (letter, _) => {
+            (message, _) => {
                 self.report.note_peer(now, from);
-                let send = &mut |to, letter: Letter<'_>| env.send(link, to, letter);
+                let send = &mut |to, message: DriverMessage<'_>| env.send(link, to, message);
                 let newcomer = self
                     .admission
-                    .meet(&mut self.machine, now, from, letter, send)?;
+                    .meet(&mut self.machine, now, from, message, send)?;
                 if let (Some(newcomer), Some(raft)) = (newcomer, self.machine.raft_mut()) {
                     self.membership
                         .admit(env, raft, link, newcomer, &self.admission);
@@ -302,7 +304,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Does all that is to be done now.
+    /// Does all pending work.
     pub(crate) fn serve(&mut self, now: Instant, link: &mut dyn Link) -> Result<(), Stop> {
         self.env.now = now;
         if now >= self.report.next_review || self.report.is_stale(self.machine.raft()) {
@@ -328,15 +330,16 @@ impl Replica {
         self.closing.map_or(Ok(()), |closing| self.close(closing))
     }
 
-    /// What is not needed for each command: it is done once per heartbeat, and after changes.
+    /// Housekeeping that is not needed for each command. It runs once per heartbeat, and after
+    /// changes.
     fn review(&mut self, link: &mut dyn Link) -> Result<(), Stop> {
         let (now, env) = (self.env.now, &mut self.env);
-        // It may have been removed and added again without learning of either. The list of members
-        // decides who is let in, so asking does no harm.
+        // It may have been removed and added again without learning of either. The member list
+        // decides admission, so asking does no harm.
         let is_cut_off = env.since(env.leader_heard) > env.election_max.saturating_mul(2)
             && self.machine.raft().is_some_and(|raft| !raft.is_leader());
         self.admission.is_in_doubt = env.format.has_envelopes && is_cut_off;
-        let send = &mut |to, letter: Letter<'_>| env.send(link, to, letter);
+        let send = &mut |to, message: DriverMessage<'_>| env.send(link, to, message);
         self.admission
             .introduce(&mut self.machine, now, now, send)?;
         self.review_origin()?;
@@ -472,7 +475,7 @@ impl Replica {
             match event {
                 RaftEvent::WindowFull | RaftEvent::NoRoomToCampaign => self.store.is_cramped = true,
                 // The notice for an earlier incarnation of this node also arrives here.
-                RaftEvent::Removed => self.membership.is_removed |= self.admission.was_let_in(),
+                RaftEvent::Removed => self.membership.is_removed |= self.admission.was_admitted(),
                 RaftEvent::Faulted(fault) => Err(HandleError::Faulted(fault))?,
                 RaftEvent::Dropped { from, reason, .. } => {
                     tracing::debug!("dropped a message of node {from}: {reason:?}");

@@ -1,11 +1,11 @@
-//! What only `paxos-driver` has: its votes, epochs and formats.
+//! Tests specific to `paxos-driver`: its votes, epochs and formats.
 
 mod fixtures;
 mod hand_over;
 mod identity;
 mod power_cuts;
+mod regressions;
 mod simulation;
-mod standstills;
 mod votes;
 
 use std::ops::Range;

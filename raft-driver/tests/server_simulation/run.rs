@@ -26,7 +26,7 @@ pub(super) const FRAME_DELAY_MAX: Duration = Duration::from_millis(1500);
 const FAULTS_TIME: Duration = Duration::from_secs(25);
 /// The longest pause after failed snapshots is 64 seconds, at the leader and at a member.
 const RECOVERY_TIME_MAX: Duration = Duration::from_secs(150);
-const CALL_TIMEOUT: Option<Duration> = Some(Limits::USUAL.call_timeout);
+const CALL_TIMEOUT: Option<Duration> = Some(Limits::DEFAULT.call_timeout);
 
 #[derive(Debug)]
 pub(super) struct Plan {
@@ -48,7 +48,7 @@ impl Plan {
     /// Each run leaves some kinds of faults out, so that the others get further.
     fn draw(random: &mut Random, operations: Vec<Operation>) -> Self {
         use Action::*;
-        let mut actions = vec![Heal, Heal, Weather];
+        let mut actions = vec![Heal, Heal, NetworkFaults];
         for action in [
             Kill, FailDisk, FillDisk, ShutDown, Wipe, Partition, CutLink, Change, Transfer,
         ] {
@@ -65,7 +65,7 @@ impl Plan {
             window_bytes: random.pick(&[16 << 10, 16 << 10, 64 << 10]),
             log_bytes_min: random.pick(&[1, 16 << 10, 100 << 10, 1 << 20]),
             queue_bytes_max: random.pick(&[8 << 10, 1 << 20, 1 << 20]),
-            ..Limits::USUAL
+            ..Limits::DEFAULT
         };
         Plan {
             nodes,
@@ -153,7 +153,7 @@ impl World {
         files.values().map(|bytes| bytes.len() as u64).sum()
     }
 
-    pub(super) fn change_weather(&mut self, random: &mut Random) {
+    pub(super) fn change_network_faults(&mut self, random: &mut Random) {
         let latency = Duration::from_micros(random.pick(&[100, 100, 2000, 30_000, 200_000]));
         let loss = random.pick(&[0.0, 0.0, 0.01, 0.1, 0.3]);
         let chaos = Chaos {
@@ -239,7 +239,7 @@ impl Run {
     }
 
     fn disturb(&mut self) {
-        self.world.change_weather(&mut self.random);
+        self.world.change_network_faults(&mut self.random);
         if self.world.has(Operation::InterruptBootstrap) {
             self.operator.interrupt_bootstrap(&mut self.world);
         }

@@ -14,8 +14,8 @@ use raft_core::{
 };
 
 use super::application::{Application, checksum};
+use super::fault_model::{Failed, Medium};
 use super::flaw::Flaw;
-use super::medium::{Failed, Medium};
 use super::rig::{Begin, FRAME_BYTES_MAX, Input, MEMBERS_MAX, Refusal, Rig, WINDOW_BYTES};
 
 /// The storage of records and snapshots, which is where most driver bugs are.
@@ -291,9 +291,9 @@ impl<S: Store> Driver<S> {
     }
 }
 
-/// Stores a snapshot chunk: only the whole has to be durable, because a restart begins the transfer
-/// anew. None: the piece is of no use now. With the receipt comes whether what is stored is as it
-/// should be.
+/// Stores a snapshot chunk. Only the complete snapshot has to be durable, because a restart repeats
+/// the transfer. Returns `None` if the chunk is ignored, or else its receipt and whether the stored
+/// data is valid.
 fn keep_piece<S: Store>(
     store: &mut S,
     incoming: &mut Vec<u8>,

@@ -1,4 +1,4 @@
-//! What all parts of a replica use: the time, the settings, and the ways out.
+//! The context that all parts of a replica share: the time, the settings and the outputs.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use quorum::NodeId;
 use raft_core::MemberProgress;
 
 use super::peers::{Peers, others};
-use crate::letter::Letter;
+use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::applier::Format;
@@ -19,7 +19,7 @@ use crate::server::{Counters, Event, Settings};
 
 pub(super) struct Env {
     pub(super) now: Instant,
-    /// What the wall clock is ahead of `now`, in microseconds.
+    /// The offset of the wall clock from `now`, in microseconds.
     pub(super) wall_offset: u64,
     /// When the last frame of the leader arrived.
     pub(super) leader_heard: Instant,
@@ -34,15 +34,15 @@ pub(super) struct Env {
     pub(super) jobs: VecDeque<Job>,
     /// Room for the longest frame.
     pub(super) frame: Vec<u8>,
-    pub(super) letter: Vec<u8>,
+    pub(super) message: Vec<u8>,
 }
 
 impl Env {
-    pub(super) fn send(&mut self, link: &mut dyn Link, to: NodeId, letter: Letter<'_>) {
-        self.letter.clear();
-        letter.write_to(&mut self.letter);
-        self.counters.sent_bytes += self.letter.len() as u64;
-        link.send(to, &self.letter);
+    pub(super) fn send(&mut self, link: &mut dyn Link, to: NodeId, message: DriverMessage<'_>) {
+        self.message.clear();
+        message.write_to(&mut self.message);
+        self.counters.sent_bytes += self.message.len() as u64;
+        link.send(to, &self.message);
     }
 
     pub(super) fn start(&mut self, work: Work) {

@@ -1,5 +1,5 @@
-//! Brings Raft's configuration in line with the [list of members](crate::server::roster), and ends the
-//! calls that wait for that. A cluster of bare commands has no list, and lets every node in.
+//! Reconciles Raft's configuration with the [list of members](crate::server::roster), and completes
+//! the calls that wait for that. A cluster of bare commands has no list, and admits every node.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -13,8 +13,8 @@ use super::env::Env;
 use super::floor;
 use super::proposals::{Proposal, Proposals};
 use crate::admission::{self, Admission};
-use crate::letter::Letter;
 use crate::member::MEMBERS_MAX;
+use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::call::{Phase, Reply, Slot, answer};
@@ -23,7 +23,7 @@ use crate::server::prelude::*;
 use crate::server::roster::{Change, Listing, Roster};
 use crate::server::{Error, Event, Refusal, Waiting};
 
-/// The reasons in [`Letter::Refused`].
+/// The reasons in [`DriverMessage::Refused`].
 const NOT_LISTED: u8 = 1;
 const BLOCKED: u8 = 2;
 
@@ -39,10 +39,10 @@ pub(super) struct Membership {
     transfer: Option<(Option<NodeId>, Term)>,
     /// The term in which this node has proposed the first list.
     begun: Term,
-    /// The commit index at the last two looks, and when the next one is due. A learner that has
+    /// The commit index at the last two samples, and when the next one is due. A learner that has
     /// reached the older one has caught up.
     marks: ([LogIndex; 2], Instant),
-    /// The leader's last refusal to let this node in, and until when it counts.
+    /// The leader's last refusal to admit this node, and when it expires.
     refusal: Option<(u8, Instant)>,
     /// Incarnations that this leader has replaced, and until when their late requests are ignored.
     replaced: Vec<(Identity, Instant)>,
@@ -110,7 +110,7 @@ impl Membership {
         raft: &Machine,
         admission: &Admission<MEMBERS_MAX>,
     ) -> bool {
-        admission.is_alone() && self.list(raft).is_none()
+        admission.is_bootstrapping() && self.list(raft).is_none()
     }
 
     pub(super) fn poll_addresses(&mut self, raft: &Machine) -> Option<BTreeMap<NodeId, String>> {
@@ -173,7 +173,7 @@ impl Membership {
         }
     }
 
-    /// At the leader: a node asks to be let in, or for a vote.
+    /// At the leader: handles a request for admission or promotion.
     pub(super) fn admit(
         &mut self,
         env: &mut Env,
@@ -187,22 +187,23 @@ impl Membership {
         if self.replaced.iter().any(|(old, _)| *old == newcomer) {
             return;
         }
-        let (node, [level, _]) = (newcomer.node, self.marks.0);
+        let (node, [caught_up, _]) = (newcomer.node, self.marks.0);
         let is_bootstrapping =
             founders.contains(&node) && self.list(raft).is_none() && voters(raft).count() == 1;
         let changed = match (self.current_list(raft), seat(raft, node)) {
             _ if !env.format.has_envelopes || is_bootstrapping => {
-                admission::admit::<_, MEMBERS_MAX>(raft, env.now, newcomer, founders, level)
+                admission::admit::<_, MEMBERS_MAX>(raft, env.now, newcomer, founders, caught_up)
             }
             (None, _) => Ok(()),
             (Some(list), _) if list.get(node).is_none() => {
                 let (group, reason) = (raft.group(), NOT_LISTED);
-                return env.send(link, node, Letter::Refused { group, reason });
+                return env.send(link, node, DriverMessage::Refused { group, reason });
             }
             (Some(_), None) => raft
                 .change(env.now, &[Step::AddLearner(newcomer)])
                 .map(drop),
-            // Its directory was emptied, and what its last incarnation has promised is forgotten.
+            // Its directory was emptied, so the votes and acknowledgements of its last incarnation
+            // are lost.
             (Some(_), Some(old)) if old.identity != newcomer => {
                 let until = env.now.saturating_add(admission.request_age_max());
                 let removed = raft.change(env.now, &[Step::Remove(node)]);
@@ -212,11 +213,11 @@ impl Membership {
         };
         if self.is_blocked(env, node, changed) {
             let (group, reason) = (raft.group(), BLOCKED);
-            env.send(link, node, Letter::Refused { group, reason });
+            env.send(link, node, DriverMessage::Refused { group, reason });
         }
     }
 
-    /// Reports a refusal that does not pass by itself.
+    /// Reports a refusal that is not transient.
     fn is_blocked(&mut self, env: &Env, node: NodeId, result: Result<(), ChangeError>) -> bool {
         use ReconfigureError::{NotEstablished, NotLeader, Pending, Transferring};
         let error = match result {
@@ -241,7 +242,7 @@ impl Membership {
         self.refusal = Some((reason, env.now.saturating_add(lately)));
     }
 
-    /// Why the leader does not let this node in.
+    /// Why the leader does not admit this node.
     pub(super) fn refusal(&self, env: &Env) -> Option<Waiting> {
         match self.refusal.filter(|(_, until)| env.now < *until)? {
             (NOT_LISTED, _) => Some(Waiting::NotAdded),
@@ -258,9 +259,10 @@ impl Membership {
     ) {
         let me = raft.identity();
         if raft.is_seated() {
-            // Only an operator of a cluster without a list can let the same incarnation in again.
+            // The same incarnation can be added again only by an operator, in a cluster without a
+            // list.
             self.is_removed &= env.format.has_envelopes || raft.leader().is_none();
-        } else if admission.was_let_in() && is_settled(raft) && !raft.is_leader() {
+        } else if admission.was_admitted() && is_settled(raft) && !raft.is_leader() {
             let is_unlisted = self.list(raft).is_some_and(|it| it.get(me.node).is_none());
             self.is_removed |= is_unlisted || !env.format.has_envelopes;
         }
@@ -274,7 +276,7 @@ impl Membership {
             && term == raft.term()
             && let Some(to) = to.or_else(|| successor(env, raft))
         {
-            // Elsewhere than at the leader this fails. The caller sees what comes of it.
+            // This fails on any node but the leader. The caller observes the result.
             let _ = raft.transfer(env.now, to);
         }
         if !env.format.has_envelopes
@@ -297,14 +299,14 @@ impl Membership {
         }
     }
 
-    /// Takes one step. Voters come before others go, so that the cluster does not get weaker.
+    /// Takes one step. Voters are added before others are removed, to preserve fault tolerance.
     fn reconcile(&mut self, env: &Env, raft: &mut Machine) {
         let Some(list) = self.current_list(raft) else {
             return;
         };
         // A learner without the current configuration may yet apply an earlier removal, and stop.
-        let level = self.marks.0[0].max(raft.configuration_index());
-        let level = level.max(LogIndex::new(1));
+        let caught_up = self.marks.0[0].max(raft.configuration_index());
+        let caught_up = caught_up.max(LogIndex::new(1));
         let step = |seat: Seat| {
             let (node, is_voter) = (seat.identity.node, seat.standing != Standing::Learner);
             match list.get(node).map(|listing| listing.is_voter) {
@@ -312,7 +314,7 @@ impl Membership {
                 Some(false) if is_voter => Some((node, Step::Demote(node))),
                 Some(true)
                     if !is_voter
-                        && raft.matched(node) >= Some(level)
+                        && raft.matched(node) >= Some(caught_up)
                         && floor::is_reached(env, raft, list, node) =>
                 {
                     Some((node, Step::Promote(node)))

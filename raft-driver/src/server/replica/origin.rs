@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use super::open::Begin;
 use super::{Replica, backup};
 use crate::admission::{self, Admission};
-use crate::letter::Letter;
 use crate::member::MEMBERS_MAX;
+use crate::message::DriverMessage;
 use crate::protocol::Replay;
 use crate::server::applier::{App, Format, Item};
 use crate::server::prelude::*;
@@ -31,8 +31,8 @@ use crate::server::{Machine, Stop};
 const FILE: &str = "origin";
 /// Holds the id of the cluster that this directory was recovered from.
 const RECOVERED: &str = "recovered";
-/// A restored node listens for so many of the longest election timeouts. In that time the members
-/// elect a leader, which finds this node silent and invites it.
+/// How long a restored node listens, in multiples of the longest election timeout. In that time the
+/// members elect a leader, which finds this node silent and invites it.
 const LISTENING_TIMEOUTS: u32 = 4;
 /// The members may have the default timeouts, even if this node has shorter ones.
 const LISTENING_TIME_MIN: Duration = Duration::from_secs(4);
@@ -177,7 +177,7 @@ impl Origin {
         self.store()
     }
 
-    /// Refuses the state of another cluster. One without commands is anybody's.
+    /// Refuses the state of another cluster. A state without commands fits any cluster.
     pub(super) fn check_owner(&self, app: &dyn App) -> io::Result<()> {
         let owner = app.owner().filter(|_| app.applied_index() != Some(0));
         match owner.map(GroupId::value).zip(self.facts.last()) {
@@ -245,7 +245,7 @@ impl Origin {
         format: Format,
     ) -> io::Result<()> {
         self.select(raft.group());
-        let is_alone = admission.is_alone() && raft.is_voter();
+        let is_bootstrapping = admission.is_bootstrapping() && raft.is_voter();
         match self.began().cloned() {
             Some(Began::Founding(members)) => {
                 let founders: Vec<_> = members.keys().copied().map(NodeId::new).collect();
@@ -256,7 +256,7 @@ impl Origin {
             }
             // A formed cluster has a list of members in its log. Without lists, it may as well
             // have shrunk before its first command, and the guess must not become permanent.
-            Some(Began::Unknown) if is_alone && format.has_envelopes => {
+            Some(Began::Unknown) if is_bootstrapping && format.has_envelopes => {
                 let founders = admission.founders().to_vec();
                 admission.resume_founding(&founders);
                 self.replace(raft.group(), self.founding(admission))?;
@@ -276,7 +276,7 @@ impl Origin {
 
 impl Replica {
     /// Stores what admission has decided, before the journal gets a record that depends on it. That
-    /// happens twice in the life of a directory, so the loop may wait for it.
+    /// happens only twice for a directory, so the event loop may block on it.
     pub(super) fn review_origin(&mut self) -> Result<(), Stop> {
         let (origin, Some(raft)) = (&mut self.origin, self.machine.raft()) else {
             return match self.env.now >= self.listening_end() {
@@ -326,9 +326,11 @@ impl Replica {
     }
 
     /// Takes a message that arrives while the node listens.
-    pub(super) fn overhear(&mut self, letter: Letter<'_>) -> Result<(), Stop> {
-        match letter {
-            Letter::Member { group, .. } | Letter::Newcomer { group, .. } => self.note_known(group),
+    pub(super) fn overhear(&mut self, message: DriverMessage<'_>) -> Result<(), Stop> {
+        match message {
+            DriverMessage::Member { group, .. } | DriverMessage::Newcomer { group, .. } => {
+                self.note_known(group)
+            }
             _ => Ok(()),
         }
     }

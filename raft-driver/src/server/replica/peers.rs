@@ -1,4 +1,4 @@
-//! What members tell each other about themselves, once per election timeout and when it changes.
+//! The status summaries that members exchange, once per election timeout and on every change.
 //!
 //! The message is `11 | postcard`, and may grow at its end. Members of commit 14c6d6c0 drop it and
 //! send none, so a member without a summary may be down or of that release.
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::Replica;
 use super::env::Env;
 use super::verify::Digested;
-use crate::letter::Letter;
+use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::prelude::*;
@@ -51,7 +51,7 @@ impl Peers {
 }
 
 impl Env {
-    /// For this long a summary describes a running member.
+    /// How long a summary counts as current.
     pub(super) const fn summary_age_max(&self) -> Duration {
         self.election_max.saturating_mul(2)
     }
@@ -120,6 +120,6 @@ impl Replica {
         *due = env.now.saturating_add(env.election_min);
         // A summary has no part that postcard cannot write.
         let bytes = postcard::to_extend(&summary, vec![KIND]).unwrap_or_default();
-        others(raft).for_each(|to| env.send(link, to, Letter::Frame(&bytes)));
+        others(raft).for_each(|to| env.send(link, to, DriverMessage::Frame(&bytes)));
     }
 }

@@ -20,7 +20,7 @@ use super::forwarded::{FORGOTTEN, Fate, Forwarded, REFUSED, SPAN};
 use super::membership;
 use super::pacing::is_congested;
 use crate::disk::low_half;
-use crate::letter::{COMMAND_HEADER_BYTES, Letter, Number};
+use crate::message::{COMMAND_HEADER_BYTES, DriverMessage, Number};
 use crate::network::Link;
 use crate::server::Error;
 use crate::server::Machine;
@@ -30,11 +30,11 @@ use crate::server::prelude::*;
 
 /// How long a follower forwards nothing after the leader has refused a command.
 const PAUSE: Duration = Duration::from_millis(20);
-/// What a forwarded command is taken to cost beside its bytes.
+/// The accounted overhead of a forwarded command, in bytes.
 const OVERHEAD_BYTES: usize = 256;
 /// Forwarded commands without an answer take at most this much, and at most 32 frames.
 const SENT_BYTES_MAX: usize = 1 << 20;
-/// A longer command is not sent again. Its sender asks what has become of it instead.
+/// A longer command is not retransmitted. Its sender asks for its status instead.
 const REPEATED_BYTES_MAX: usize = 1 << 10;
 /// A leader drops forwarded commands while this much of them waits. They are sent again.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
@@ -200,8 +200,8 @@ impl Proposals {
                 if env.format.has_envelopes {
                     envelope::set_tag(&mut proposal.bytes, self.nonce.wrapping_add(self.next));
                 }
-                let letter = self.letter(env, raft, self.next, &proposal.bytes);
-                env.send(link, leader, letter);
+                let message = self.message(env, raft, self.next, &proposal.bytes);
+                env.send(link, leader, message);
                 env.counters.commands_forwarded += 1;
                 self.sent_bytes += cost(&proposal.bytes);
                 self.sent.insert(self.next, (raft.term(), proposal));
@@ -211,8 +211,14 @@ impl Proposals {
         }
     }
 
-    fn letter<'a>(&self, env: &Env, raft: &Machine, count: u64, command: &'a [u8]) -> Letter<'a> {
-        Letter::Command {
+    fn message<'a>(
+        &self,
+        env: &Env,
+        raft: &Machine,
+        count: u64,
+        command: &'a [u8],
+    ) -> DriverMessage<'a> {
+        DriverMessage::Command {
             // Commit a278bbd8 cannot read the group.
             group: env.format.has_envelopes.then(|| raft.group()),
             term: raft.term(),
@@ -237,7 +243,7 @@ impl Proposals {
             if *term == raft.term() && !link.is_busy(leader) {
                 let is_long = env.format.has_envelopes && proposal.bytes.len() > REPEATED_BYTES_MAX;
                 let command = if is_long { &[][..] } else { &proposal.bytes };
-                env.send(link, leader, self.letter(env, raft, *count, command));
+                env.send(link, leader, self.message(env, raft, *count, command));
             }
         }
     }
@@ -275,21 +281,21 @@ impl Proposals {
         }
     }
 
-    /// A member wants a command proposed.
+    /// Handles a command that a member has forwarded.
     pub(super) fn handle_command(
         &mut self,
         env: &mut Env,
         raft: &Machine,
         link: &mut dyn Link,
         from: NodeId,
-        letter: Letter<'_>,
+        message: DriverMessage<'_>,
     ) {
-        let Letter::Command {
+        let DriverMessage::Command {
             group,
             term,
             number,
             command,
-        } = letter
+        } = message
         else {
             return;
         };
@@ -334,10 +340,11 @@ impl Proposals {
             *fate = Fate::Answered(index);
         }
         let id = EntryId::new(index, self.forwarded.term);
-        env.send(link, to, Letter::Taken { number, id });
+        env.send(link, to, DriverMessage::Taken { number, id });
     }
 
-    /// The leader has said where a command stands. Entries up to `delivered` have passed.
+    /// Handles the leader's answer with a command's log index. Entries up to `delivered` are
+    /// already delivered.
     pub(super) fn handle_taken(
         &mut self,
         env: &Env,
@@ -415,7 +422,7 @@ impl Proposals {
         }
     }
 
-    /// A snapshot stands for the log up to here, and does not say which commands it contains.
+    /// A snapshot has replaced the log up to here, and does not say which commands it contains.
     pub(super) fn skip_to(&mut self, last: EntryId) {
         while let Some((_, it)) = self.proposed.pop_front_if(|(id, _)| id.index <= last.index) {
             it.reply.fail(Error::Unknown);

@@ -1,4 +1,4 @@
-//! Faults that need an exact order of events, each named after its cause.
+//! Regression tests for bugs that need an exact order of events.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::world::{Frame, List, World, name};
 
 /// The flags of a status, the one that says that the receiver is a member, and its longest frame.
 const FLAGS: usize = 27;
-const HAS_SEAT: u8 = 1 << 5;
+const IS_MEMBER: u8 = 1 << 5;
 const FRAME_BYTES: usize = 60;
 
 impl World {
@@ -59,7 +59,7 @@ fn a_source_that_sends_and_does_not_hear_was_kept_for_ever() {
 }
 
 #[test]
-fn an_answer_to_a_guest_denied_the_seat_that_it_had_got_meanwhile() {
+fn an_answer_to_a_non_member_denied_the_membership_that_it_had_got_meanwhile() {
     let mut world = World::new(4, 3, 1);
     world.nodes[3] = None;
     world.settle();
@@ -82,8 +82,8 @@ fn an_answer_to_a_guest_denied_the_seat_that_it_had_got_meanwhile() {
         .sent
         .iter()
         .filter(|it| (it.kind(), it.to) == (STATUS, name(3)));
-    let flags: Vec<u8> = answers.map(|it| it.bytes[FLAGS] & HAS_SEAT).collect();
-    assert_eq!(flags, [HAS_SEAT; 2]);
+    let flags: Vec<u8> = answers.map(|it| it.bytes[FLAGS] & IS_MEMBER).collect();
+    assert_eq!(flags, [IS_MEMBER; 2]);
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn a_winner_without_room_for_its_marker_kept_the_others_from_leading() {
         let mut cluster = Cluster::with_settings(3, settings, seed, |_| Nothing);
         cluster.set_time_limit(Duration::from_secs(60));
         assert_eq!(cluster.leader(), 1);
-        // Its state stands still, and then its window fills.
+        // It stops applying commands, and then its window fills.
         cluster.delay_jobs(2, "apply", Duration::from_secs(3600));
         let commit = |cluster: &Cluster<Nothing>, id| cluster.raft(id).unwrap().commit();
         while commit(&cluster, 2) == commit(&cluster, 1) {

@@ -1,4 +1,4 @@
-//! Nodes of `raft-driver` under letters of all kinds, clients, slow disks, crashes and time.
+//! Runs `raft-driver` nodes with arbitrary messages, clients, slow disks, crashes and timeouts.
 //!
 //! The fuzz target `driver_messages` runs this, and so does a test of `raft-driver`, with seeded
 //! random input.
@@ -15,11 +15,11 @@ use raft_driver::{
 use crate::bytes::Bytes;
 
 const NODES: usize = 4;
-/// The last node is no seed, and is let in.
+/// The last node is not a seed, and joins later.
 const SEEDS: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
 const OPERATIONS_MAX: usize = 300;
-const LETTERS_MAX: usize = 64;
-/// More than follow from what can be under way while time stands still.
+const MESSAGES_MAX: usize = 64;
+/// More deliveries than the messages in flight can cause while the clock is stopped.
 const DELIVERIES_MAX: usize = 3000;
 const FRAME_BYTES_MAX: usize = 256;
 /// Longer than any client waits.
@@ -66,21 +66,21 @@ impl State for Digest {
 
 type Image = (Snapshot, Vec<u8>);
 
-/// Remembers what a crash leaves; it may take its time.
+/// An in-memory disk that survives crashes, and may complete writes later.
 #[derive(Default)]
 struct Memory {
     records: Vec<Vec<u8>>,
     /// The snapshot that the first record names, and a newer one.
     images: [Option<Image>; 2],
-    /// The record on its way, and how often one has to ask for it.
+    /// The record in flight, and a count of the polls for it.
     writing: Option<(Vec<u8>, Option<Snapshot>)>,
     questions: u8,
     asked: u8,
 }
 
 impl Memory {
-    fn store(&mut self, record: Vec<u8>, anew: Option<Snapshot>) {
-        if let Some(name) = anew {
+    fn store(&mut self, record: Vec<u8>, rewrite: Option<Snapshot>) {
+        if let Some(name) = rewrite {
             self.records.clear();
             let is_fresh = |image: &mut Image| image.0 == name;
             if let Some(fresh) = self.images[1].take_if(is_fresh) {
@@ -99,13 +99,17 @@ impl Disk<Digest> for Memory {
         Ok(())
     }
 
-    fn append(&mut self, record: &[&[u8]], anew: Option<&Snapshot>) -> Result<Stored, Infallible> {
+    fn append(
+        &mut self,
+        record: &[&[u8]],
+        rewrite: Option<&Snapshot>,
+    ) -> Result<Stored, Infallible> {
         assert!(self.writing.is_none(), "one at a time");
         if self.questions == 0 {
-            self.store(record.concat(), anew.copied());
+            self.store(record.concat(), rewrite.copied());
             return Ok(Stored::Done(()));
         }
-        (self.writing, self.asked) = (Some((record.concat(), anew.copied())), 0);
+        (self.writing, self.asked) = (Some((record.concat(), rewrite.copied())), 0);
         Ok(Stored::Later)
     }
 
@@ -114,8 +118,8 @@ impl Disk<Digest> for Memory {
         if self.asked < self.questions {
             return Ok(Stored::Later);
         }
-        let (record, anew) = self.writing.take().expect("it is on its way");
-        self.store(record, anew);
+        let (record, rewrite) = self.writing.take().expect("it is on its way");
+        self.store(record, rewrite);
         Ok(Stored::Done(()))
     }
 
@@ -144,7 +148,7 @@ impl Disk<Digest> for Memory {
     }
 }
 
-/// A number, and some more bytes: so that no two are equal, and some are too long.
+/// A command: a number that makes it unique, and padding that makes some too long.
 struct Client(u32, Vec<u8>);
 
 impl AsRef<[u8]> for Client {
@@ -156,20 +160,20 @@ impl AsRef<[u8]> for Client {
 type Machine = Node<Digest, Memory, Client, Vec<u8>, [Place<Client>; 16], 5, FRAME_BYTES_MAX>;
 
 #[derive(Clone)]
-struct Letter {
+struct Message {
     from: NodeId,
     to: NodeId,
     bytes: Vec<u8>,
 }
 
-/// What nodes have given out.
+/// The outputs of the nodes.
 #[derive(Default)]
 struct Given {
-    letters: VecDeque<Letter>,
+    messages: VecDeque<Message>,
     /// Clients without an outcome, and the node that each of them asked.
     waiting: BTreeMap<u32, usize>,
     done: BTreeMap<u64, Digest>,
-    /// Something was damaged, invented or lost for good: members may be talked into what others do not have.
+    /// A message was corrupted or forged, or data was lost for good, so members may diverge.
     is_deceived: bool,
 }
 
@@ -179,8 +183,8 @@ impl Given {
             Output::Send { to, bytes } => {
                 assert!(bytes.len() <= FRAME_BYTES_MAX);
                 let (from, bytes) = (name(from), bytes.to_vec());
-                if self.letters.len() < LETTERS_MAX {
-                    self.letters.push_back(Letter { from, to, bytes });
+                if self.messages.len() < MESSAGES_MAX {
+                    self.messages.push_back(Message { from, to, bytes });
                 }
             }
             Output::Answer { client, outcome } => {
@@ -229,8 +233,9 @@ fn start(place: usize, disk: Memory, now: Instant) -> Machine {
 ///
 /// # Panics
 ///
-/// When a node panics, or stops for another reason than a forged notice of lost entries, when a client gets no outcome or two, or when members that nobody deceived differ.
-pub fn driver_letters(data: &[u8]) {
+/// If a node panics, or stops for another reason than a forged notice of lost entries; if a client
+/// gets no outcome or two; or if members diverge without forgery or data loss.
+pub fn driver_messages(data: &[u8]) {
     let (mut bytes, now) = (Bytes::new(data), Instant::from_micros(1_000_000));
     let mut world = World {
         now,
@@ -264,8 +269,8 @@ impl World {
         match operation % 20 {
             0..=3 => self.deliver(bytes),
             4 => {
-                let letter = self.pick(bytes);
-                self.given.letters.extend(letter);
+                let message = self.pick(bytes);
+                self.given.messages.extend(message);
             }
             5 => drop(self.take(bytes)),
             6 => self.deliver_damaged(bytes),
@@ -291,58 +296,58 @@ impl World {
         }
     }
 
-    fn take(&mut self, bytes: &mut Bytes<'_>) -> Option<Letter> {
-        let count = self.given.letters.len();
-        self.given.letters.remove(bytes.below(count.max(1)))
+    fn take(&mut self, bytes: &mut Bytes<'_>) -> Option<Message> {
+        let count = self.given.messages.len();
+        self.given.messages.remove(bytes.below(count.max(1)))
     }
 
-    fn pick(&mut self, bytes: &mut Bytes<'_>) -> Option<Letter> {
-        let count = self.given.letters.len();
-        self.given.letters.get(bytes.below(count.max(1))).cloned()
+    fn pick(&mut self, bytes: &mut Bytes<'_>) -> Option<Message> {
+        let count = self.given.messages.len();
+        self.given.messages.get(bytes.below(count.max(1))).cloned()
     }
 
-    fn arrive(&mut self, letter: &Letter) {
+    fn arrive(&mut self, message: &Message) {
         // A forged frame can make a node send to any id, even to 0.
-        let place = (letter.to.value() as usize).wrapping_sub(1);
+        let place = (message.to.value() as usize).wrapping_sub(1);
         if let Some(node) = self.nodes.get_mut(place) {
             let mut out = |output: Output<'_, _, _>| self.given.take(place, output);
-            let handled = node.handle(self.now, letter.from, &letter.bytes, &mut out);
+            let handled = node.handle(self.now, message.from, &message.bytes, &mut out);
             handled.expect("no letter stops it");
         }
     }
 
     fn deliver(&mut self, bytes: &mut Bytes<'_>) {
-        if let Some(letter) = self.take(bytes) {
-            self.arrive(&letter);
+        if let Some(message) = self.take(bytes) {
+            self.arrive(&message);
         }
     }
 
-    /// A letter arrives with other bytes than it left with, elsewhere, or as if from another.
+    /// Delivers a message with changed bytes, to another node, or with another sender.
     fn deliver_damaged(&mut self, bytes: &mut Bytes<'_>) {
-        let Some(mut letter) = self.take(bytes) else {
+        let Some(mut message) = self.take(bytes) else {
             return;
         };
         self.given.is_deceived = true;
         let how = bytes.u8();
         for _ in 0..how % 4 {
             let (place, value) = (usize::from(bytes.u8()), bytes.u8());
-            if let Some(byte) = letter.bytes.get_mut(place) {
+            if let Some(byte) = message.bytes.get_mut(place) {
                 *byte = value;
             }
         }
         if how & 0x10 != 0 {
-            letter.bytes.truncate(bytes.u8().into());
+            message.bytes.truncate(bytes.u8().into());
         }
         if how & 0x20 != 0 {
-            letter.from = name(bytes.below(NODES + 1));
+            message.from = name(bytes.below(NODES + 1));
         }
         if how & 0x40 != 0 {
-            letter.to = name(bytes.below(NODES));
+            message.to = name(bytes.below(NODES));
         }
-        self.arrive(&letter);
+        self.arrive(&message);
     }
 
-    /// A letter that nobody wrote: of a known kind with numbers that are nearly right, or any bytes.
+    /// Delivers a forged message: of a known kind with nearly correct fields, or arbitrary bytes.
     fn deliver_invented(&mut self, bytes: &mut Bytes<'_>) {
         self.given.is_deceived = true;
         let (from, to) = (name(bytes.below(NODES + 1)), bytes.below(NODES));
@@ -352,9 +357,9 @@ impl World {
             (raft.term().value(), raft.last().index.value())
         });
         let kind = bytes.u8() % 6;
-        let mut letter = vec![kind];
+        let mut message = vec![kind];
         let mut put =
-            |number: u64, len: usize| letter.extend_from_slice(&number.to_le_bytes()[..len]);
+            |number: u64, len: usize| message.extend_from_slice(&number.to_le_bytes()[..len]);
         match kind {
             1 => {
                 put(bytes.number(group), 8);
@@ -380,12 +385,12 @@ impl World {
             _ => {}
         }
         let rest = bytes.u8() % 32;
-        letter.extend_from_slice(bytes.take(rest.into()));
+        message.extend_from_slice(bytes.take(rest.into()));
         if kind == 5 {
-            letter.remove(0);
+            message.remove(0);
         }
-        let (to, bytes) = (name(to), letter);
-        self.arrive(&Letter { from, to, bytes });
+        let (to, bytes) = (name(to), message);
+        self.arrive(&Message { from, to, bytes });
     }
 
     fn client(&mut self, place: usize, len: usize) -> Client {
@@ -410,14 +415,15 @@ impl World {
         self.nodes[place].read(self.now, client, &mut out);
     }
 
-    /// Power fails: what was on its way to the disk is there or not. Clients of the node hear nothing more.
+    /// A power cut: the write in flight is either stored or lost. The node's clients get no
+    /// outcome.
     fn crash(&mut self, bytes: &mut Bytes<'_>) {
         let place = bytes.below(NODES);
         let mut disk = mem::take(self.nodes[place].disk());
-        if let Some((record, anew)) = disk.writing.take()
+        if let Some((record, rewrite)) = disk.writing.take()
             && bytes.one_in(2)
         {
-            disk.store(record, anew);
+            disk.store(record, rewrite);
         }
         self.given.waiting.retain(|_, asked| *asked != place);
         self.nodes[place] = start(place, disk, self.now);
@@ -427,7 +433,7 @@ impl World {
         let mut out = |output: Output<'_, _, _>| self.given.take(place, output);
         let node = &mut self.nodes[place];
         let served = node.serve_ready(self.now, Ready::All, &mut out);
-        // A member takes its leader's word that it has lost entries, also if that is forged.
+        // A member believes its leader's notice that it has lost entries, even a forged one.
         if self.given.is_deceived && matches!(served, Err(raft_driver::Failure::Amnesia)) {
             let mut disk = mem::take(node.disk());
             disk.writing = None;
@@ -449,25 +455,25 @@ impl World {
         );
     }
 
-    /// Time passes, in steps of ten milliseconds, and letters arrive in order.
+    /// Advances time in steps of ten milliseconds, and delivers messages in order.
     fn run(&mut self, steps: usize) {
         for _ in 0..steps {
             self.now = self.now.saturating_add(Duration::from_millis(10));
             (0..NODES).for_each(|place| self.serve(place));
             for count in 0.. {
                 assert!(count < DELIVERIES_MAX, "letters without end");
-                let Some(letter) = self.given.letters.pop_front() else {
+                let Some(message) = self.given.messages.pop_front() else {
                     break;
                 };
-                self.arrive(&letter);
-                if (1..=NODES as u64).contains(&letter.to.value()) {
-                    self.serve(letter.to.value() as usize - 1);
+                self.arrive(&message);
+                if (1..=NODES as u64).contains(&message.to.value()) {
+                    self.serve(message.to.value() as usize - 1);
                 }
             }
         }
     }
 
-    /// The disk does what it still has to do.
+    /// Completes the disk's pending work.
     fn finish(&mut self, place: usize) {
         self.nodes[place].disk().questions = 0;
         self.serve(place);

@@ -1,5 +1,5 @@
-//! What a node has its driver store in a long life: a member of a group of three that mostly leads, and now and then is cut off with
-//! commands that nobody else gets, so that it has to give them up.
+//! A workload: the writes of one member of a Raft group of three. It mostly leads, and is sometimes
+//! partitioned with unreplicated commands, which it then has to discard.
 //!
 //! The loop is written by hand, because the disk and the state that `raft-driver` needs would take more lines than the loop.
 
@@ -9,16 +9,16 @@ use raft_core::{Change, Config, EntryId, RECORD_HEADER_BYTES_MAX, Raft, Ready};
 
 const WINDOW_BYTES: usize = 4096;
 const COMMAND: [u8; 16] = [7; 16];
-/// The state that all commands make: what a small device has.
+/// A snapshot of the size that a small device has.
 const SNAPSHOT: [u8; 200] = [5; 200];
-/// After so many commands the leader is cut off.
-const PEACE: usize = 500;
+/// The number of commands between two partitions of the leader.
+const PARTITION_INTERVAL: usize = 500;
 
-/// What is to be stored.
+/// One write to storage.
 pub(crate) enum Step {
     Append(Vec<u8>),
-    /// These stand for all before them.
-    BeginAnew {
+    /// A rewrite, which replaces all earlier records.
+    Rewrite {
         snapshot: Vec<u8>,
         record: Vec<u8>,
     },
@@ -32,8 +32,8 @@ struct Group {
     steps: Vec<Step>,
 }
 
-/// All that a node stores until so many commands are committed.
-pub(crate) fn life(commands: usize) -> Vec<Step> {
+/// The writes of a node until this many commands are committed.
+pub(crate) fn generate(commands: usize) -> Vec<Step> {
     let found = Raft::found(config(1), vec![0; WINDOW_BYTES], 1, Instant::ZERO);
     let founder = found.expect("the window is long enough");
     let join = |id| {
@@ -57,7 +57,7 @@ pub(crate) fn life(commands: usize) -> Vec<Step> {
             .all(|node| node.is_voter() && !node.is_joint())
     });
     for command in 1..=commands {
-        if command % PEACE == 0 {
+        if command % PARTITION_INTERVAL == 0 {
             group.lose_commands();
         }
         group.propose();
@@ -65,22 +65,22 @@ pub(crate) fn life(commands: usize) -> Vec<Step> {
     group.steps
 }
 
-/// How long the records are.
+/// Summarises the lengths of the records.
 pub(crate) fn describe(steps: &[Step]) -> String {
     let len = |step: &Step| match step {
-        Step::Append(record) | Step::BeginAnew { record, .. } => record.len(),
+        Step::Append(record) | Step::Rewrite { record, .. } => record.len(),
     };
     let lens: Vec<usize> = steps.iter().map(len).collect();
-    let anew = steps
+    let rewrites = steps
         .iter()
-        .filter(|step| matches!(step, Step::BeginAnew { .. }));
+        .filter(|step| matches!(step, Step::Rewrite { .. }));
     format!(
         "{} records of {} to {} bytes, {} in all; {} begin anew",
         lens.len(),
         lens.iter().min().expect("there are some"),
         lens.iter().max().expect("there are some"),
         lens.iter().sum::<usize>(),
-        anew.count()
+        rewrites.count()
     )
 }
 
@@ -100,7 +100,8 @@ impl Group {
         id
     }
 
-    /// The first node leads, gets commands that nobody hears of, and gives them up for those of the next leader.
+    /// The first node leads, accepts commands that it cannot replicate, and has them overwritten by
+    /// the next leader.
     fn lose_commands(&mut self) {
         let me = self.nodes[0].identity().node;
         if let Some(leader) = self.leader().filter(|leader| *leader != 0) {
@@ -139,7 +140,7 @@ impl Group {
         panic!("it never comes to that");
     }
 
-    /// Does what a node wants; says whether there was anything.
+    /// Does a node's pending work, and returns whether there was any.
     fn serve(&mut self, place: usize) -> bool {
         let (now, mut wanted) = (self.now, false);
         let node = &mut self.nodes[place];
@@ -148,7 +149,7 @@ impl Group {
             if place == 0 {
                 self.steps.push(if write.begins_anew() {
                     let snapshot = SNAPSHOT.to_vec();
-                    Step::BeginAnew { snapshot, record }
+                    Step::Rewrite { snapshot, record }
                 } else {
                     Step::Append(record)
                 });

@@ -5,18 +5,24 @@
 //! little-endian:
 //!
 //! ```text
-//! 0  stamp 4                                     I have nothing stored, and know of no group. You too?
-//! 1  group 8  stamp 4  leader 8                  I am in this group, which that node leads as far as I know.
-//! 2  group 8  incarnation 4  stamp 4             I wait to be let into this group, or for a vote; this life of mine is stored.
-//! 3  term 4  start 4  count 4  command           You lead in this term: please propose this.
-//! 4  start 4  count 4  index 8  term 4           I did: this is its place. Index 0: I did not. Index 2^64-1: I did, and forgot the place.
-//! 5  stamp 4                                     Me too. This was your stamp.
-//! 6  group 8  incarnation 4  term 4  index 8  term 4   In this term you have acknowledged the log up to this entry.
-//! 7  group 8  term 4  start 4  count 4  command  The same as 3, for the leader of this group only.
-//! 8  group 8  reason 1                           I lead this group, and cannot let you in for this reason.
-//! 11                                             See `server/replica/peers.rs`.
-//! 12                                             See `runner/versions.rs`.
-//! 9, 10, 14, 15                                  See `runner/membership.rs`, `runner/superseded.rs` and `book.rs`.
+//! 0  stamp 4                          Probe: the sender has empty storage and no group.
+//! 1  group 8  stamp 4  leader 8       The sender's group, and its leader as far as known.
+//! 2  group 8  incarnation 4  stamp 4  Requests admission or promotion of a durable incarnation.
+//! 3  term 4  start 4  count 4  command
+//!                                     Asks the leader of this term to propose a command.
+//! 4  start 4  count 4  index 8  term 4
+//!                                     Answers 3 or 7 with the command's entry. Index 0: refused.
+//!                                     Index 2^64-1: proposed, but the index is forgotten.
+//! 5  stamp 4                          Answers 0 with its stamp: the sender is empty too.
+//! 6  group 8  incarnation 4  term 4  index 8  term 4
+//!                                     The receiver has acknowledged this entry in this term.
+//! 7  group 8  term 4  start 4  count 4  command
+//!                                     Like 3, for the leader of this group only.
+//! 8  group 8  reason 1                The leader refuses admission.
+//! 11                                  See `server/replica/peers.rs`.
+//! 12                                  See `runner/versions.rs`.
+//! 9, 10, 14, 15                       See `runner/membership.rs`, `runner/superseded.rs`
+//!                                     and `book.rs`.
 //! ```
 //!
 //! A *stamp* is a nonce that is valid for a few election timeouts, and only for the incarnation
@@ -46,7 +52,7 @@ pub(crate) struct Number {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Letter<'a> {
+pub(crate) enum DriverMessage<'a> {
     Frame(&'a [u8]),
     Blank {
         stamp: u32,
@@ -61,7 +67,7 @@ pub(crate) enum Letter<'a> {
     },
     Newcomer {
         group: GroupId,
-        life: Incarnation,
+        incarnation: Incarnation,
         stamp: u32,
     },
     Command {
@@ -113,9 +119,9 @@ impl Reader<'_> {
     }
 }
 
-impl From<Acknowledged> for Letter<'_> {
+impl From<Acknowledged> for DriverMessage<'_> {
     fn from(told: Acknowledged) -> Self {
-        Letter::Acknowledged {
+        DriverMessage::Acknowledged {
             group: told.group,
             incarnation: told.member.incarnation,
             term: told.term,
@@ -124,10 +130,10 @@ impl From<Acknowledged> for Letter<'_> {
     }
 }
 
-impl<'a> Letter<'a> {
+impl<'a> DriverMessage<'a> {
     /// Whether it shows that its receiver has lost entries which it had acknowledged.
     pub(crate) fn proves_loss(&self, raft: &(impl Protocol + ?Sized)) -> bool {
-        let Letter::Acknowledged {
+        let DriverMessage::Acknowledged {
             group,
             incarnation,
             term,
@@ -148,20 +154,20 @@ impl<'a> Letter<'a> {
         let (kind, rest) = bytes.split_first()?;
         let mut from = Reader(rest);
         Some(match kind {
-            0 => Letter::Blank {
+            0 => DriverMessage::Blank {
                 stamp: from.word()?,
             },
-            1 => Letter::Member {
+            1 => DriverMessage::Member {
                 group: GroupId::new(from.long()?),
                 stamp: from.word()?,
                 leader: NodeId::new(from.long()?),
             },
-            2 => Letter::Newcomer {
+            2 => DriverMessage::Newcomer {
                 group: GroupId::new(from.long()?),
-                life: Incarnation::new(from.word()?),
+                incarnation: Incarnation::new(from.word()?),
                 stamp: from.word()?,
             },
-            3 | 7 => Letter::Command {
+            3 | 7 => DriverMessage::Command {
                 group: match kind {
                     3 => None,
                     _ => Some(GroupId::new(from.long()?)),
@@ -170,25 +176,25 @@ impl<'a> Letter<'a> {
                 number: from.number()?,
                 command: from.0,
             },
-            4 => Letter::Taken {
+            4 => DriverMessage::Taken {
                 number: from.number()?,
                 id: from.entry()?,
             },
-            5 => Letter::BlankToo {
+            5 => DriverMessage::BlankToo {
                 stamp: from.word()?,
             },
-            6 => Letter::Acknowledged {
+            6 => DriverMessage::Acknowledged {
                 group: GroupId::new(from.long()?),
                 incarnation: Incarnation::new(from.word()?),
                 term: Term::new(from.word()?),
                 entry: from.entry()?,
             },
             #[cfg(feature = "std")]
-            8 => Letter::Refused {
+            8 => DriverMessage::Refused {
                 group: GroupId::new(from.long()?),
                 reason: *from.0.first()?,
             },
-            16.. => Letter::Frame(bytes),
+            16.. => DriverMessage::Frame(bytes),
             _ => return None,
         })
     }
@@ -196,10 +202,10 @@ impl<'a> Letter<'a> {
     /// Adds the bytes to `out`, if there is room.
     pub(crate) fn write(&self, out: &mut VecView<u8>) -> Option<()> {
         match *self {
-            Letter::Frame(bytes) => out.extend_from_slice(bytes).ok(),
-            Letter::Blank { stamp } => put(out, 0, &[stamp]),
-            Letter::BlankToo { stamp } => put(out, 5, &[stamp]),
-            Letter::Member {
+            DriverMessage::Frame(bytes) => out.extend_from_slice(bytes).ok(),
+            DriverMessage::Blank { stamp } => put(out, 0, &[stamp]),
+            DriverMessage::BlankToo { stamp } => put(out, 5, &[stamp]),
+            DriverMessage::Member {
                 group,
                 stamp,
                 leader,
@@ -207,11 +213,15 @@ impl<'a> Letter<'a> {
                 let ([low, high], [first, last]) = (halves(group.value()), halves(leader.value()));
                 put(out, 1, &[low, high, stamp, first, last])
             }
-            Letter::Newcomer { group, life, stamp } => {
+            DriverMessage::Newcomer {
+                group,
+                incarnation,
+                stamp,
+            } => {
                 let [low, high] = halves(group.value());
-                put(out, 2, &[low, high, life.value(), stamp])
+                put(out, 2, &[low, high, incarnation.value(), stamp])
             }
-            Letter::Command {
+            DriverMessage::Command {
                 group,
                 term,
                 number,
@@ -226,7 +236,7 @@ impl<'a> Letter<'a> {
                 }
                 out.extend_from_slice(command).ok()
             }
-            Letter::Taken { number, id } => {
+            DriverMessage::Taken { number, id } => {
                 let [low, high] = halves(id.index.value());
                 put(
                     out,
@@ -234,7 +244,7 @@ impl<'a> Letter<'a> {
                     &[number.start, number.count, low, high, id.term.value()],
                 )
             }
-            Letter::Acknowledged {
+            DriverMessage::Acknowledged {
                 group,
                 incarnation,
                 term,
@@ -245,7 +255,7 @@ impl<'a> Letter<'a> {
                 put(out, 6, &[a, b, incarnation, term, c, d, entry.term.value()])
             }
             #[cfg(feature = "std")]
-            Letter::Refused { group, reason } => {
+            DriverMessage::Refused { group, reason } => {
                 put(out, 8, &halves(group.value()))?;
                 out.push(reason).ok()
             }
@@ -257,7 +267,9 @@ impl<'a> Letter<'a> {
     pub(crate) fn write_to(&self, out: &mut std::vec::Vec<u8>) {
         let mut header = *self;
         let rest = match &mut header {
-            Letter::Frame(bytes) | Letter::Command { command: bytes, .. } => core::mem::take(bytes),
+            DriverMessage::Frame(bytes) | DriverMessage::Command { command: bytes, .. } => {
+                core::mem::take(bytes)
+            }
             _ => &[],
         };
         let mut bytes = heapless::Vec::<u8, BYTES_MAX>::new();
@@ -268,7 +280,7 @@ impl<'a> Letter<'a> {
     }
 }
 
-/// Every field of a message but a command is a number of four bytes, so one loop writes them.
+/// Every field except a command is written as 32-bit words, so one loop serves all messages.
 #[inline(never)]
 fn put(out: &mut VecView<u8>, kind: u8, numbers: &[u32]) -> Option<()> {
     out.push(kind).ok()?;
@@ -285,17 +297,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn letters_are_as_written() {
+    fn messages_have_the_documented_bytes() {
         let number = Number { start: 7, count: 8 };
         let id = EntryId::new(LogIndex::new(9), Term::new(10));
-        let (group, life) = (GroupId::new(1), Incarnation::new(2));
+        let (group, incarnation) = (GroupId::new(1), Incarnation::new(2));
         let (term, command) = (Term::new(4), b"go".as_slice());
         let frame = [16, 1, 2];
-        let letters: [(Letter<'_>, &[u8]); 10] = [
-            (Letter::Blank { stamp: 6 }, &[0, 6, 0, 0, 0]),
-            (Letter::BlankToo { stamp: 6 }, &[5, 6, 0, 0, 0]),
+        let messages: [(DriverMessage<'_>, &[u8]); 10] = [
+            (DriverMessage::Blank { stamp: 6 }, &[0, 6, 0, 0, 0]),
+            (DriverMessage::BlankToo { stamp: 6 }, &[5, 6, 0, 0, 0]),
             (
-                Letter::Member {
+                DriverMessage::Member {
                     group,
                     stamp: 3,
                     leader: NodeId::new(5),
@@ -305,15 +317,15 @@ mod tests {
                 ],
             ),
             (
-                Letter::Newcomer {
+                DriverMessage::Newcomer {
                     group,
-                    life,
+                    incarnation,
                     stamp: 3,
                 },
                 &[2, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0],
             ),
             (
-                Letter::Command {
+                DriverMessage::Command {
                     group: None,
                     term,
                     number,
@@ -322,7 +334,7 @@ mod tests {
                 &[3, 4, 0, 0, 0, 7, 0, 0, 0, 8, 0, 0, 0, b'g', b'o'],
             ),
             (
-                Letter::Command {
+                DriverMessage::Command {
                     group: Some(group),
                     term,
                     number,
@@ -333,9 +345,9 @@ mod tests {
                 ],
             ),
             (
-                Letter::Acknowledged {
+                DriverMessage::Acknowledged {
                     group,
-                    incarnation: life,
+                    incarnation,
                     term,
                     entry: id,
                 },
@@ -345,28 +357,28 @@ mod tests {
                 ],
             ),
             (
-                Letter::Taken { number, id },
+                DriverMessage::Taken { number, id },
                 &[
                     4, 7, 0, 0, 0, 8, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 10, 0, 0, 0,
                 ],
             ),
             (
-                Letter::Refused { group, reason: 3 },
+                DriverMessage::Refused { group, reason: 3 },
                 &[8, 1, 0, 0, 0, 0, 0, 0, 0, 3],
             ),
-            (Letter::Frame(&frame), &frame),
+            (DriverMessage::Frame(&frame), &frame),
         ];
-        for (letter, bytes) in letters {
+        for (message, bytes) in messages {
             let mut written = heapless::Vec::<_, BYTES_MAX>::new();
-            assert_eq!(letter.write(&mut written), Some(()));
+            assert_eq!(message.write(&mut written), Some(()));
             assert_eq!(written, bytes);
             let mut appended = std::vec![99];
-            letter.write_to(&mut appended);
+            message.write_to(&mut appended);
             assert_eq!(appended.split_first(), Some((&99, bytes)));
-            assert_eq!(Letter::read(bytes), Some(letter));
+            assert_eq!(DriverMessage::read(bytes), Some(message));
         }
-        assert_eq!(Letter::read(&[5, 1]), None);
-        assert_eq!(Letter::read(&[]), None);
-        assert_eq!(Letter::read(&[4, 7]), None);
+        assert_eq!(DriverMessage::read(&[5, 1]), None);
+        assert_eq!(DriverMessage::read(&[]), None);
+        assert_eq!(DriverMessage::read(&[4, 7]), None);
     }
 }
