@@ -15,7 +15,7 @@
 //! 7  group 8  term 4  start 4  count 4  command  The same as 3, for the leader of this group only.
 //! 8  group 8  reason 1                           I lead this group, and cannot let you in for this reason.
 //! 11                                             See `server/replica/peers.rs`.
-//! 12                                             See `runner/versions.rs`.
+//! 12, 13                                         See `runner/versions.rs` and `runner/repeats.rs`.
 //! 9, 10, 14, 15                                  See `runner/membership.rs`, `runner/superseded.rs` and `book.rs`.
 //! ```
 //!

@@ -63,7 +63,8 @@ impl<
     /// After a power cut the journal is either the old one or the new one.
     ///
     /// `state` converts the bytes that the old `save` wrote, and `command` those of a command. Both
-    /// must be the same on all nodes, and each converted command must have its old effect.
+    /// must be the same on all nodes, and each converted command must have its old effect. A node
+    /// without a snapshot starts from `S::default()`, which must equal the converted old default.
     ///
     /// # Errors
     ///

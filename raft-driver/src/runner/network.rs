@@ -12,6 +12,7 @@ use clocks::{Duration, Instant};
 use links::sealed::{OVERHEAD_BYTES, Sealed};
 use links::{Link, Timer};
 use quorum::NodeId;
+use raft_core::error::ChangeError::StickinessTooShort;
 
 use super::calls::{Client, Kind, Maybe, Stage};
 use super::repeats::{self, Peer};
@@ -187,10 +188,13 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             call.stage.set(Stage::Abandoned);
             node.read(now, client, &mut sink(handle, timer, outbox));
         }
-        // The group's stickiness period caps the heartbeat interval, and is the least election
-        // timeout of every member. Raft refuses the change unless this node leads and may make one.
+        // The group's stickiness period is the least election timeout of every member, so a leader
+        // raises it only if it caps its heartbeat interval. A period of zero is always refused: a
+        // leader that may make a change is told the shortest one that is no such cap.
         if let Some(raft) = node.raft_mut()
             && raft.stickiness() != self.election_timeout
+            && let Err(StickinessTooShort { needed }) = raft.change_stickiness(Duration::ZERO)
+            && !(needed..self.election_timeout).contains(&raft.stickiness())
         {
             let _ = raft.change_stickiness(self.election_timeout);
         }

@@ -10,8 +10,9 @@
 //! ```
 //!
 //! The hash is the low half of the frame's 64-bit FNV-1a, with zeros for the low 16 bits of the
-//! round. The receiver restores the whole frame, so Raft sees what was sent. If it holds another
-//! frame, as after a restart, the short one is lost and it withdraws its offer.
+//! round. The receiver restores the whole frame, so Raft sees what was sent, unless two successive
+//! frames share a hash (about one change in 2³²). If the receiver holds another frame, as after a
+//! restart, the short one is lost and it withdraws its offer.
 //!
 //! Commit 14c6d6c0 drops offers and makes none, so it gets whole frames. A board that was reverted
 //! to it ends its earlier offer with its first other message, at the latest with a pre-vote.

@@ -27,7 +27,8 @@ const DOUBLINGS_MAX: u8 = 7;
 
 impl<S: StateMachine> Handle<'_, S> {
     /// Whether every member runs this [`VERSION`](StateMachine::VERSION) or a later one, and none
-    /// is [on trial](super::Settings::on_trial). From then on, new commands may be used.
+    /// [can revert](super::Settings::on_trial) to an earlier one. From then on, new commands may be
+    /// used.
     ///
     /// This node must vote, and have heard each member since either of them started. So a dead
     /// member keeps it false until it is removed. With version 0 it is always true.
