@@ -20,7 +20,7 @@
 //!                                     Like 3, for the leader of this group only.
 //! 8  group 8  reason 1                The leader refuses admission.
 //! 11                                  See `server/replica/peers.rs`.
-//! 12                                  See `runner/versions.rs`.
+//! 12, 13                              See `runner/versions.rs` and `runner/repeats.rs`.
 //! 9, 10, 14, 15                       See `runner/membership.rs`, `runner/superseded.rs`
 //!                                     and `book.rs`.
 //! ```
