@@ -1,6 +1,7 @@
 //! The command line of `kv`. It belongs to the program, not to the library.
 
 mod cluster;
+mod import;
 
 use core::net::SocketAddr;
 use std::path::PathBuf;
@@ -121,6 +122,11 @@ pub(crate) enum Command {
         #[arg(long, value_name = "FILE")]
         from: PathBuf,
     },
+    /// Move the keys of a running Redis or Valkey into an empty group or cluster.
+    ///
+    /// It reports what will not fit, copies, and verifies. It exits with 0 only if the target holds
+    /// what the source holds. After an interruption, run it again.
+    Import(Box<import::Import>),
     /// Show each member's role, term and replication lag.
     Status {
         #[command(flatten)]

@@ -129,6 +129,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             let keys = archive::export(&from, &mut std::io::stdout().lock())?;
             eprintln!("{keys} keys");
         }
+        Command::Import(import) => import.run()?,
         Command::Status { member } => {
             let access = member.access()?;
             let table = overview::table(&member.member, &access);

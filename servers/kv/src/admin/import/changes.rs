@@ -1,0 +1,100 @@
+//! Learns which keys change at the source, from `CLIENT TRACKING ON BCAST`.
+//!
+//! That needs no configuration, and names each key that is written, deleted, evicted or expired.
+//! It is silent about consumer groups and `XSETID`, which the caller has to compare.
+
+use core::time::Duration;
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex};
+use std::thread;
+
+use anyhow::{Context as _, Result, ensure};
+
+use super::client::{Client, Map, Side, bytes, field, figure, items, lock};
+
+/// Notifications are read this often, so that they do not pile up in the source's memory.
+const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(super) type Names = HashSet<Box<[u8]>>;
+
+struct Listener {
+    client: Client,
+    /// `None` after a flush or a lost connection, when any key may have changed.
+    changed: Option<Names>,
+}
+
+impl Listener {
+    fn drain(&mut self) {
+        let Some(changed) = &mut self.changed else {
+            return;
+        };
+        let mut is_flushed = false;
+        let drained = self.client.drain(|push| match push.get(1).and_then(items) {
+            Some(names) => changed.extend(names.iter().filter_map(bytes).map(Box::from)),
+            None => is_flushed = true,
+        });
+        if is_flushed || drained.is_err() {
+            self.changed = None;
+        }
+    }
+}
+
+/// Collects the names of changed keys until it is dropped.
+pub(super) struct Tracker {
+    listener: Arc<Mutex<Listener>>,
+    origin: (Map, Vec<u64>),
+}
+
+/// What has to stay the same for the notifications to be complete: the masters, their slots, and
+/// their counts of `SWAPDB`.
+fn origin(source: &mut Client) -> Result<(Map, Vec<u64>)> {
+    source.confirm()?;
+    let infos = source.ask_all("INFO replication")?;
+    for (info, node) in infos.iter().zip(&source.map.masters) {
+        ensure!(
+            field(info, "role") == Some("master"),
+            "the source at {node} is a replica, and may lack writes: give --from its master"
+        );
+    }
+    let swaps = |info: &String| figure(field(info, "cmdstat_swapdb").unwrap_or(""), "calls");
+    let swaps = source
+        .ask_all("INFO commandstats")?
+        .iter()
+        .map(swaps)
+        .collect();
+    Ok((source.map.clone(), swaps))
+}
+
+impl Tracker {
+    pub(super) fn start(source: &Arc<Side>) -> Result<Self> {
+        let mut client = source.connect()?;
+        let origin = origin(&mut client)?;
+        for line in ["HELLO 3", "CLIENT TRACKING ON BCAST"] {
+            let needs = || format!("the source has to be Redis 6.2 or Valkey, and allow {line}");
+            client.ask_all(line).with_context(needs)?;
+        }
+        let changed = Some(Names::new());
+        let listener = Arc::new(Mutex::new(Listener { client, changed }));
+        let weak = Arc::downgrade(&listener);
+        thread::spawn(move || {
+            while weak.upgrade().map(|it| lock(&it).drain()).is_some() {
+                thread::sleep(DRAIN_INTERVAL);
+            }
+        });
+        Ok(Self { listener, origin })
+    }
+
+    /// The keys of all writes that were acknowledged since the last call, or `None` if they are
+    /// not known.
+    pub(super) fn take(&self, source: &mut Client) -> Result<Option<Names>> {
+        let mut listener = lock(&self.listener);
+        // The server notifies at the end of a turn of its event loop, so a `PING` in the same turn
+        // as a write is answered first.
+        listener.drain();
+        listener.drain();
+        if origin(source)? != self.origin {
+            listener.changed = None;
+        }
+        Ok(listener.changed.as_mut().map(core::mem::take))
+    }
+}

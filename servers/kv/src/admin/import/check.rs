@@ -1,0 +1,179 @@
+//! The report on what will not fit. An obstacle stops the import, and a warning does not.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Result, ensure};
+use hashring::interop::redis::hash_tag;
+
+use super::client::{Client, End, field, figure, number};
+use super::key::{Key, Misfit, Rename, examples};
+use super::workers::Clients;
+
+/// Commands of replication and administration, which applications do not miss.
+const UNMISSED: &str = "acl bgrewriteaof bgsave commandlog debug failover lastsave latency memory \
+    module monitor psync replconf replicaof save shutdown slaveof slowlog sync";
+/// Commands that can name several keys.
+const MULTI_KEY: &str = "blmove brpoplpush eval evalsha exec lmove mset rename rpoplpush smove \
+    sunionstore zunionstore";
+
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) obstacles: Vec<String>,
+    pub(super) warnings: Vec<String>,
+}
+
+/// The length of the longest string that all shards of the target take.
+pub(super) fn string_bytes_max(target: &mut Client) -> Result<usize> {
+    for (info, node) in target
+        .ask_all("INFO server")?
+        .iter()
+        .zip(&target.map.masters)
+    {
+        let is_kv = field(info, "kv_version").is_some();
+        ensure!(
+            is_kv,
+            "{node} is not a kv: --member names the target, and --from the source"
+        );
+    }
+    let bounds = target.ask_all("CONFIG GET proto-max-bulk-len")?;
+    // Earlier releases have no such setting.
+    let bound = |text: &String| text.lines().nth(1)?.parse().ok();
+    let bounds = bounds.iter().map(|text| bound(text).unwrap_or(1 << 20));
+    Ok(bounds.min().unwrap_or(0))
+}
+
+impl Findings {
+    /// Names the keys that do not fit.
+    pub(super) fn keys(&mut self, keys: &[Key], rules: &[Rename], string_bytes_max: usize) {
+        let mut misfits: BTreeMap<Misfit, Vec<&[u8]>> = BTreeMap::new();
+        for key in keys {
+            if let Some(misfit) = key.misfit(rules) {
+                misfits
+                    .entry(misfit)
+                    .or_default()
+                    .push(key.name(End::Source));
+            }
+        }
+        for (misfit, names) in misfits {
+            let reason = match misfit {
+                Misfit::Type => "kv lacks the type of",
+                Misfit::String => &format!("strings may have {string_bytes_max} bytes, unlike"),
+                Misfit::Item => "an item and its key may have 1023 KiB together, unlike one in",
+                Misfit::Consumer => "a consumer's name may have 4096 bytes, unlike one in",
+                Misfit::Name => "the import's marker or a new prefix of --rename collides with",
+                Misfit::Flow => {
+                    "--rename would break BullMQ's flows, whose jobs hold each other's keys; let \
+                     them finish first. They are in"
+                }
+            };
+            let names = examples(names.into_iter());
+            self.obstacles.push(format!("{reason} {names}"));
+        }
+    }
+
+    /// Finds what the source holds besides the keys and values of one database.
+    pub(super) fn keyspace(&mut self, source: &mut Client, db: Option<u32>) -> Result<()> {
+        let infos = source.ask_all("INFO keyspace")?;
+        let lines = infos.iter().flat_map(|info| info.lines());
+        for (number, figures) in lines.filter_map(|it| it.strip_prefix("db")?.split_once(':')) {
+            if number.parse() == Ok(db.unwrap_or(0)) {
+                // The names of Redis and of Valkey.
+                let names = ["subexpiry", "keys_with_volatile_items"];
+                let count: u64 = names.iter().map(|name| figure(figures, name)).sum();
+                let line = format!("kv has no time to live for fields, which {count} hashes use");
+                self.obstacles.extend((count > 0).then_some(line));
+                continue;
+            }
+            let line = format!("database {number} has {} keys", figure(figures, "keys"));
+            match db {
+                Some(_) => self.warnings.push(format!("{line}, which stay behind")),
+                None => self.obstacles.push(format!(
+                    "{line}, and kv has one database: choose it with --db"
+                )),
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares the keys' size with each shard's quota.
+    pub(super) fn quotas(&mut self, target: &mut Client, keys: &[Key]) -> Result<()> {
+        let mut needs = vec![0; target.map.masters.len()];
+        for key in keys {
+            needs[target.owner(key.slots.1)] += key.summary.memory;
+        }
+        let infos = target.ask_all("INFO memory")?;
+        for ((need, info), node) in needs.into_iter().zip(&infos).zip(&target.map.masters) {
+            let quota = field(info, "maxmemory").and_then(|bytes| bytes.parse().ok());
+            if let Some(quota) = quota.filter(|quota| (1..=need).contains(quota)) {
+                self.obstacles.push(format!(
+                    "the keys for {node} take about {need} bytes, and its --max-memory is {quota}"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Warns of what the source's applications do, and the target will not.
+    pub(super) fn usage(&mut self, clients: &mut Clients, keys: &[Key]) -> Result<()> {
+        let Clients { source, target } = clients;
+        let stats = source.ask_all("INFO commandstats")?;
+        let lines = stats.iter().flat_map(|info| info.lines());
+        let served = lines.filter_map(|line| line.strip_prefix("cmdstat_")?.split_once(':'));
+        let served = served.filter(|(_, figures)| figure(figures, "calls") > 0);
+        let served: BTreeSet<&str> = served.filter_map(|(it, _)| it.split('|').next()).collect();
+        let mut warn = |names: &dyn Fn(&str) -> bool, rest: &str| {
+            let names = Vec::from_iter(served.iter().copied().filter(|name| names(name)));
+            let line = format!(
+                "the source has served {}, {rest}",
+                names.join(", ").to_uppercase()
+            );
+            self.warnings.extend((!names.is_empty()).then_some(line));
+        };
+        let has = |list: &str, name: &str| list.split_whitespace().any(|word| word == name);
+        let known = target.call(0, &[b"COMMAND", b"LIST"], |reply| reply.to_string())?;
+        let known = known.to_lowercase();
+        warn(
+            &|name| !has(&known, name) && !has(UNMISSED, name),
+            "which kv lacks",
+        );
+
+        // Only a shard counts keys by slot.
+        let mut is_sharded = false;
+        target.push(0, &[b"CLUSTER", b"COUNTKEYSINSLOT", b"0"]);
+        target.flush(|_, reply| is_sharded = number(reply).is_some())?;
+        if is_sharded && source.map.masters.len() == 1 {
+            warn(
+                &|name| has(MULTI_KEY, name),
+                "whose keys need a common hash tag on shards",
+            );
+            self.queues(keys);
+        }
+        let policies = source.ask_all("INFO memory")?;
+        let evicts = |info: &String| {
+            field(info, "maxmemory").is_some_and(|bytes| bytes != "0")
+                && field(info, "maxmemory_policy") != Some("noeviction")
+        };
+        if policies.iter().any(evicts) {
+            let line = "the source evicts keys when it is full, and kv refuses writes";
+            self.warnings.push(line.into());
+        }
+        Ok(())
+    }
+
+    /// Finds BullMQ's queues that have no hash tag, by their keys `PREFIX:QUEUE:meta` and `:id`.
+    fn queues(&mut self, keys: &[Key]) {
+        let stems = |suffix: &'static [u8]| {
+            let names = keys.iter().map(|key| key.name(End::Target));
+            BTreeSet::from_iter(names.filter_map(|name| name.strip_suffix(suffix)))
+        };
+        let (metas, ids) = (stems(b":meta"), stems(b":id"));
+        let untagged = metas.intersection(&ids).filter(|it| hash_tag(it).is_none());
+        let untagged = examples(untagged.copied());
+        if !untagged.is_empty() {
+            self.warnings.push(format!(
+                "BullMQ cannot use {untagged} on shards, for lack of a hash tag: give --rename \
+                 'bull:={{bull}}:', and the application the prefix {{bull}}"
+            ));
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! What the import remembers of a key: its names, and a summary of its value at the source.
+
+use core::str::FromStr;
+use std::sync::LazyLock;
+use std::time::Instant;
+
+use super::client::End;
+use super::marker::MARKER;
+use crate::state::store::slot_of;
+
+/// By how many milliseconds two expiry times may differ. A write's latency prolongs its key's life.
+const EXPIRY_SLACK: u64 = 2000;
+
+/// Milliseconds on the import's own clock. The servers' clocks may differ, and are not used.
+pub(super) fn now() -> u64 {
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    START.elapsed().as_millis() as u64
+}
+
+/// A prefix of keys that is replaced on the way, written `OLD=NEW`.
+#[derive(Clone, Debug)]
+pub struct Rename {
+    pub(super) old: String,
+    pub(super) new: String,
+}
+
+impl FromStr for Rename {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let parts = text.split_once('=');
+        let (old, new) = parts.ok_or("it has to be OLD=NEW, such as 'bull:={bull}:'")?;
+        let (old, new) = (old.into(), new.into());
+        Ok(Self { old, new })
+    }
+}
+
+/// Applies the first pair of prefixes that matches.
+fn replace<'a>(
+    name: &[u8],
+    mut pairs: impl Iterator<Item = (&'a String, &'a String)>,
+) -> Option<Box<[u8]>> {
+    pairs.find_map(|(old, new)| {
+        let rest = name.strip_prefix(old.as_bytes())?;
+        Some([new.as_bytes(), rest].concat().into())
+    })
+}
+
+/// Why a key cannot be imported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Misfit {
+    Type,
+    String,
+    Item,
+    Consumer,
+    Name,
+    Flow,
+}
+
+/// The result of reading a key at one end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Content {
+    #[default]
+    Absent,
+    /// Covers the type and all items.
+    Digest(u64),
+    /// It changed while it was read, or a read was refused.
+    Unknown,
+    Misfit(Misfit),
+}
+
+/// A summary of a key's value.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Summary {
+    pub(super) content: Content,
+    /// The earliest and the latest time at which it can expire, given the latency of `PTTL`.
+    pub(super) expiry: Option<(u64, u64)>,
+    /// For a stream, the digest of what changes without a notification: groups and the last id.
+    pub(super) groups: Option<u64>,
+    /// What it counts towards kv's `--max-memory`.
+    pub(super) memory: usize,
+}
+
+impl Summary {
+    pub(super) fn matches(&self, other: &Self, now: u64) -> bool {
+        let is_gone = |summary: &Self| match (summary.content, summary.expiry) {
+            (Content::Absent, _) => true,
+            (_, expiry) => expiry.is_some_and(|(_, latest)| latest <= now + EXPIRY_SLACK),
+        };
+        let expires_alike = match (self.expiry, other.expiry) {
+            (Some(one), Some(two)) => one.0.max(two.0) <= one.1.min(two.1) + EXPIRY_SLACK,
+            (one, two) => one == two,
+        };
+        let is_equal = matches!(self.content, Content::Digest(_)) && self.content == other.content;
+        (is_equal && expires_alike) || (is_gone(self) && is_gone(other))
+    }
+}
+
+/// A key of the source.
+pub(super) struct Key {
+    name: Box<[u8]>,
+    renamed: Option<Box<[u8]>>,
+    /// At the source and at the target.
+    pub(super) slots: (u16, u16),
+    /// Roughly its bytes at the source, once they have been asked for.
+    pub(super) size: Option<u32>,
+    /// The latest reading at the source.
+    pub(super) summary: Summary,
+    /// Whether the target has been found to hold that.
+    pub(super) is_verified: bool,
+}
+
+impl Key {
+    /// Keys in the order of the target's slots, so that neighbours can share a command.
+    pub(super) fn sorted(
+        names: impl IntoIterator<Item = Box<[u8]>>,
+        rules: &[Rename],
+    ) -> Vec<Self> {
+        let mut names = Vec::from_iter(names.into_iter().map(|name| {
+            let renamed = replace(&name, rules.iter().map(|rule| (&rule.old, &rule.new)));
+            (slot_of(renamed.as_ref().unwrap_or(&name)), name, renamed)
+        }));
+        names.sort_unstable_by_key(|(slot, ..)| *slot);
+        let slots = names.chunk_by_mut(|one, two| one.0 == two.0);
+        slots.for_each(<[_]>::sort_unstable);
+        names.dedup();
+        let key = |(slot, name, renamed): (u16, Box<[u8]>, Option<_>)| Self {
+            slots: (renamed.as_ref().map_or(slot, |_| slot_of(&name)), slot),
+            name,
+            renamed,
+            size: None,
+            summary: Summary::default(),
+            is_verified: false,
+        };
+        names.into_iter().map(key).collect()
+    }
+
+    pub(super) fn name(&self, end: End) -> &[u8] {
+        match (end, &self.renamed) {
+            (End::Target, Some(renamed)) => renamed,
+            (End::Target | End::Source, _) => &self.name,
+        }
+    }
+
+    pub(super) fn slot(&self, end: End) -> u16 {
+        match end {
+            End::Source => self.slots.0,
+            End::Target => self.slots.1,
+        }
+    }
+
+    /// Why it cannot be imported, as far as its name and the latest reading show.
+    pub(super) fn misfit(&self, rules: &[Rename]) -> Option<Misfit> {
+        let name = self.name(End::Target);
+        // If renaming can be undone for every key, no two keys get the same name.
+        let undone = replace(name, rules.iter().map(|rule| (&rule.new, &rule.old)));
+        let flows: [&[u8]; 2] = [b":dependencies", b":waiting-children"];
+        if name == MARKER || undone.as_deref().unwrap_or(name) != &*self.name {
+            Some(Misfit::Name)
+        } else if self.renamed.is_some() && flows.iter().any(|end| name.ends_with(end)) {
+            Some(Misfit::Flow)
+        } else if let Content::Misfit(misfit) = self.summary.content {
+            Some(misfit)
+        } else {
+            None
+        }
+    }
+}
+
+/// The first few of some names, for a message.
+pub(super) fn examples<'a>(mut names: impl Iterator<Item = &'a [u8]>) -> String {
+    let quote = |name: &[u8]| format!("\"{}\"", name[..name.len().min(80)].escape_ascii());
+    let first = Vec::from_iter(names.by_ref().take(3).map(quote)).join(", ");
+    match names.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_value_or_expiry_is_a_difference_unless_both_keys_are_about_to_expire() {
+        let key = |digest, expiry: Option<u64>| Summary {
+            content: Content::Digest(digest),
+            expiry: expiry.map(|at| (at, at + 10)),
+            ..Summary::default()
+        };
+        let (absent, mut unknown) = (Summary::default(), key(1, None));
+        unknown.content = Content::Unknown;
+        for (one, two, is_match) in [
+            (key(1, None), key(1, None), true),
+            (key(1, None), key(2, None), false),
+            (key(1, None), key(1, Some(60_000)), false),
+            (key(1, Some(60_000)), key(1, Some(61_000)), true),
+            (key(1, Some(60_000)), key(1, Some(63_000)), false),
+            (key(1, Some(60_000)), absent, false),
+            (key(1, Some(100)), absent, true),
+            (key(1, Some(100)), key(1, None), false),
+            (unknown, unknown, false),
+        ] {
+            assert_eq!(one.matches(&two, 0), is_match, "{one:?} {two:?}");
+            assert_eq!(two.matches(&one, 0), is_match, "{one:?} {two:?}");
+        }
+    }
+}
