@@ -31,6 +31,8 @@ const NODE: [&str; 6] = [
     "redis-semaphore@5.8.0",
     "rate-limiter-flexible@11.7.1",
 ];
+/// The source of `kv import`.
+const VALKEY: &str = "valkey-server=9.1.0";
 const RUST: &str = "[package]\nname = \"everyday\"\nedition = \"2024\"\n[workspace]\n[dependencies]\n\
     redis = { version = \"=1.8.5\", default-features = false, features = [\"cluster\"] }\n\
     [profile.dev]\ndebug = false\n[[bin]]\nname = \"everyday\"\n";
@@ -47,6 +49,12 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     let probe = "require('bullmq'), require('ioredis'), require('redis'), require('redlock')";
     let modules = install::node(&home, &NODE, probe)?;
     tools::program("redis-benchmark", "redis-tools")?;
+    let prefix = home.join(VALKEY.replace('=', "-"));
+    let valkey = prefix.join("bin/valkey-server");
+    if !valkey.exists() {
+        let alternative = format!("put that program at {}", valkey.display());
+        install::conda(&prefix, &[VALKEY.into()], &alternative)?;
+    }
     let rust = rust(context, &home, &script("everyday.rs"))?;
     let commands = [
         format!("{python} {}", script("everyday.py")),
@@ -55,7 +63,8 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     ];
 
     let mut cargo = context.cargo(&["test", "--test", "all"]);
-    cargo.args(["clients::", "--", "--ignored", "--nocapture"]);
+    cargo.args(["--", "clients::", "import::", "--ignored", "--nocapture"]);
+    cargo.env("KV_VALKEY", &valkey);
     let locks = format!(
         "{python} {}\nnode {}",
         script("locks.py"),
@@ -72,7 +81,11 @@ pub(crate) fn gate(context: &Context) -> Result<()> {
     cargo.env("KV_CLIENTS", commands.join("\n"));
     context.stream(cargo.env("NODE_PATH", &modules))?;
     // That test has built kv.
-    let variables = [("PYTHON", &*interpreter), ("NODE_PATH", &*modules)];
+    let variables = [
+        ("PYTHON", &*interpreter),
+        ("NODE_PATH", &*modules),
+        ("VALKEY", &*valkey),
+    ];
     blocks::run(context, "clients", &variables)
 }
 

@@ -14,6 +14,7 @@ mod fuzz;
 mod group;
 mod growth;
 mod identity;
+mod import;
 mod membership;
 mod metrics;
 mod moves;

@@ -4,6 +4,7 @@
 mod certificates;
 mod cluster;
 mod files;
+mod import;
 mod ports;
 mod renewal;
 mod shards;

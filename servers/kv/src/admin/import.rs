@@ -39,7 +39,7 @@ use key::{Key, examples, now};
 use marker::{MARKER, Marker};
 use read::Reading;
 pub use workers::Report;
-use workers::{Clients, Workers};
+use workers::{Clients, Progress, Workers};
 
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a source that has been written to has to stay unchanged, unless it is paused.
@@ -136,7 +136,8 @@ impl Import<'_> {
     }
 
     fn scan(&self, end: End) -> Result<Vec<Box<[u8]>>> {
-        let progress = |count| self.workers.progress(|| format!("listing: {count} keys"));
+        let progress = Progress::new(self.workers.report);
+        let progress = |count| progress.show(format_args!("listing: {count} keys"));
         self.workers
             .insist(|clients| clients.at(end).scan(progress))
     }
@@ -357,6 +358,7 @@ impl Import<'_> {
 
     fn follow(&mut self, cut: &Receiver<()>) -> Result<()> {
         self.say("following the source. To cut over, stop its writers, type cut and press Enter");
+        let progress = Progress::new(self.workers.report);
         loop {
             match cut.recv_timeout(ROUND_INTERVAL) {
                 Ok(()) => return Ok(()),
@@ -368,15 +370,15 @@ impl Import<'_> {
             let start = Instant::now();
             if let Some(count) = self.catch_up()? {
                 let seconds = start.elapsed().as_secs_f64();
-                let line = || format!("following: a backlog of {count} keys took {seconds:.1} s");
-                self.workers.progress(line);
+                let differing = self.backlog.len();
+                progress.show(format_args!("following: a backlog of {count} keys took {seconds:.1} s, and {differing} differ"));
             }
         }
     }
 
     /// Empties the backlog, and ends when the source has not changed meanwhile.
     fn cut_over(&mut self, mode: &Mode, pause: Option<Duration>) -> Result<String> {
-        let mut rounds = 0;
+        let (mut rounds, progress) = (0, Progress::new(self.workers.report));
         loop {
             let start = Instant::now();
             if let Some(pause) = pause {
@@ -401,8 +403,7 @@ impl Import<'_> {
             let problem = if !written.is_empty() {
                 let line = format!("the source is still being written to, at {names}");
                 if let Mode::Follow(_) = mode {
-                    self.workers
-                        .progress(|| format!("{line}: stop its writers"));
+                    progress.show(format_args!("{line}: stop its writers"));
                     continue;
                 }
                 format!("{line}: stop its writers, or give --follow")

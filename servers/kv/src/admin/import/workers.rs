@@ -27,6 +27,23 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// Takes a line for the operator.
 pub type Report<'a> = &'a (dyn Fn(&str) + Sync);
 
+/// Reports the progress of one activity, at intervals. A short activity reports nothing.
+pub(super) struct Progress<'a>(Report<'a>, Mutex<Instant>);
+
+impl<'a> Progress<'a> {
+    pub(super) fn new(report: Report<'a>) -> Self {
+        Self(report, Mutex::new(Instant::now()))
+    }
+
+    pub(super) fn show(&self, line: core::fmt::Arguments<'_>) {
+        let mut reported = lock(&self.1);
+        if reported.elapsed() >= PROGRESS_INTERVAL {
+            *reported = Instant::now();
+            self.0(&line.to_string());
+        }
+    }
+}
+
 /// The connections of one thread.
 pub(super) struct Clients {
     pub(super) source: Client,
@@ -47,7 +64,7 @@ pub(super) struct Workers<'a> {
     pub(super) target: Arc<Side>,
     pub(super) report: Report<'a>,
     idle: Mutex<Vec<Clients>>,
-    reported: Mutex<Instant>,
+    retries: Progress<'a>,
 }
 
 impl<'a> Workers<'a> {
@@ -57,16 +74,7 @@ impl<'a> Workers<'a> {
             target,
             report,
             idle: Mutex::default(),
-            reported: Mutex::new(Instant::now()),
-        }
-    }
-
-    /// Reports a line, unless another one of this kind was reported just now.
-    pub(super) fn progress(&self, line: impl FnOnce() -> String) {
-        let mut reported = lock(&self.reported);
-        if reported.elapsed() >= PROGRESS_INTERVAL {
-            *reported = Instant::now();
-            (self.report)(&line());
+            retries: Progress::new(report),
         }
     }
 
@@ -85,7 +93,7 @@ impl<'a> Workers<'a> {
             if outage > OUTAGE_MAX && attempts >= ATTEMPTS_MIN {
                 return Err(error.context("gave up after a minute; run the import again"));
             }
-            self.progress(|| format!("retrying: {error}"));
+            self.retries.show(format_args!("retrying: {error}"));
             thread::sleep(RETRY_INTERVAL);
         }
     }
@@ -112,6 +120,7 @@ impl<'a> Workers<'a> {
         step: impl Fn(&mut Clients, &mut [Key]) -> Result<()> + Sync,
     ) -> Result<()> {
         let (total, done) = (keys.len(), AtomicUsize::new(0));
+        let progress = Progress::new(self.report);
         let chunks = keys.chunks_mut(total.div_ceil(THREADS).clamp(16, BATCH_KEYS_MAX));
         let mut chunks = Vec::from_iter(chunks.enumerate());
         // Neighbours belong to the same shard, so take them far apart.
@@ -124,7 +133,7 @@ impl<'a> Workers<'a> {
                 while let Some(batch) = split_batch(&mut rest) {
                     self.insist(|clients| step(clients, batch))?;
                     let done = done.fetch_add(batch.len(), Relaxed) + batch.len();
-                    self.progress(|| format!("{verb}: {done} of {total} keys"));
+                    progress.show(format_args!("{verb}: {done} of {total} keys"));
                 }
             }
             anyhow::Ok(())

@@ -1,0 +1,198 @@
+//! A real Valkey, a running `kv import`, and a comparison that shares no code with the import.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Write;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use crate::support::{Client, PROGRAM, free_addresses, wait_for};
+
+/// A process that is killed when it is dropped.
+pub(crate) struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// The program in `KV_VALKEY`, with a log that survives a kill.
+pub(crate) struct Valkey {
+    pub(crate) address: SocketAddr,
+    pub(crate) process: Option<Process>,
+    command: Command,
+}
+
+impl Valkey {
+    /// Files in `options` are relative to a folder below `root`.
+    pub(crate) fn start(root: &Path, options: &str) -> Self {
+        let [address] = free_addresses();
+        let (folder, port) = (root.join(address.port().to_string()), address.port());
+        fs::create_dir(&folder).unwrap();
+        let mut command = Command::new(std::env::var("KV_VALKEY").expect("KV_VALKEY names it"));
+        let options = format!("--bind 127.0.0.1 --port {port} --appendonly yes {options}");
+        command.args(options.split_whitespace());
+        command.current_dir(folder).stdout(Stdio::null());
+        let mut valkey = Self {
+            address,
+            process: None,
+            command,
+        };
+        valkey.restart();
+        valkey
+    }
+
+    pub(crate) fn restart(&mut self) {
+        self.process = None;
+        self.process = Some(Process(self.command.spawn().unwrap()));
+        wait_for("Valkey", || {
+            let answer = Client::connect(self.address)?.call(&["DBSIZE"]);
+            (!answer.starts_with("-LOADING")).then_some(())
+        });
+    }
+
+    pub(crate) fn connect(&self) -> Client {
+        Client::connect(self.address).unwrap()
+    }
+}
+
+/// Runs commands, one in each line, which must not fail.
+#[track_caller]
+pub(crate) fn play(client: &mut Client, lines: &str) {
+    for line in lines.lines() {
+        client.push(&Vec::from_iter(line.split_whitespace()));
+    }
+    for line in lines.lines() {
+        let answer = client.answer();
+        let is_error = answer.is_empty() || answer.starts_with('-');
+        assert!(!is_error, "{line:.80}: {answer}");
+    }
+}
+
+/// `kv import`, with both of its outputs in a file.
+pub(crate) struct Import(Process, PathBuf);
+
+impl Import {
+    pub(crate) fn start(root: &Path, from: SocketAddr, member: SocketAddr, options: &str) -> Self {
+        let (log, path): (File, _) = tempfile::NamedTempFile::new_in(root)
+            .unwrap()
+            .keep()
+            .unwrap();
+        let line = format!("import --from {from} --member {member} {options}");
+        let mut command = Command::new(PROGRAM);
+        command.args(line.split_whitespace()).current_dir(root);
+        command.stdout(log.try_clone().unwrap()).stderr(log);
+        Self(
+            Process(command.stdin(Stdio::piped()).spawn().unwrap()),
+            path,
+        )
+    }
+
+    fn said(&self) -> String {
+        fs::read_to_string(&self.1).unwrap()
+    }
+
+    #[track_caller]
+    pub(crate) fn wait_for(&mut self, part: &str) {
+        wait_for(part, || {
+            let (status, said) = (self.0.0.try_wait().unwrap(), self.said());
+            assert!(said.contains(part) || status.is_none(), "{part}: {said}");
+            said.contains(part).then_some(())
+        });
+    }
+
+    pub(crate) fn cut(&mut self) {
+        writeln!(self.0.0.stdin.as_mut().unwrap(), "cut").unwrap();
+    }
+
+    /// Waits for it to exit with this code and to have said all these parts.
+    #[track_caller]
+    pub(crate) fn ends(mut self, code: i32, parts: &[&str]) -> String {
+        let status = wait_for("the import's end", || self.0.0.try_wait().unwrap());
+        let said = self.said();
+        assert_eq!(status.code(), Some(code), "{said}");
+        for part in parts {
+            assert!(said.contains(part), "{part}: {said}");
+        }
+        said
+    }
+}
+
+/// Each key's whole value, and whether it expires.
+pub(crate) fn dump(clients: impl IntoIterator<Item = Client>) -> BTreeMap<String, Vec<String>> {
+    let mut values = BTreeMap::new();
+    for mut client in clients {
+        for key in client.call(&["KEYS", "*"]).lines() {
+            let mut ask = |line: &str| {
+                let words = line
+                    .split(' ')
+                    .map(|word| if word == "#" { key } else { word });
+                Vec::from_iter(
+                    client
+                        .call(&Vec::from_iter(words))
+                        .lines()
+                        .map(str::to_owned),
+                )
+            };
+            let rows = |lines: Vec<String>, width| {
+                let mut rows = Vec::from_iter(lines.chunks(width).map(|row| row.join(" ")));
+                rows.sort();
+                rows
+            };
+            let mut value = match &*ask("TYPE #")[0] {
+                "+string" => ask("GET #"),
+                "+list" => ask("LRANGE # 0 -1"),
+                "+set" => rows(ask("SMEMBERS #"), 1),
+                "+hash" => rows(ask("HGETALL #"), 2),
+                "+zset" => {
+                    let exact = |it: String| it.parse::<f64>().map_or(it, |it| it.to_string());
+                    ask("ZRANGE # 0 -1 WITHSCORES")
+                        .into_iter()
+                        .map(exact)
+                        .collect()
+                }
+                _ => {
+                    let groups = ask("XINFO GROUPS #");
+                    let mut value = [&ask("XINFO STREAM #")[6..12], &ask("XRANGE # - +")].concat();
+                    for group in groups.chunks(12) {
+                        let pending = ask(&format!("XPENDING # {} - + 9999", group[1]));
+                        // Without the lag and the idle times.
+                        value.extend_from_slice(&group[..10]);
+                        value.extend(
+                            pending
+                                .chunks(4)
+                                .map(|it| [&*it[0], &it[1], &it[3]].join(" ")),
+                        );
+                    }
+                    value
+                }
+            };
+            value.push(format!("expires: {}", ask("TTL #") != [":-1"]));
+            values.insert(key.to_owned(), value);
+        }
+    }
+    values
+}
+
+#[track_caller]
+pub(crate) fn assert_same(
+    source: impl IntoIterator<Item = Client>,
+    target: impl IntoIterator<Item = Client>,
+) {
+    let (source, target) = (dump(source), dump(target));
+    assert_eq!(Vec::from_iter(source.keys()), Vec::from_iter(target.keys()));
+    for (key, value) in source {
+        let difference = value
+            .iter()
+            .zip(&target[&key])
+            .find(|(one, two)| one != two);
+        assert!(
+            value == target[&key],
+            "{key} differs: {:.400}",
+            format!("{difference:?}")
+        );
+    }
+}
