@@ -31,7 +31,7 @@ use std::time::SystemTime;
 
 use quorum::NodeId;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -185,6 +185,19 @@ impl ResolvesServerCert for Shared {
 /// One line that says what is wrong with the file.
 pub fn authority(path: &Path) -> Result<RootCertStore> {
     roots(&Pem::read(path)?.certificates()?, path)
+}
+
+/// Reads a certificate chain and its private key, for a client of some other server.
+///
+/// # Errors
+///
+/// One line that says which file is wrong, and how. It never quotes a file.
+pub fn identity(
+    certificate: &Path,
+    key: &Path,
+) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)> {
+    let chain = Pem::read(certificate)?.certificates()?;
+    Ok((chain, Pem::read(key)?.private_key()?))
 }
 
 fn roots(certificates: &[CertificateDer<'_>], path: &Path) -> Result<RootCertStore> {

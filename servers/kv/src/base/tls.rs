@@ -11,8 +11,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, Error};
 
 /// Where the certificates of a node are, in PEM.
@@ -37,7 +36,7 @@ pub fn client(authority: &Path) -> anyhow::Result<TlsConnector> {
 /// As [`client`], with the files of a client certificate and its key for a server that wants one.
 ///
 /// # Errors
-/// One line that says which file is wrong. It quotes neither a file nor the key's path.
+/// One line that says which file is wrong.
 pub fn client_as(
     authority: &Path,
     identity: Option<(&Path, &Path)>,
@@ -48,12 +47,7 @@ pub fn client_as(
     let config = match identity {
         None => config.with_no_client_auth(),
         Some((certificate, key)) => {
-            let chain = CertificateDer::pem_file_iter(certificate).and_then(Iterator::collect);
-            let chain = chain
-                .ok()
-                .context("cannot read the client certificate as PEM")?;
-            let key = PrivateKeyDer::from_pem_file(key).ok();
-            let key = key.context("cannot read the client certificate's key as PEM")?;
+            let (chain, key) = node_io::tls::identity(certificate, key)?;
             let config = config.with_client_auth_cert(chain, key);
             config.context("the client certificate and its key do not belong together")?
         }

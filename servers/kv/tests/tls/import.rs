@@ -43,7 +43,7 @@ fn each_end_has_its_own_authority_and_password() {
             "password in --from-password-file",
         ),
         ("--password-file secret", "", "Give --password-file"),
-        ("client.key", "secret", "key as PEM"),
+        ("client.key", "secret", "there is no private key"),
     ] {
         let said = start(&options.replace(right, wrong)).ends(1, &[reason]);
         assert!(
