@@ -4,6 +4,8 @@
 //! and a broken connection are all the error [`Lost`], after which the caller drops the client,
 //! connects again, and repeats its work from the start.
 
+use core::mem::take;
+use core::ops::Range;
 use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -21,6 +23,9 @@ use crate::io::client::{Connection, Lost};
 const TRANSIENT: &str = "MOVED ASK TRYAGAIN CLUSTERDOWN UNCERTAIN LOADING BUSY MASTERDOWN";
 /// Errors about one request, which a key that changes while it is read can cause.
 const LOCAL: &str = "ERR WRONGTYPE NOGROUP BUSYGROUP";
+
+/// The most requests that are sent at once, since a send has a timeout.
+const WINDOW: usize = 8192;
 
 /// How to reach the source or the target.
 pub struct Server {
@@ -65,8 +70,11 @@ pub(super) struct Client {
     pub(super) map: Map,
     side: Arc<Side>,
     connections: Vec<Connection>,
-    /// The master of each queued request.
-    queued: Vec<usize>,
+    /// The master of each queued request, and the number of its words.
+    queued: Vec<(usize, usize)>,
+    /// Where those words are in `text`.
+    words: Vec<Range<usize>>,
+    text: Vec<u8>,
     runtime: Runtime,
 }
 
@@ -302,6 +310,8 @@ impl Side {
             side: Arc::clone(self),
             connections,
             queued: Vec::new(),
+            words: Vec::new(),
+            text: Vec::new(),
             runtime,
         })
     }
@@ -314,22 +324,32 @@ impl Client {
 
     /// Queues a request for the owner of a slot.
     pub(super) fn push(&mut self, slot: u16, words: &[&[u8]]) {
-        let master = self.owner(slot);
-        self.connections[master].push(words.iter().copied());
-        self.queued.push(master);
+        self.queued.push((self.owner(slot), words.len()));
+        for word in words {
+            self.words
+                .push(self.text.len()..self.text.len() + word.len());
+            self.text.extend_from_slice(word);
+        }
     }
 
     /// Sends the queued requests, and passes each reply with its request's number to `look`.
     pub(super) fn flush(&mut self, mut look: impl FnMut(usize, &Reply<'_>)) -> Result<()> {
-        let (side, masters) = (&self.side, &self.map.masters);
+        let (side, masters, text) = (&self.side, &self.map.masters, take(&mut self.text));
+        let (mut words, mut index) = (self.words.drain(..).map(|at| &text[at]), 0);
         self.runtime.block_on(async {
-            for (node, connection) in masters.iter().zip(&mut self.connections) {
-                let sent = connection.send().await;
-                sent.map_err(|error| side.lost(node, error))?;
-            }
-            for (index, master) in self.queued.drain(..).enumerate() {
-                let link = (&masters[master], &mut self.connections[master]);
-                side.receive(link, |reply| look(index, reply)).await?;
+            for window in take(&mut self.queued).chunks(WINDOW) {
+                for &(master, len) in window {
+                    self.connections[master].push(words.by_ref().take(len));
+                }
+                for (node, connection) in masters.iter().zip(&mut self.connections) {
+                    let sent = connection.send().await;
+                    sent.map_err(|error| side.lost(node, error))?;
+                }
+                for &(master, _) in window {
+                    let link = (&masters[master], &mut self.connections[master]);
+                    side.receive(link, |reply| look(index, reply)).await?;
+                    index += 1;
+                }
             }
             Ok(())
         })

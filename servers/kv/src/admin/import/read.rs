@@ -221,11 +221,15 @@ impl Pages {
 
     /// Takes a reply, and chooses the size of the next page.
     fn advance(&mut self, reply: &Reply<'_>, sink: &mut Sink<'_>, reading: Reading) {
-        let (before, is_page) = (sink.summary.memory, !matches!(self.kind, Kind::Unknown));
+        let before = sink.summary.memory;
+        let is_page = match &self.kind {
+            Kind::Unknown => false,
+            Kind::Stream(stream) => stream.is_at_entries(),
+            Kind::String | Kind::Hash | Kind::Set | Kind::List | Kind::Sorted => true,
+        };
         if matches!(reply, Reply::Error(_)) && self.count > 1 {
             // kv refuses a page that is too large.
-            self.count /= 8;
-            self.count = self.count.max(1);
+            self.count = self.count.div_ceil(8);
         } else if self.take(reply, sink, reading).is_none() {
             sink.summary.content = Content::Unknown;
         } else if is_page && sink.summary.memory > before {

@@ -12,6 +12,7 @@ use super::key::{Content, Misfit, now};
 use super::read::{Sink, digest, text, weight};
 
 const CONSUMER_BYTES_MAX: usize = 4096;
+const PENDING_COUNT: usize = 1024;
 
 type Id = (u64, u64);
 
@@ -87,6 +88,10 @@ impl Stream {
         })
     }
 
+    pub(super) fn is_at_entries(&self) -> bool {
+        matches!(self.step, Step::Entries)
+    }
+
     pub(super) fn ask(&self, key: &[u8], count: &[u8], mut push: impl FnMut(&[&[u8]])) {
         match self.step {
             Step::Head => push(&[b"XINFO", b"STREAM", key]),
@@ -97,7 +102,14 @@ impl Stream {
             Step::Pending(index) => {
                 let group = &self.groups[index];
                 let start = after(group.pending.last().map(|delivery| delivery.id));
-                push(&[b"XPENDING", key, &group.name, &start, b"+", count]);
+                push(&[
+                    b"XPENDING",
+                    key,
+                    &group.name,
+                    &start,
+                    b"+",
+                    &text(PENDING_COUNT),
+                ]);
             }
             Step::Entries => {
                 let start = after(self.range.map(|(_, latest)| latest));
@@ -161,7 +173,7 @@ impl Stream {
                     });
                     sink.summary.memory += 64;
                 }
-                return Some(page.len() < count && self.begin_group(index + 1, sink));
+                return Some(page.len() < PENDING_COUNT && self.begin_group(index + 1, sink));
             }
             Step::Entries => {
                 for entry in page {
