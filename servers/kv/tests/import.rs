@@ -50,7 +50,7 @@ fn fill_large(client: &mut Client) {
         end
         redis.call('XGROUP', 'CREATE', 'large:stream', 'workers', 0)
         redis.call('XREADGROUP', 'GROUP', 'workers', 'ann', 'COUNT', 1100, 'STREAMS', 'large:stream', '>')
-        return redis.call('SET', 'large:string', string.rep('0123456', 400000), 'EX', 3600)";
+        return redis.call('SET', 'large:string', string.rep('0123456', 80000), 'EX', 3600)";
     assert_eq!(client.call(&["EVAL", script, "0"]), "+OK");
 }
 

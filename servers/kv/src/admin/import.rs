@@ -370,8 +370,10 @@ impl Import<'_> {
             let start = Instant::now();
             if let Some(count) = self.catch_up()? {
                 let seconds = start.elapsed().as_secs_f64();
-                let differing = self.backlog.len();
-                progress.show(format_args!("following: a backlog of {count} keys took {seconds:.1} s, and {differing} differ"));
+                let left = self.backlog.len();
+                progress.show(format_args!(
+                    "following: a backlog of {count} keys took {seconds:.1} s; {left} differ"
+                ));
             }
         }
     }
@@ -434,8 +436,8 @@ impl Import<'_> {
         let lasting = target.0.saturating_sub(1);
         if lasting != source.0 {
             findings.obstacles.push(format!(
-                "the source has {} keys without an expiry, and the target {lasting}: another client \
-                 writes to one of them",
+                "the source has {} keys without an expiry, and the target {lasting}: another \
+                 client writes to one of them",
                 source.0
             ));
         }

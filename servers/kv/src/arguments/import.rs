@@ -29,7 +29,7 @@ pub(crate) struct Import {
     /// At the cut-over, pause the source's writes for this long. Shut it down within that time.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..))]
     pause: Option<u32>,
-    /// Import this database, and leave the others behind. [default: 0, and the others must be empty]
+    /// Import this database, and leave the others behind. [default: 0, if the others are empty]
     #[arg(long, value_name = "NUMBER")]
     db: Option<u32>,
     /// Replace a prefix of the keys, such as 'bull:={bull}:'. Repeat it for further prefixes.

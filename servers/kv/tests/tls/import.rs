@@ -26,7 +26,7 @@ fn each_end_has_its_own_authority_and_password() {
     );
     let source = Valkey::start(root.path(), &options);
     // The rights that the manual names.
-    let lines = "SET a 1\nXGROUP CREATE b workers $ MKSTREAM
+    let lines = "SETRANGE a 1499999 1\nXGROUP CREATE b workers $ MKSTREAM
         ACL SETUSER mover on >hunter2 ~* +@read +@connection +info +cluster|slots
         ACL SETUSER default off";
     play(&mut source.connect(), lines);
@@ -52,5 +52,6 @@ fn each_end_has_its_own_authority_and_password() {
         );
     }
     start(options).ends(0, &["imported and verified 2 keys"]);
-    assert_eq!(call(target.client, &ours, &["GET", "a"]).unwrap(), "1");
+    let len = call(target.client, &ours, &["STRLEN", "a"]);
+    assert_eq!(len.unwrap(), ":1500000");
 }
