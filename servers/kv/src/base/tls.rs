@@ -8,6 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use anyhow::Context as _;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -29,10 +30,28 @@ pub struct Files {
 /// # Errors
 /// One line that says what is wrong with the file.
 pub fn client(authority: &Path) -> anyhow::Result<TlsConnector> {
+    client_as(authority, None)
+}
+
+/// As [`client`], with the files of a client certificate and its key for a server that wants one.
+///
+/// # Errors
+/// One line that says which file is wrong.
+pub fn client_as(
+    authority: &Path,
+    identity: Option<(&Path, &Path)>,
+) -> anyhow::Result<TlsConnector> {
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()?
-        .with_root_certificates(node_io::tls::authority(authority)?)
-        .with_no_client_auth();
+        .with_root_certificates(node_io::tls::authority(authority)?);
+    let config = match identity {
+        None => config.with_no_client_auth(),
+        Some((certificate, key)) => {
+            let (chain, key) = node_io::tls::identity(certificate, key)?;
+            let config = config.with_client_auth_cert(chain, key);
+            config.context("the client certificate and its key do not belong together")?
+        }
+    };
     Ok(Arc::new(config).into())
 }
 
