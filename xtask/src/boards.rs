@@ -1,7 +1,7 @@
-//! The firmware of `examples/firmware` on every board that it knows, in QEMU.
+//! Runs the firmware of `examples/firmware` in QEMU, on every supported board.
 //!
-//! How QEMU is called for a target stands in that workspace's `.cargo/config.toml`, so that `cargo run` does the same by
-//! hand.
+//! The QEMU command for each target is in that workspace's `.cargo/config.toml`, so a manual
+//! `cargo run` does the same.
 
 pub(crate) mod emulator;
 mod journals;
@@ -22,10 +22,10 @@ use crate::tools::{self, Context};
 
 /// The workspace of the programs for boards.
 pub(crate) const FIRMWARE: &str = "examples/firmware";
-/// The program in it that runs everywhere.
+/// The firmware that runs on every board.
 const SUITE: &str = "suite";
 
-/// What emulates the processors, and Debian's packages that bring it.
+/// The emulators, and the Debian packages that provide them.
 const EMULATORS: [(&str, &str); 2] = [
     ("qemu-system-arm", "qemu-system-arm"),
     ("qemu-system-riscv32", "qemu-system-misc"),
@@ -33,7 +33,7 @@ const EMULATORS: [(&str, &str); 2] = [
 /// Nothing that runs here takes seconds: this only guards against a hang.
 pub(crate) const HANG: Duration = Duration::from_secs(60);
 
-/// A processor, and the target that stands for it and for the board.
+/// A CPU, and the target that selects both it and its board.
 struct Board {
     core: &'static str,
     target: &'static str,
@@ -80,8 +80,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         cargo.current_dir(context.root.join(FIRMWARE));
         cargo
     };
-    // One call for each architecture: cargo gives a crate the same features for all targets of a call, and critical sections
-    // have others on each architecture.
+    // One cargo call per architecture: a crate gets the same features for all targets of a call,
+    // and critical sections need different features on each architecture.
     for architecture in ["thumb", "riscv"] {
         let targets = BOARDS.iter().map(|board| board.target);
         let targets = targets.filter(|target| target.starts_with(architecture));
@@ -124,10 +124,10 @@ fn name_and_ram(output: &str) -> Option<(&str, &str)> {
     Some((name, rest.strip_suffix(" bytes of RAM")?))
 }
 
-/// The exit code of a firmware in its emulator, and what it printed.
+/// Runs a firmware in its emulator, and returns its exit code and output.
 ///
-/// `cargo run` does not start QEMU as a child but becomes it, so that whoever ends the one ends the other. What a firmware prints is
-/// little: it fits into a pipe which nobody empties meanwhile.
+/// `cargo run` replaces itself with QEMU, so killing the child kills the emulator. The output is
+/// small enough to fit into the pipe, which is not read until the process ends.
 pub(crate) fn emulated(command: &mut Command, limit: Duration) -> Result<(Option<i32>, String)> {
     let (mut reader, writer) = io::pipe()?;
     command.stdout(writer.try_clone()?).stderr(writer);

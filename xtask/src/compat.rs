@@ -106,7 +106,7 @@ fn each_has_a_list(libraries: &[Package], lists: &BTreeSet<String>) -> Result<()
     Ok(())
 }
 
-/// Applies the rules of [`usable`] to the descriptions that this step has made anyway.
+/// Applies the rules of [`usable`] to the rustdoc JSON that this step has already generated.
 fn usable_alone(context: &Context, libraries: &[Package]) -> Result<()> {
     let mut controls = context.cargo(&["test", "--bins", "usable::", "--", "--ignored"]);
     ensure!(
@@ -144,7 +144,7 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     }
 }
 
-/// Adds what is new. What is promised already stays as it is.
+/// Adds new items to the lists, and keeps all existing lines.
 fn write_lists(context: &Context) -> Result<()> {
     let libraries = workspace::libraries(context)?;
     describe(context, &libraries)?;
@@ -199,7 +199,7 @@ fn describe(context: &Context, libraries: &[Package]) -> Result<()> {
     context.run(&mut cargo)
 }
 
-/// Where [`describe`] leaves the description of a library.
+/// The path of the rustdoc JSON that [`describe`] writes for a library.
 fn description(context: &Context, name: &str) -> PathBuf {
     let file = format!("promises/doc/{}.json", name.replace('-', "_"));
     context.target.join(file)
@@ -227,7 +227,7 @@ fn offered(context: &Context, library: &Package) -> Result<BTreeSet<String>> {
     Ok(lines)
 }
 
-/// A line in the terms of the releases. The line of a type itself keeps its path, which has to stay.
+/// Rewrites a line to use released paths. A type's own line keeps its path, which must not change.
 fn as_released(line: &str) -> String {
     let line = defaulted::as_released(line);
     match line.starts_with("impl") || line.starts_with("pub fn ") {
@@ -236,7 +236,7 @@ fn as_released(line: &str) -> String {
     }
 }
 
-/// A library's lines, and those of another one for each of these items that it does re-export.
+/// A library's lines, plus another library's lines for those listed items that it re-exports.
 fn with_reexports(
     own: &BTreeSet<String>,
     origin: &BTreeSet<String>,
@@ -258,7 +258,7 @@ fn renamed(line: &str, names: &[(&str, &str)]) -> String {
         .fold(line.to_owned(), |line, (from, to)| line.replace(from, to))
 }
 
-/// Whether a line is about an item in one of these modules, which others may merely mention.
+/// Whether a line declares an item of one of these modules, rather than just mentioning one.
 fn is_of(modules: &[&str], line: &str) -> bool {
     let owner = match line.starts_with("impl") {
         true => line.split(" for ").last().unwrap_or(line),
@@ -299,7 +299,8 @@ fn read(description: &Path) -> Result<BTreeSet<String>> {
     surface::lines(description)
 }
 
-/// A line without what no program can name: the private fields that a derived `defmt::Format` asks about, and [`PRIVATE_PATHS`].
+/// Strips what no program can name: [`PRIVATE_PATHS`], and the bounds on private fields that a
+/// derived `defmt::Format` has.
 fn public(line: &str) -> String {
     let is_derived = line.starts_with("impl") && line.contains("defmt::traits::Format for ");
     let line = match line.split_once(" where ") {
@@ -322,7 +323,7 @@ fn public(line: &str) -> String {
     }
 }
 
-/// Promised lines that are there no more. A function that became `const` can do all that it did.
+/// The released lines that are missing. Making a function `const` is not a break.
 fn missing(promised: &BTreeSet<String>, offered: &BTreeSet<String>) -> Vec<String> {
     let offered: BTreeSet<String> = offered.iter().map(|line| public(line)).collect();
     let is_there = |line: &&String| {

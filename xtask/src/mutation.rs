@@ -1,9 +1,10 @@
 //! Mutation testing with hand-written mutants: `cargo xtask mutation`.
 //!
-//! A check that never failed proves nothing. `simulator/museum` holds mutants, each of which removes one rule of the
-//! protocol or of the proof room. They are applied to a copy of the workspace, where a function that mutants change
-//! asks which of them is selected, so that one build serves them all and the sources carry no marker. Every checker is
-//! let loose on every mutant; who notices nothing is told apart from who cannot notice.
+//! A check that has never failed proves nothing. Each mutant in `simulator/museum` removes one rule
+//! of the protocol or of the test harness. All are applied to a copy of the workspace, where each
+//! mutated function selects its mutant at run time. So one build serves them all, and the sources
+//! need no markers. Every checker runs against every mutant, and a checker that misses a mutant is
+//! distinguished from one that cannot detect it.
 
 pub(crate) mod by_test;
 mod compose;
@@ -43,11 +44,11 @@ struct Arguments {
     checkers: Vec<String>,
     trials: u32,
     seconds_max: u64,
-    /// Mutants that are examined at a time.
+    /// The number of mutants tested in parallel.
     jobs: usize,
     ablates: bool,
     writes: bool,
-    /// Hunts nothing that was not hunted before.
+    /// Uses only cached results, and runs no new trial.
     is_known_only: bool,
     is_smoke: bool,
 }
@@ -138,7 +139,7 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
     let findings = Findings::read(copy.home().join("findings.txt"), copy.subject());
     let mut page = Page::read(&fs::read_to_string(context.root.join(RESULTS))?);
     let mut rows = Lab::new(arms, findings, &page, &arguments).examine_all(&chosen, &checkers)?;
-    // Those that the chosen checkers do not concern are not judged.
+    // Skip the mutants to which none of the chosen checkers applies.
     rows.retain(|row| !row.results.is_empty());
     let caught = rows.iter().filter(|row| row.is_caught()).count();
     println!("\n{caught} of {} mutants caught in every trial", rows.len());
@@ -161,7 +162,7 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// No checker may have lost a mutant that it notices according to the page.
+/// Fails if a checker now misses a mutant that the recorded results say it catches.
 fn nothing_is_lost(page: &Page, rows: &[Row<'_>]) -> Result<()> {
     let losses = page.losses(rows);
     ensure!(
@@ -172,7 +173,7 @@ fn nothing_is_lost(page: &Page, rows: &[Row<'_>]) -> Result<()> {
     Ok(())
 }
 
-/// Whether a mutant was caught, and by everybody who is expected to notice it; or by nobody, if it is equivalent.
+/// Whether all expected checkers caught the mutant, or none did if it is an equivalent mutant.
 fn is_as_expected(row: &Row<'_>) -> bool {
     !is_missed(row) && row.is_caught() != row.mutant.equivalent.is_some()
 }
@@ -196,7 +197,7 @@ fn checkers(simulator: &std::path::Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// With no mutant selected nobody may notice anything.
+/// The control: with no mutant selected, no checker may report a violation.
 fn control(arms: &Arms, checkers: &[String], seconds: u64) -> Result<()> {
     for checker in checkers {
         let finding = arms.hunt(&Trial {
@@ -215,7 +216,8 @@ fn control(arms: &Arms, checkers: &[String], seconds: u64) -> Result<()> {
     Ok(())
 }
 
-/// The mutants that do not fit the code, or are not in the page. Takes no build: whoever changes a function hears of it soon.
+/// The mutants that no longer apply to the code, or have no recorded result. It needs no build, so
+/// a change to a mutated function is reported early.
 pub(crate) fn misfits(context: &Context) -> Result<Vec<String>> {
     let (mutants, mut misfits) = mutant::read(&context.root, MUTANTS)?;
     let edits = mutants.iter().flat_map(|mutant| &mutant.edits);
@@ -237,13 +239,14 @@ pub(crate) fn misfits(context: &Context) -> Result<Vec<String>> {
     Ok(misfits)
 }
 
-/// How long a checker may look for a mutant that it noticed quickly, in seconds: many times what it takes.
+/// The time limit for a mutant that is recorded as caught quickly: many times what it needs.
 const GATE_SECONDS: u64 = 30;
 
-/// How long it looks at the code as it is, in seconds: several times what it takes to notice a mutant.
+/// How long a checker runs on unmutated code: several times what it needs to catch a mutant.
 const CONTROL_SECONDS: u64 = 1;
 
-/// The step: every mutant fits, the code as it is is not accused, and the checkers notice what they noticed quickly.
+/// The CI step: every mutant applies, the unmutated code passes, and the checkers still catch the
+/// mutants that they caught quickly.
 pub(crate) fn step(context: &Context) -> Result<()> {
     let mutants = mutant::read_all(&context.root, MUTANTS)?;
     let copy = Copy::make(context, "museum", &mutants)?;

@@ -1,9 +1,9 @@
-//! Three steps at a time, because many of them wait or compute on one processor, and none should be idle.
+//! Runs three steps at a time, because many steps wait or use only one CPU.
 //!
-//! Each runs as a process of its own, whose output is printed when it ends, so that the lines of two steps never mix.
-//! The first lane builds in the workspace's folder, where cargo lets in one build at a time, and has the tests with deadlines.
-//! The others have folders of their own, and get what the lanes before them leave of the processors. A lane that has no
-//! steps left takes those of another.
+//! Each step is a process whose output is printed when it ends, so outputs never interleave. The
+//! first lane builds in the workspace's target folder, which cargo locks for one build at a time,
+//! and runs the tests with deadlines. The other lanes have their own folders and successively lower
+//! priorities. A lane with no steps left takes steps from another.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -17,10 +17,10 @@ use anyhow::Result;
 use crate::steps::Step;
 use crate::tools::{self, Context, Scratch};
 
-/// Tells a process that it runs one step of several: its last line is a [`Report`], and others close the run.
+/// Marks a child process that runs one step: it ends with a [`Report`] line and prints no summary.
 pub(crate) const ONE_OF_SEVERAL: &str = "--one-of-several";
 
-/// The steps of the lanes after the first, in their order, and what `nice` is told for them.
+/// The steps of the other lanes, in order, with each lane's `nice` level.
 ///
 /// `simulate`, `proof` and `boards` need programs of the first lane, so they come when those are built. `bare-metal` is the last
 /// of all, because its many small programs keep every processor busy.
@@ -62,12 +62,12 @@ impl Outcome {
 pub(crate) struct Report {
     pub(crate) word: &'static str,
     pub(crate) took: Duration,
-    /// The time of all processors together.
+    /// The total CPU time.
     pub(crate) worked: Duration,
     pub(crate) outcome: Outcome,
 }
 
-/// The line by which a step's process says it.
+/// The line with which a step's process reports to its parent.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.outcome.word(), self.worked.as_millis())
@@ -99,7 +99,8 @@ pub(crate) fn run(context: &Context, steps: &[&'static Step]) -> Result<Vec<Repo
     Ok(reports)
 }
 
-/// Gates run from a copy of this program: one of them builds it anew, while others still start it or lock its file.
+/// Steps run from a copy of this program, because one of them rebuilds it while others still start
+/// it or lock its file.
 fn copy_of(program: &Path, scratch: &Scratch) -> Result<PathBuf> {
     let copy = scratch.path().join("xtask");
     std::fs::copy(program, &copy)?;
@@ -125,7 +126,7 @@ fn lanes(steps: &[&'static Step]) -> [VecDeque<&'static Step>; LANES] {
     lanes
 }
 
-/// This program, with the share of the processors that the step has in its own lane.
+/// The command that runs this program at the priority of the step's own lane.
 fn command(program: &Path, step: &Step) -> Command {
     match place(step).0.checked_sub(1) {
         Some(apart) if tools::found("nice") => {
@@ -157,7 +158,7 @@ fn run_apart(context: &Context, step: &'static Step, command: &mut Command) -> R
     }
 }
 
-/// What a step's process printed, and what its last line says; one that did not get there has failed.
+/// Splits a step's output from its report line. A process without that line has failed.
 fn ended(output: &str) -> (&str, (Outcome, Duration)) {
     let text = output.trim_end();
     let (before, last) = text.rsplit_once('\n').unwrap_or(("", text));

@@ -1,7 +1,9 @@
-//! What the core crates cost on a microcontroller, compared with a page that people read, and that none of them can panic.
+//! The size report: measures what the core crates cost on a microcontroller, and checks that they
+//! cannot panic.
 //!
-//! The page is exact: who makes a function dearer or cheaper sees it in the same change, as a line of `docs/flash-and-ram.md`.
-//! Figures depend on the compiler, so the page names it. For another one they are limits.
+//! The figures must match `docs/flash-and-ram.md` exactly, so a change in cost shows in the diff
+//! that causes it. They depend on the compiler, which the page names. With another compiler they
+//! serve as upper limits.
 
 mod function;
 mod instructions;
@@ -36,14 +38,14 @@ The compiler is `COMPILER`, with `opt-level = \"s\"` and `lto = \"fat\"`. With a
 treats the figures as limits, with a margin of one eighth.
 ";
 
-/// Compares what pieces take of flash, RAM and stack, and what is in none of them.
+/// Compares the flash, RAM and stack sizes, and the list of unmeasured functions, with the page.
 pub(crate) fn compare_memory(context: &Context, sysroot: &Sysroot) -> Result<()> {
     compare(context, sysroot, &omission::exceptions(context)?)?;
     compare(context, sysroot, &runner::measure(context, sysroot)?)?;
     compare(context, sysroot, &memory::measure(context, sysroot)?)
 }
 
-/// Compares what operations make a processor execute.
+/// Compares the instruction counts with the page.
 pub(crate) fn compare_instructions(context: &Context, sysroot: &Sysroot) -> Result<()> {
     compare(context, sysroot, &instructions::measure(context, sysroot)?)
 }

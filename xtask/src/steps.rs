@@ -258,7 +258,7 @@ fn storm(context: &Context) -> Result<()> {
         context.stream(storm.env("RUST_LOG", "warn"))?;
     }
     let mut cargo = context.cargo(&["test", "--test", "all"]);
-    context.stream(cargo.args(["storm::a_write_to_a_frozen_slot", "--", "--ignored"]))
+    context.stream(cargo.args(["fault_test::a_write_to_a_frozen_slot", "--", "--ignored"]))
 }
 
 fn bare_metal(context: &Context) -> Result<()> {

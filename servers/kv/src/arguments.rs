@@ -363,7 +363,7 @@ pub(crate) struct Storm {
     #[arg(long)]
     pub(crate) seed: Option<u64>,
     #[command(flatten)]
-    pub(crate) mix: chaos::storm::Mix,
+    pub(crate) mix: chaos::fault_test::Mix,
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! Fault injection against real processes: `kv demo` and `kv storm`.
 //!
 //! [`demo`] writes to a cluster while it kills the leaders, and checks that no acknowledged write is
-//! lost. [`storm`] is a Jepsen-style test: it injects crashes, partitions, clock jumps and full
+//! lost. [`fault_test`] is a Jepsen-style test: it injects crashes, partitions, clock jumps and full
 //! disks, and checks the clients' history for linearizability.
 
 pub mod demo;
+pub mod fault_test;
 pub mod fuzz;
 mod groups;
 pub mod router;
-pub mod storm;

@@ -44,7 +44,7 @@ pub use base::{
     allocator, backlog, endpoint, files, glob, outbox, port, protection, protocol, stream,
     timestamp, tls, version, watch,
 };
-pub use chaos::{demo, storm};
+pub use chaos::{demo, fault_test};
 pub use io::{access, clients, pubsub, script, session, settings, slots, storage, transport};
 pub use replicate::{engine, info, metrics, paxos, replica, setup};
 pub use run::{connection, http, node, server, shutdown};

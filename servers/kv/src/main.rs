@@ -154,13 +154,14 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             });
         }
         Command::Storm(storm) => {
-            let options = chaos::storm::Options {
+            let options = chaos::fault_test::Options {
                 protocol: storm.agreement.protocol,
                 time: Duration::from_secs(storm.seconds),
                 seed: storm.seed.unwrap_or_else(any_seed),
                 mix: storm.mix,
             };
-            let report = tokio::runtime::Runtime::new()?.block_on(chaos::storm::run(&options))?;
+            let report =
+                tokio::runtime::Runtime::new()?.block_on(chaos::fault_test::run(&options))?;
             println!("\n{report}");
             return Ok(match report.is_sound() {
                 true => ExitCode::SUCCESS,

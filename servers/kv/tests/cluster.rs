@@ -10,8 +10,8 @@ mod room;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use kv::chaos::fault_test::audit;
 use kv::chaos::router::Router;
-use kv::chaos::storm::audit;
 use tokio::runtime::Builder;
 
 use crate::support::{Client, Node, PROGRAM, ask_leader, for_both, wait_for};

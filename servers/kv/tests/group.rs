@@ -270,7 +270,7 @@ fn a_leader_whose_disk_is_full_hands_over(protocol: &str) {
     let full = leader(&nodes).unwrap();
     nodes[full].end();
     nodes[full].start_as(limited(), &[]);
-    wait_for("its office", || {
+    wait_for("its election", || {
         let id = nodes[full].id.to_string();
         let now = leader(&nodes)?;
         if now != full {
@@ -296,7 +296,7 @@ fn a_leader_whose_disk_is_full_hands_over(protocol: &str) {
     let log = nodes[full].log();
     assert!(
         !log.contains("the disk has stalled"),
-        "it clung to its office: {log}"
+        "it did not step down: {log}"
     );
 }
 

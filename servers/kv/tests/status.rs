@@ -4,7 +4,7 @@ use crate::support::{Node, for_both, free_addresses, leader, refusal, run, trio,
 
 for_both! {
     the_table_shows_who_lags_who_is_gone_and_who_was_removed;
-    the_office_is_handed_over_on_request;
+    leadership_is_transferred_on_request;
 }
 
 /// The lines of `kv status`, asked of that node.
@@ -79,7 +79,7 @@ fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
     assert!(told.contains(&nobody.to_string()), "{told}");
 }
 
-fn the_office_is_handed_over_on_request(protocol: &str) {
+fn leadership_is_transferred_on_request(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let nodes = trio(protocol, root.path());
     let first = leader(&nodes).unwrap();

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// QEMU's command for a machine, which finds and leaves its files in this directory. More options may follow.
+/// The QEMU command for a machine, which keeps its files in `directory`. More options may follow.
 pub(crate) fn emulator(machine: &str, directory: &Path, program: &Path) -> Command {
     let mut emulator = Command::new("qemu-system-arm");
     emulator

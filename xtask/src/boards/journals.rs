@@ -1,4 +1,4 @@
-//! How much code a journal on flash takes: that of this repository, and a queue that others use for one.
+//! Compares the code size of our flash journal with that of a third-party queue used as a journal.
 
 use anyhow::{Result, ensure};
 
@@ -9,7 +9,7 @@ use crate::sysroot::{CORTEX_M4, Sysroot};
 use crate::tools::{Context, Scratch};
 
 const PACKAGE: &str = "journals";
-/// Its programs: the flash alone, and what is counted from there.
+/// The programs. The first uses only the flash, and is the baseline.
 const PROGRAMS: [&str; 3] = ["flash", "journal", "queue"];
 
 /// Runs them, each on a new board, and compares.

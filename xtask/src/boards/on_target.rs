@@ -1,10 +1,11 @@
-//! Tests that run on a board, without one: each in an emulator of its own.
+//! Runs on-target tests without hardware, each in its own emulator.
 //!
-//! `embedded-test` leaves a list of its tests in the program's file, in a section that takes no flash. There each test is a symbol whose
-//! name says how to judge it, and whose value is the function to call. The board is told that address as a word, and answers with
-//! its exit code. `probe-rs` does the same with a real board.
+//! `embedded-test` lists the tests in an ELF section that takes no flash. Each test is a symbol
+//! whose name describes the expected outcome, and whose value is the function to call. The board
+//! gets that address as an argument, and reports through its exit code. `probe-rs` does the same
+//! with a real board.
 //!
-//! [`main`] is what cargo calls to run a program of tests, so `cargo test` works by hand as it does in the step.
+//! [`main`] is cargo's runner for these test programs, so a manual `cargo test` works as in CI.
 
 use std::fs;
 use std::io;
@@ -23,7 +24,7 @@ use super::{FIRMWARE, HANG, emulated};
 use crate::sysroot::{CORTEX_M0, CORTEX_M4, Sysroot};
 use crate::tools::{self, Context, Scratch};
 
-/// The package of the tests, and the word for [`main`].
+/// The package of the tests, and the subcommand for [`main`].
 pub(crate) const ON_TARGET: &str = "on-target";
 /// What QEMU calls the boards, and their targets.
 const BOARDS: [(&str, &str); 2] = [("mps2-an386", CORTEX_M4), ("microbit", CORTEX_M0)];
@@ -107,7 +108,7 @@ pub(crate) fn main(_: &Context, arguments: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// The list in the program's file.
+/// Reads the list of tests from the ELF file.
 fn tests(program: &Path) -> Result<Vec<Test>> {
     let bytes = fs::read(program)?;
     let file: ElfFile32 = ElfFile32::parse(&*bytes)?;
@@ -144,7 +145,8 @@ fn judge(machine: &str, program: &Path, test: &Test) -> Result<()> {
     let mut board = emulator(machine, scratch.path(), program);
     board.arg("-semihosting-config");
     board.arg(format!("arg=run_addr,arg={}", test.address));
-    // Otherwise interrupts come only where the emulator looks for them, which is not between any two instructions.
+    // Otherwise the emulator delivers interrupts only at certain points, not between any two
+    // instructions.
     board.args(["-icount", "shift=5"]);
     if machine.starts_with("mps2") {
         // The first port is the console's.

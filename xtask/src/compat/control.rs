@@ -1,4 +1,4 @@
-//! The negative control: a small crate, the same with breaks, and which of them are noticed.
+//! The negative control: applies changes to a small crate, and checks which are reported as breaks.
 
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use super::{missing, read};
 use crate::tools::{Scratch, capture};
 
-/// What is promised.
+/// The released version of the crate.
 const BEFORE: &str = "
 pub fn moves(from: u8) {}
 pub fn takes(count: u32) {}
@@ -26,7 +26,7 @@ pub struct Bounded<T>(T);
 impl<T: Clone> Bounded<T> { pub fn call(&self) {} }
 ";
 
-/// Changes of it, and the line that has to be missed; an empty one for what is no break.
+/// Each change, and the line that must be reported missing (empty if the change is compatible).
 const CHANGES: [(&str, &str, &str); 15] = [
     ("fn moves", "fn moved", "pub fn before::moves(u8)"),
     (

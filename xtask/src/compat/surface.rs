@@ -1,8 +1,9 @@
-//! What a crate offers, a line for each item, read off the description that rustdoc writes for programs.
+//! Extracts a crate's public API from rustdoc JSON, one line per item.
 //!
-//! A line says everything that a program elsewhere may rest on, so that nothing is broken as long as each line is still
-//! there. Additions are no breaks, but for those that end a list: variants of an enum, fields of a struct that anybody can
-//! build, and functions that a trait asks for. Such lists stand in the line of what they belong to.
+//! A line holds everything that a dependent program may rely on, so the API is compatible as long
+//! as each line is still present. Additions are compatible, except to a closed list: the variants
+//! of an enum, the fields of a struct that users can construct, and the required methods of a
+//! trait. Such a list is part of its owner's line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,13 +13,13 @@ use anyhow::{Context as _, Result};
 use public_api::PublicItem;
 use serde_json::Value;
 
-/// The version of the description that this program reads; each compiler writes one.
+/// The supported format version of rustdoc JSON. Each compiler writes only one version.
 pub(super) const FORMAT: u64 = 57;
 
 /// Traits that the compiler implements by itself and that programs do not name.
 const UNNAMED: [&str; 3] = ["Freeze", "StructuralPartialEq", "UnsafeUnpin"];
 
-/// The version in which a description is written.
+/// The format version of a rustdoc JSON file.
 pub(super) fn format(description: &Path) -> Result<u64> {
     let description: Value = serde_json::from_str(&fs::read_to_string(description)?)?;
     let version = description["format_version"].as_u64();
@@ -44,7 +45,7 @@ pub(super) fn lines(description: &Path) -> Result<BTreeSet<String>> {
 struct Index<'a>(&'a Value);
 
 impl Index<'_> {
-    /// An item as a line, if it says more than the lines of others; `headers` are those of each `impl`.
+    /// An item's line, unless other lines imply it. `headers` has the header of each `impl`.
     fn line(&self, item: &PublicItem, headers: &BTreeMap<u32, String>) -> Option<String> {
         let line = item.to_string();
         let inner = self.inner(item.id().0);
@@ -56,7 +57,7 @@ impl Index<'_> {
         let parent = item.parent_id().map(|id| id.0);
         if let Some((parent, of)) = parent.and_then(|id| Some((id, self.inner(id).get("impl")?))) {
             if !of["trait"].is_null() {
-                // The trait says what its functions are, but not which types belong to it here.
+                // The trait fixes the method signatures, but not the associated types of this impl.
                 return inner.get("assoc_type").is_some().then_some(line);
             }
             let header = headers.get(&parent).filter(|_| is_bounded(&of["generics"]));
@@ -119,7 +120,7 @@ impl Index<'_> {
     }
 }
 
-/// Whether those who implement a trait have to write this item of it.
+/// Whether implementors of a trait must provide this item.
 fn is_asked_for(inner: &Value) -> bool {
     let is_without = |kind: &str, default: &str| {
         inner
@@ -131,7 +132,7 @@ fn is_asked_for(inner: &Value) -> bool {
         || is_without("assoc_const", "value")
 }
 
-/// Whether an `impl` is there for some parameters only.
+/// Whether an `impl` has bounds on its parameters.
 fn is_bounded(generics: &Value) -> bool {
     let has_any = |list: &Value| list.as_array().is_some_and(|list| !list.is_empty());
     let mut parameters = generics["params"].as_array().into_iter().flatten();

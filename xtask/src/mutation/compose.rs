@@ -1,4 +1,4 @@
-//! Many mutants in one build: a function that mutants change asks which of them is selected.
+//! Puts many mutants into one build: each mutated function selects its mutant at run time.
 //!
 //! ```text
 //! fn f() -> u8 {                    fn f() -> u8 {
@@ -9,9 +9,9 @@
 //!                                   }
 //! ```
 //!
-//! The sources are rustfmt's, so a function begins with a line that has `fn` in it and ends with a
-//! brace at the same depth. A change outside a function cannot be selected and is refused. A
-//! function that asks is not `const` any more, and so are those that call it: [`unconst`].
+//! The sources are formatted by rustfmt, so a function begins on a line with `fn` and ends with a
+//! brace at the same indentation. A change outside a function cannot be selected and is refused. A
+//! mutated function and its callers can no longer be `const`; see [`unconst`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -24,11 +24,11 @@ use super::mutant::{Edit, Mutant};
 #[derive(Debug)]
 pub(crate) struct Composed {
     pub(crate) text: String,
-    /// Functions that ask which mutant is selected and were `const` before.
+    /// The mutated functions that were `const`.
     pub(crate) unconst: BTreeSet<String>,
 }
 
-/// Where a function stands: its first line, the line that opens its body, the line that closes it.
+/// A function's position: its first line, and the lines that open and close its body.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 struct Function {
     head: usize,
@@ -95,8 +95,8 @@ pub(crate) fn compose(path: &str, text: &str, mutants: &[Mutant]) -> Result<Comp
     })
 }
 
-/// Takes `const` from every function of a crate that calls one of `names`, and from those that
-/// call these. By name alone: one `const` too many lost does no harm in a copy.
+/// Removes `const` from every function of a crate that calls one of `names`, transitively. It
+/// matches by name alone, since removing too many does no harm in a copy.
 pub(crate) fn unconst(files: &mut BTreeMap<String, String>, mut names: BTreeSet<String>) {
     while !names.is_empty() {
         let calls: Vec<String> = names.iter().map(|name| format!("{name}(")).collect();
@@ -135,7 +135,7 @@ pub(crate) fn unconst(files: &mut BTreeMap<String, String>, mut names: BTreeSet<
     }
 }
 
-/// Whether `line` calls the function that `call` (`name(`) names, and no longer name.
+/// Whether `line` contains `call` (`name(`), other than as the end of a longer name.
 fn has_call(line: &str, call: &str) -> bool {
     line.match_indices(call).any(|(at, _)| {
         !line[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_')
@@ -218,7 +218,7 @@ fn function_at(lines: &[&str], head: usize) -> Option<Function> {
     Some(Function { head, open, close })
 }
 
-/// Whether the result of a function has a type that one can name: closures of two arms differ.
+/// Whether the return type can be named. Closures in two match arms would have different types.
 fn has_named_result(lines: &[&str], function: Function) -> bool {
     let signature = lines[function.head..=function.open].join(" ");
     let result = signature.split_once("->").map_or("", |(_, result)| result);

@@ -1,8 +1,7 @@
-//! What trials found so far, kept in a file: a run that was interrupted goes on where it was, and several runs, each
-//! with some of the mutants or checkers, add up to one page.
+//! A file that caches trial results, so that an interrupted run resumes and partial runs add up.
 //!
-//! A finding is worth something as long as the protocol and the mutant are what they were. A trial without a finding is
-//! repeated when more time is given to it, and one of the tests when there are other tests.
+//! A result is valid while the protocol and the mutant are unchanged. A trial that missed its
+//! mutant is repeated if it gets more time or, for the test suite, if the tests have changed.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,7 +12,7 @@ use anyhow::Result;
 
 use super::trial::{Finding, TESTS, Trial};
 
-/// What the findings are about: each number tells one state of sources from another.
+/// Hashes of the sources for which the results are valid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Subject {
     /// Of the protocol.
@@ -60,7 +59,7 @@ impl Findings {
         key
     }
 
-    /// What is known of a trial, if it was given as much time as now.
+    /// The cached result of a trial, unless it is a miss with less time than this trial has.
     pub(crate) fn find(&self, changes: u64, trial: &Trial<'_>) -> Option<Finding> {
         let found = self.known.get(&self.key(changes, trial));
         if let Some((_, finding)) = found.filter(|(_, finding)| finding.by.is_some()) {
@@ -105,7 +104,7 @@ fn parse(line: &str) -> Option<(String, (u64, Finding))> {
     (key.len() == 6).then(|| Some((key.join(" "), (seconds.parse().ok()?, finding))))?
 }
 
-/// A number that differs when the text does (FNV-1a).
+/// The FNV-1a hash of the texts.
 pub(crate) fn hash(texts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> u64 {
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     for text in texts {

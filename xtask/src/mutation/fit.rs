@@ -1,7 +1,7 @@
-//! Where the text stands that a mutant changes: once in the function that it names.
+//! Locates the text that a mutant changes, which must occur once in the function that it names.
 //!
-//! Texts are compared word by word. White space, line breaks, comments, and the comma that rustfmt puts behind the last of
-//! several lines, make no difference: a mutant fits until what it changes is really gone.
+//! Texts are compared token by token, ignoring white space, comments and rustfmt's trailing commas.
+//! So a mutant applies until the code that it changes is really gone.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -32,7 +32,7 @@ pub(super) fn fit(source: &str, change: &Change) -> Result<Edit> {
         ([], _) => "it has no text",
         _ => "say what is beside it, for it stands there more than once:",
     };
-    // What there is instead: the text elsewhere in the file, or else the line that has most of its words.
+    // For the error: the same text elsewhere in the file, or else the most similar line.
     let everything = 0..lines.len();
     let starts = |edits: Vec<Edit>| edits.into_iter().map(|edit| edit.old.start).collect();
     let mut instead: Vec<usize> = match edits.is_empty() {
@@ -61,7 +61,7 @@ pub(super) fn fit(source: &str, change: &Change) -> Result<Edit> {
     bail!("{problem} {text}")
 }
 
-/// Every place within some lines that reads as the old text of a change.
+/// Every match of a change's old text within these lines.
 fn places(lines: &[&str], body: &Range<usize>, change: &Change) -> Vec<Edit> {
     let text = lines[body.clone()].join("\n");
     let (here, old) = (spans(&text), words(&change.old));
@@ -80,7 +80,7 @@ fn places(lines: &[&str], body: &Range<usize>, change: &Change) -> Vec<Edit> {
     (0..here.len()).filter_map(place).collect()
 }
 
-/// How many words the old text takes up where a text goes on with it.
+/// The number of tokens that the old text covers, if it matches here.
 fn common_length(text: &str, here: &[Range<usize>], old: &[&str]) -> Option<usize> {
     let word = |at: usize| here.get(at).map(|span| &text[span.clone()]);
     let closes = |word: Option<&str>| word.is_some_and(|word| [")", "]", "}"].contains(&word));
@@ -103,7 +103,7 @@ fn words(text: &str) -> Vec<&str> {
     spans(text).into_iter().map(|span| &text[span]).collect()
 }
 
-/// Where the names, literals and other signs of a text stand.
+/// The byte ranges of the tokens of a text.
 fn spans(text: &str) -> Vec<Range<usize>> {
     let (mut spans, mut at) = (Vec::new(), 0);
     while let Some(first) = text[at..].chars().next() {

@@ -1,10 +1,10 @@
-//! Where mutants are examined: who hunts which of them for how long.
+//! Schedules the trials: which checker runs against which mutant, and for how long.
 //!
-//! A checker that notices does so in milliseconds, as a rule, and one that does not uses its whole budget up. So everybody
-//! gets a short budget first. Where that is not enough, for a mutant that nobody notices, or one against safety that only
-//! one checker does, those who missed it get the long one, one after the other, until it is. So do those of whom
-//! the page says that they noticed. Who noticed in the first
-//! trial has the long budget in the others.
+//! A checker usually catches a mutant in milliseconds, or else uses its whole budget. So each gets
+//! a short budget first. If none catches the mutant, or only one catches a safety mutant, the
+//! others get the long budget in turn until enough have. So does any checker that is recorded as
+//! catching it. A checker that succeeds in the first trial gets the long budget in the remaining
+//! trials.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,22 +18,22 @@ use super::table::{self, Ablation, Row};
 use super::trial::{Arms, Finding, SHRINK, TESTS, Trial};
 use super::{Arguments, is_as_expected};
 
-/// Checkers that look at the proof room itself, and find nothing wrong with the protocol.
+/// Checkers of the test harness itself. They cannot detect bugs in the protocol.
 const HARNESS_CHECKERS: [&str; 2] = ["coverage", "seeded"];
 
 /// Checkers that do the same in every trial.
 const SEEDLESS: [&str; 4] = [TESTS, SHRINK, "search", "paxos"];
 
-/// What everybody gets at first, in seconds.
+/// Every checker's initial budget.
 const SHORT_SECONDS: u64 = 2;
 
-/// How long the other oracles may look for what one of them is kept from noticing.
+/// How long the remaining oracles get when the one that caught a mutant is disabled.
 const ABLATION_SECONDS_MAX: u64 = 5;
 
-/// So many checkers must notice a mutant against safety.
+/// The number of checkers that must catch a safety mutant.
 const INDEPENDENT: usize = 2;
 
-/// The laboratory.
+/// The settings and results of one mutation testing run.
 pub(super) struct Lab<'a> {
     arms: Arms,
     findings: Mutex<Findings>,
@@ -56,7 +56,7 @@ impl<'a> Lab<'a> {
         }
     }
 
-    /// Examines all of them, some at a time.
+    /// Tests all mutants, several in parallel.
     pub(super) fn examine_all<'p>(
         &self,
         mutants: &[&'p Mutant],
@@ -129,7 +129,7 @@ impl<'a> Lab<'a> {
         dropped: &[String],
         first_seconds: u64,
     ) -> Result<Vec<Finding>> {
-        // What has no seeds is the same in every trial.
+        // A checker without seeds gives the same result in every trial.
         let count = if SEEDLESS.contains(&checker) {
             1
         } else {
@@ -154,14 +154,14 @@ impl<'a> Lab<'a> {
             let is_missed = finding.by.is_none();
             findings.push(finding);
             if is_missed && number == 0 {
-                // Nobody waits three times for nothing.
+                // Do not spend the whole budget again after a miss.
                 break;
             }
         }
         Ok(findings)
     }
 
-    /// What is known of a trial, or comes of it; nothing if nothing new is to be hunted.
+    /// The cached result of a trial, or else a new one. `None` if only cached results may be used.
     fn trial(&self, mutant: &Mutant, trial: &Trial<'_>) -> Result<Option<Finding>> {
         let identity = hash([&mutant.changes]);
         let poisoned = |_| anyhow!("another worker panicked");
@@ -178,7 +178,7 @@ impl<'a> Lab<'a> {
         Ok(Some(finding))
     }
 
-    /// Leaves out every oracle of the worlds that noticed.
+    /// Repeats the simulation without the oracles that caught the mutant.
     fn ablate(&self, mutant: &Mutant, row: &Row<'_>) -> Result<Option<Ablation>> {
         let mut dropped = noticed(row);
         dropped.sort();
@@ -191,7 +191,7 @@ impl<'a> Lab<'a> {
         Ok((!findings.is_empty()).then_some(Ablation { dropped, findings }))
     }
 
-    /// How short the history becomes in which the worlds noticed first.
+    /// Shrinks the first failing simulation run, to measure its length.
     fn story(&self, mutant: &Mutant, row: &Row<'_>) -> Result<Option<Finding>> {
         if noticed(row).is_empty() {
             return Ok(None);
@@ -207,7 +207,7 @@ impl<'a> Lab<'a> {
     }
 }
 
-/// The oracles of the worlds that noticed: a panic is none.
+/// The simulator's oracles that caught the mutant. A panic does not count as one.
 fn noticed(row: &Row<'_>) -> Vec<String> {
     let worlds = row.results.iter().find(|result| result.checker == "worlds");
     let findings = worlds.map_or(&[][..], |worlds| &worlds.findings);
@@ -216,13 +216,13 @@ fn noticed(row: &Row<'_>) -> Vec<String> {
         .collect()
 }
 
-/// Whether a mutant was noticed as it must be, and nobody needs to look for longer.
+/// Whether enough checkers have caught the mutant.
 fn is_enough(row: &Row<'_>) -> bool {
     let is_safe = row.mutant.kind != Kind::Safety || row.noticed_by() >= INDEPENDENT;
     row.mutant.equivalent.is_some() || (is_safe && is_as_expected(row))
 }
 
-/// Whether a checker has anything to say about a mutant.
+/// Whether a checker applies to a mutant.
 fn concerns(checker: &str, mutant: &Mutant) -> bool {
     let is_of_room = HARNESS_CHECKERS.contains(&checker);
     let is_of_paxos = checker.starts_with("paxos");
@@ -230,7 +230,7 @@ fn concerns(checker: &str, mutant: &Mutant) -> bool {
         && (checker == TESTS || is_of_paxos == mutant.is_of_paxos())
 }
 
-/// What became of a mutant, for whoever watches.
+/// A mutant's results, as progress output.
 fn lines(row: &Row<'_>) -> String {
     let mut text = format!("{:>4}  {}", row.mutant.number, row.mutant.title);
     for result in &row.results {

@@ -1,4 +1,4 @@
-//! A mutant as it is kept: a header in words, then what it changes.
+//! The file format of a mutant: a header, then its changes.
 //!
 //! ```text
 //! Entries of earlier terms are committed by counting
@@ -13,7 +13,7 @@
 //! + if agreed <= self.commit {
 //! ```
 //!
-//! An empty line begins the next change. How the old text is found, [`fit`](super::fit) says.
+//! An empty line begins the next change. [`fit`](super::fit) locates the old text.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,7 +24,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use super::fit::fit;
 
-/// Stands between checkers that miss a mutant and the reason.
+/// Separates the checkers that miss a mutant from the reason.
 const BECAUSE: &str = ", because ";
 
 /// What a mutant breaks.
@@ -32,11 +32,11 @@ const BECAUSE: &str = ", because ";
 pub(crate) enum Kind {
     /// Agreement, or what was acknowledged.
     Safety,
-    /// That the group goes on.
+    /// The group's progress.
     Liveness,
-    /// That no message harms a node.
+    /// Robustness against hostile messages.
     Hostile,
-    /// The proof room itself.
+    /// The test harness itself.
     Harness,
 }
 
@@ -74,10 +74,10 @@ pub(crate) struct Mutant {
     pub(crate) expected: Vec<String>,
     /// The checkers that need not notice, and why.
     pub(crate) missed: Option<String>,
-    /// Why nobody can notice.
+    /// Why no checker can detect it.
     pub(crate) equivalent: Option<String>,
     pub(crate) edits: Vec<Edit>,
-    /// What it changes, as a text that tells it from what it was before.
+    /// The text of its changes, which identifies this version of the mutant.
     pub(crate) changes: String,
 }
 
@@ -91,7 +91,7 @@ impl Mutant {
         missed.is_some_and(|(names, _)| names.split(", ").any(|name| name == checker))
     }
 
-    /// Whether it is one of paxos-core, of which other checkers know than of the rest.
+    /// Whether it mutates paxos-core, which has its own checkers.
     pub(super) fn is_of_paxos(&self) -> bool {
         self.edits
             .iter()
@@ -99,7 +99,7 @@ impl Mutant {
     }
 }
 
-/// Lines of a file that give way to others.
+/// A replacement of lines in a file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Edit {
     /// From the root of the repository.
@@ -109,7 +109,7 @@ pub(crate) struct Edit {
     pub(crate) new: String,
 }
 
-/// A change in words: in this function of this file, this text is that one.
+/// A change as written in the mutant's file: a file, a function, the old text and the new text.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) struct Change {
     pub(super) file: String,
@@ -169,7 +169,7 @@ pub(super) fn read(root: &Path, directory: &str) -> Result<(Vec<Mutant>, Vec<Str
     Ok((mutants, misfits))
 }
 
-/// Reads one mutant, and its changes beside it: where they belong is to be found yet.
+/// Parses a mutant and its changes, which are not yet located in the sources.
 pub(super) fn parse(name: &str, text: &str) -> Result<(Mutant, Vec<Change>)> {
     let number = name
         .split('-')

@@ -31,13 +31,13 @@ explains an expected miss.
 const ABLATION: &str = "without the oracle that noticed";
 const SHRUNK: &str = "shrunk trace";
 
-/// So many seeds are few: one more or less says nothing.
+/// Seed counts up to this are too small to compare.
 const FEW_SEEDS: u64 = 10;
 
-/// Of fewer mutants chance decides whether most take longer.
+/// With fewer mutants, a majority could take longer by chance.
 const ENOUGH_MUTANTS: usize = 10;
 
-/// What takes no longer is quick, in milliseconds.
+/// A mutant caught within this time counts as caught quickly.
 const QUICK_MILLIS: u64 = 200;
 
 /// What the page says of each mutant, by the heading of the column.
@@ -64,7 +64,7 @@ impl Page {
         text
     }
 
-    /// What the page says of a checker that noticed a mutant.
+    /// The recorded result of a checker, if it caught the mutant.
     pub(super) fn noticed(&self, mutant: &Mutant, checker: &str) -> Option<&str> {
         let cell = self.0.get(&(mutant.number, checker.to_owned()))?;
         (!cell.starts_with('–') && !mutant.may_escape(checker)).then_some(cell)
@@ -82,7 +82,7 @@ impl Page {
         })
     }
 
-    /// The mutants that a checker notices quickly, or the one that it notices soonest, with what the page says.
+    /// The mutants that a checker catches quickly, or else its fastest one, with their results.
     pub(super) fn quick<'a>(
         &'a self,
         mutants: &'a [Mutant],
@@ -103,7 +103,7 @@ impl Page {
         quick
     }
 
-    /// What the page says and these rows do not any more.
+    /// The regressions of these rows against the recorded results.
     pub(super) fn losses(&self, rows: &[Row<'_>]) -> Vec<String> {
         let mut losses = Vec::new();
         let mut slower: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
@@ -137,7 +137,7 @@ impl Page {
         losses
     }
 
-    /// Takes over what came of a run.
+    /// Records the results of a run.
     pub(super) fn enter(&mut self, row: &Row<'_>) {
         let mut put = |heading: &str, cell: String| {
             self.0.insert((row.mutant.number, heading.to_owned()), cell)
@@ -192,12 +192,12 @@ impl Page {
     }
 }
 
-/// Of `31 seeds, 35 ms: one-vote` the seeds.
+/// The seeds in a cell such as `31 seeds, 35 ms: one-vote`.
 fn seeds(cell: &str) -> Option<u64> {
     cell.split_once(" seeds, ")?.0.parse().ok()
 }
 
-/// Of `31 seeds, 3.5 ms: one-vote` the whole milliseconds.
+/// The whole milliseconds in a cell such as `31 seeds, 3.5 ms: one-vote`.
 fn millis(cell: &str) -> Option<u64> {
     let (before, _) = cell.split_once(" ms: ")?;
     before.rsplit(' ').next()?.split('.').next()?.parse().ok()
@@ -210,7 +210,7 @@ mod tests {
     use super::super::trial::Finding;
     use super::*;
 
-    /// A page with `count` mutants that the worlds noticed after so many seeds.
+    /// Results for `count` mutants that the simulation caught after `seeds` seeds.
     fn page(count: u32, seeds: u64) -> (Page, Vec<Mutant>) {
         let mutants: Vec<Mutant> = (1..=count).map(sample).collect();
         let mut page = Page(BTreeMap::new());

@@ -1,4 +1,4 @@
-//! The copy of the workspace that holds all mutants, and what is built of it.
+//! The copy of the workspace that holds all mutants, and the programs built from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -13,11 +13,11 @@ use super::mutant::Mutant;
 use crate::steps::CORE_CRATES;
 use crate::tools::{self, Context};
 
-/// The variable by which a process learns which mutant it is.
+/// The environment variable that selects a process's mutant.
 pub(crate) const SELECTOR: &str = "MUSEUM_MUTANT";
 
-/// What every crate with mutants gets. It reads the environment, which a core crate must not do:
-/// it exists in the copy only.
+/// The module added to each mutated crate. It exists only in the copy, because a core crate must
+/// not read the environment.
 const SELECTOR_MODULE: &str = r#"//! Made by `cargo xtask museum`: which mutant is in force.
 
 extern crate std;
@@ -43,7 +43,7 @@ fn read() -> u32 {
 }
 "#;
 
-/// What is copied of the repository: the workspaces of their own are of no use here.
+/// Separate workspaces, which are not copied.
 const LEFT_OUT: [&str; 3] = ["fuzz/", "examples/firmware/", ".ci/"];
 
 /// Test programs that look at types and threads, not at the protocol.
@@ -68,7 +68,7 @@ impl Copy {
         let home = context.target.join(name);
         let mut copy = Copy {
             source: home.join("source"),
-            // What is not of this workspace is built once for all copies.
+            // Third-party dependencies are built once for all copies.
             target: context.target.join("museum/build"),
             home,
             subject: Subject {
@@ -158,7 +158,7 @@ impl Copy {
         })
     }
 
-    /// Where its sources stand.
+    /// The directory of its sources.
     pub(crate) fn source(&self) -> &Path {
         &self.source
     }
@@ -175,12 +175,12 @@ impl Copy {
         cargo
     }
 
-    /// Where the copy and what is known of its mutants stands.
+    /// The directory that holds the copy and its cached results.
     pub(crate) fn home(&self) -> &Path {
         &self.home
     }
 
-    /// What findings in it are about.
+    /// The hashes that identify its sources.
     pub(crate) const fn subject(&self) -> Subject {
         self.subject
     }
@@ -216,7 +216,7 @@ impl Copy {
             .env("CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS", "true")
             .env("CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS", "true")
             .env("RUSTFLAGS", "-Awarnings");
-        // Hunts take seconds: linking the programs well would take longer.
+        // Trials take seconds, so full optimisation would cost more time than it saves.
         for (setting, value) in [("LTO", "off"), ("CODEGEN_UNITS", "16"), ("DEBUG", "0")] {
             cargo.env(format!("CARGO_PROFILE_RELEASE_{setting}"), value);
         }
@@ -229,7 +229,7 @@ impl Copy {
         Ok(self.built_simulator())
     }
 
-    /// The same for a few short hunts: it is built sooner and runs slower.
+    /// The same for a few short trials: it builds faster and runs slower.
     pub(crate) fn quick_simulator(&self, context: &Context) -> Result<PathBuf> {
         let mut cargo = self.cargo(&["build", "--release", "-p", "simulator"]);
         cargo.args(["--config", r#"profile.release.package."*".opt-level=0"#]);
@@ -237,7 +237,7 @@ impl Copy {
         Ok(self.built_simulator())
     }
 
-    /// Where that is, once it was built.
+    /// The path of the built simulator.
     pub(crate) fn built_simulator(&self) -> PathBuf {
         self.target.join("release/simulator")
     }

@@ -1,15 +1,15 @@
-//! What came of a run: who noticed what, how soon, and what it would have cost without.
+//! The results of a run: which checkers caught each mutant, and how quickly.
 
 use super::mutant::Mutant;
 use super::trial::Finding;
 
-/// What one checker did about one mutant, trial by trial.
+/// One checker's results for one mutant, per trial.
 pub(super) struct Result {
     pub(super) checker: String,
     pub(super) findings: Vec<Finding>,
 }
 
-/// What came of leaving out the oracle that notices first.
+/// The result of disabling the oracle that catches the mutant first.
 pub(super) struct Ablation {
     pub(super) dropped: Vec<String>,
     pub(super) findings: Vec<Finding>,
@@ -20,7 +20,7 @@ pub(super) struct Row<'a> {
     pub(super) mutant: &'a Mutant,
     pub(super) results: Vec<Result>,
     pub(super) ablation: Option<Ablation>,
-    /// How many decisions the shortest history has that the worlds notice.
+    /// The number of decisions in the shortest failing simulation run.
     pub(super) story: Option<Finding>,
 }
 
@@ -37,7 +37,7 @@ impl Result {
 }
 
 impl Row<'_> {
-    /// Whether somebody noticed in every trial.
+    /// Whether some checker caught it in every trial.
     pub(super) fn is_caught(&self) -> bool {
         self.results.iter().any(Result::always)
     }
@@ -62,7 +62,7 @@ pub(super) fn median(sorted: &[u64]) -> u64 {
         .unwrap_or(0)
 }
 
-/// Microseconds as one reads them.
+/// Formats microseconds in a readable unit.
 pub(super) fn time(micros: u64) -> String {
     match micros {
         0..10_000 => format!("{}.{} ms", micros / 1000, micros % 1000 / 100),
@@ -71,7 +71,7 @@ pub(super) fn time(micros: u64) -> String {
     }
 }
 
-/// `12 seeds, 35 ms, one-vote`, medians; who noticed, most often first.
+/// A cell such as `12 seeds, 35 ms, one-vote`: the medians, then the oracles by frequency.
 pub(super) fn cell(findings: &[Finding]) -> String {
     let caught: Vec<&Finding> = findings
         .iter()

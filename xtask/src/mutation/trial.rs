@@ -1,4 +1,4 @@
-//! One mutant, one checker, one trial: a process of its own, because a mutant may loop without end.
+//! Runs one checker against one mutant, in a separate process because a mutant may loop for ever.
 
 use std::io::Read;
 use std::path::PathBuf;
@@ -13,19 +13,20 @@ use crate::tools::{TICK, process_time};
 /// How much longer than its budget a checker may take for its last try, in processor time.
 const GRACE: Duration = Duration::from_secs(20);
 
-/// The processor time of a test program: most take less than a second, the worlds of `paxos-core` several.
+/// The CPU time limit of a test program. Most take under a second, and the models of `paxos-core`
+/// several.
 const TESTS_TIME: Duration = Duration::from_secs(30);
 
-/// How much longer a process may take than its processor time, on a machine that does other things too.
+/// The factor by which elapsed time may exceed CPU time on a busy machine.
 const BUSY: u32 = 20;
 
 /// The checker that is made of the tests of the core crates.
 pub(crate) const TESTS: &str = "tests";
 
-/// Not a checker: makes what the worlds notice short.
+/// Not a checker: shrinks a failing simulation run.
 pub(crate) const SHRINK: &str = "story";
 
-/// How one asks an explorer for the one small world in which it noticed a mutant, as the page says.
+/// The arguments that restrict a model checker to the model in which it caught a mutant before.
 pub(super) fn world<'a>(checker: &str, cell: &'a str) -> Option<[&'a str; 2]> {
     let option = match checker {
         "search" => "--profile",
@@ -36,7 +37,7 @@ pub(super) fn world<'a>(checker: &str, cell: &'a str) -> Option<[&'a str; 2]> {
     Some([option, world])
 }
 
-/// What is hunted with.
+/// The programs that run the checkers.
 pub(crate) struct Arms {
     pub(crate) simulator: PathBuf,
     /// None if the tests are not asked for.
@@ -57,7 +58,7 @@ pub(crate) struct Trial<'a> {
 /// How a trial ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Finding {
-    /// Who noticed; nobody if the budget was used up.
+    /// The oracle or test that caught the mutant; `None` if the budget ran out.
     pub(crate) by: Option<String>,
     pub(crate) tries: u64,
     pub(crate) unit: String,
@@ -85,7 +86,7 @@ impl Arms {
         let Some(output) = ended.output else {
             return Ok(hung(ended.micros));
         };
-        // A process that ended without its line was ended by what it ran: a stack that overflowed.
+        // A process that printed no result was crashed by the mutant, as by a stack overflow.
         Ok(parse(&output).unwrap_or(Finding {
             by: Some("abort".into()),
             tries: 1,
@@ -94,8 +95,8 @@ impl Arms {
         }))
     }
 
-    /// Looks for a mutant once more where the page says that it was noticed. Explorers go through one world after the other,
-    /// and most of their time through those in which all is well.
+    /// Repeats a trial only in the model that caught the mutant before. A model checker would
+    /// otherwise spend most of its time on models without a violation.
     pub(super) fn hunt_again(&self, trial: &Trial<'_>, cell: &str) -> Result<Finding> {
         let Some(world) = world(trial.checker, cell) else {
             return self.hunt(trial);
@@ -143,7 +144,7 @@ impl Arms {
             if let Some(by) = by {
                 return Ok(Finding {
                     by: Some(match short(program).as_str() {
-                        // The test's own module says where it stands.
+                        // The test's module path already says where it is.
                         "all" => by,
                         name => format!("{name}::{by}"),
                     }),
@@ -221,7 +222,7 @@ fn run(command: &mut Command, limit: Duration) -> Result<Ended> {
         .spawn()
         .context("cannot start a checker")?;
     let mut pipe = child.stdout.take().context("a checker without output")?;
-    // Read beside it: a full pipe would stop it.
+    // Read concurrently, because a full pipe would block the process.
     let reader = std::thread::spawn(move || {
         let mut bytes = Vec::new();
         let _ = pipe.read_to_end(&mut bytes);
@@ -239,7 +240,7 @@ fn run(command: &mut Command, limit: Duration) -> Result<Ended> {
         }
         std::thread::sleep(Duration::from_millis(2));
     };
-    // Of short processes the clock on the wall says more than the count of ticks.
+    // For a short process, elapsed time is more precise than the count of CPU ticks.
     let took = took.max(began.elapsed().min(TICK));
     let micros = u64::try_from(took.as_micros())?;
     let output = reader.join().unwrap_or_default();

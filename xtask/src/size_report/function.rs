@@ -1,8 +1,8 @@
-//! How pieces write down a function: by its name, by a path, or as a closure that calls it.
+//! Parses the functions that a piece lists: each is a name, a path, or a closure that calls it.
 
 use super::pieces::Piece;
 
-/// Its name, if that is all that is written: then it is one of the piece's type.
+/// The name, if the entry is a bare name and so a method of the piece's type.
 pub(super) fn method(function: &str) -> Option<&str> {
     let name = function.split("::<").next()?;
     (is_function(name) && name.chars().all(is_of_name)).then_some(name)
@@ -24,8 +24,8 @@ pub(super) fn name(function: &'static str) -> &'static str {
     name.unwrap_or(function)
 }
 
-/// Which functions it calls, each with the path of its type or module. Where a closure leaves open whose a function is, it is that
-/// of each type that it names.
+/// The functions that it calls, each with the path of its type or module. A call in a closure whose
+/// type is unclear counts for every type that the closure names.
 pub(super) fn calls(piece: &Piece, function: &str) -> Vec<(String, String)> {
     let own = piece.state.split('<').next().unwrap_or_default();
     let text = match method(function) {
@@ -55,7 +55,7 @@ pub(super) fn is_type(path: &str) -> bool {
     last.starts_with(|c: char| c.is_uppercase())
 }
 
-/// The same path without what stands in angle brackets.
+/// The path without its generic arguments.
 pub(super) fn without_generics(path: &str) -> String {
     let mut depth = 0;
     let kept = path.replace("->", "").replace("::<", "<");

@@ -1,4 +1,4 @@
-//! What the core crates make a Cortex-M execute, counted by a firmware in QEMU.
+//! Instruction counts of the core crates on a Cortex-M, measured by a firmware in QEMU.
 
 use anyhow::{Context as _, Result, ensure};
 
@@ -9,7 +9,7 @@ use crate::sysroot::{CORTEX_M0, CORTEX_M4, Sysroot};
 use crate::tools::Context;
 
 const PROGRAM: &str = "instructions";
-/// Of the emulated processor each instruction takes the same time, and so a timer counts them.
+/// Makes every emulated instruction take the same time, so that a timer counts them.
 const COUNTED: [&str; 3] = ["--", "-icount", "shift=10"];
 const MEANING: &str = "\
 Executed instructions, which are not cycles. An entry and a change are counted from the request to the answer, each node with all

@@ -1,13 +1,14 @@
-//! What pieces of the core crates take of a board's memory, and that none of them can panic.
+//! Measures the flash, RAM and stack that the core crates use, and checks that they cannot panic.
 //!
-//! A piece is a program that lists some functions and does nothing else, linked without whatever nobody calls. What is left
-//! of it, beyond a program that lists none, is the price of the piece: code, constants and helpers of the compiler.
+//! A *piece* is a program that only references a list of functions, linked with dead code removed.
+//! Its cost is its size minus that of an empty program: code, constants and compiler builtins.
 //!
-//! What the program would do in a panic is not defined anywhere. So it links only if the compiler found no way there: for
-//! these functions, whatever their arguments, that is a proof.
+//! The panic handler calls an undefined symbol. So a piece links only if the compiler has removed
+//! every path to a panic, which proves that its functions cannot panic for any arguments.
 //!
-//! The stack is that of the longest chain of calls that begins in one of the functions. Chains are read from the machine
-//! code; who calls itself or through a pointer has no longest one and is refused. An interrupt comes on top.
+//! The stack size is that of the deepest call chain from one of the functions, read from the
+//! machine code. Recursion and indirect calls have no bound and are refused. Interrupts are not
+//! included.
 
 use std::iter;
 use std::path::PathBuf;
@@ -31,7 +32,7 @@ arguments: `xtask/src/size_report/pieces` lists them.";
 /// The list of functions in a program.
 const TABLE: &str = "FUNCTIONS";
 
-/// What is left out by name where everything is left out that can be.
+/// The compiler flag that a minimal build adds to leave out optional code.
 const LEFT_OUT: &str = ", '--cfg=raft_core_no_lanes'";
 
 const MANIFEST: &str = r#"[package]
@@ -102,17 +103,17 @@ fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
 }
 "#;
 
-/// Nothing of any crate, and what everything else is compared with.
+/// The empty program, which is the baseline for all pieces.
 const NOTHING: Piece = piece("core", "u8", &[]);
 
-/// What must not link, or the proof is none.
+/// The negative control: this piece must fail to link.
 const CAN_PANIC: Piece = Piece {
     functions: &["(|bytes| bytes[3]) as fn(&[u8]) -> u8"],
     ..NOTHING
 };
 
-/// A frame of at least 1,000 bytes, and two functions whose stack has no limit: unless these are told apart, the figures for
-/// the stack mean nothing.
+/// The control for the stack analysis: a frame of at least 1,000 bytes, and two functions with
+/// unbounded stacks, all of which it must recognise.
 const DEPTHS: Piece = Piece {
     functions: &[
         "(|byte| black_box([byte; 1_000])[0]) as fn(u8) -> u8",
@@ -257,7 +258,7 @@ impl Piece {
             self.state
         );
         let mut price = Price {
-            // The list itself is none of it.
+            // The table of functions does not count.
             flash: size
                 .flash
                 .saturating_sub(nothing.flash + 4 * listed.len() as u64),
@@ -294,7 +295,7 @@ fn build(
     let mut cargo = mirror.cargo(context, sysroot, &["build", "--release", "-p", "pieces"]);
     cargo.arg("--keep-going").args(arguments);
     cargo.args(TARGETS.iter().flat_map(|target| ["--target", target]));
-    // Frames are written beside the code only by a compiler that is told to do unstable things.
+    // Emitting frame sizes needs an unstable compiler flag.
     let mut flags = "'-Zemit-stack-sizes', '-Clink-arg=--emit-relocs'".to_owned();
     if !arguments.is_empty() {
         flags += LEFT_OUT;

@@ -1,8 +1,9 @@
-//! The crates seen from a workspace of their own, in which the compiler makes the same of them wherever the repository lies.
+//! A temporary workspace in which code sizes do not depend on the repository's location.
 //!
-//! Cargo gives each crate a number, and its symbols have it in their names. The number of a crate inside the workspace rests on
-//! its path in there, that of one outside on its place on the disk. The compiler in turn takes functions in the order of their
-//! names, which decides about single bytes. So programs that are counted are built here, where nothing is outside.
+//! Cargo puts a hash of each crate into its symbol names. For a workspace member the hash depends
+//! on its relative path, and for any other path dependency on its absolute path. The compiler
+//! orders functions by name, which changes sizes by a few bytes. So the measured programs are built
+//! here, where every crate is inside the workspace.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -15,10 +16,11 @@ use crate::steps::CORE_CRATES;
 use crate::sysroot::Sysroot;
 use crate::tools::{Context, Scratch};
 
-/// What counted programs of the firmware's workspace are made of.
+/// The crates of the firmware workspace that measured programs use.
 const FIRMWARE_CRATES: [&str; 2] = ["board", "instructions"];
 
-/// The drivers, the journals, the links, `learn/chains`, and what their tests need: cargo looks for that too.
+/// The drivers, journals, links and `learn/chains`, with their dev-dependencies, which cargo also
+/// resolves.
 const DRIVER: [&str; 11] = [
     "raft-driver",
     "paxos-driver",
@@ -54,7 +56,8 @@ impl Mirror {
             context.root.join("examples"),
             scratch.path().join("examples"),
         )?;
-        // The crates inherit from their workspace. All but its members is as it is there, and `board` comes from the other one.
+        // The crates inherit from their workspace, so its manifest is copied except for the
+        // members. `board` comes from the firmware workspace.
         let manifest = fs::read_to_string(context.root.join("Cargo.toml"))?;
         let (_, inherited) = manifest
             .split_once("[workspace.package]")
@@ -71,7 +74,7 @@ impl Mirror {
         Ok(Self(scratch))
     }
 
-    /// `cargo` in there, which makes small programs as in the firmware's workspace.
+    /// `cargo` in this workspace, optimising for size as the firmware workspace does.
     pub(super) fn cargo(
         &self,
         context: &Context,

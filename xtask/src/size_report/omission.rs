@@ -1,8 +1,8 @@
-//! Public functions of the core crates that no piece calls.
+//! Finds the public functions of the core crates that no piece calls.
 //!
-//! A list that is kept by hand forgets what comes later. So the sources are asked what there is to call. `pub fn` is enough to
-//! see it by: the core crates warn of what says so and cannot be reached. Types of one name are told apart by counting: three
-//! clocks that tick take three paths to call them by.
+//! The pieces are listed by hand and could miss new functions, so the sources are scanned. Looking
+//! for `pub fn` is enough, because the core crates warn of unreachable `pub` items. Functions of
+//! the same name are matched by count: three clocks with a `tick` need three different call paths.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -79,11 +79,11 @@ const DRIVER: (&str, &str) = ("raft-driver", "raft-driver/src/node");
 const SLOW_LINKS: &str = "Only servers call them, while long frames cross a TCP connection.";
 const CANONICAL: &str = "Tells a search through all states which of them are equal.";
 
-/// The exceptions, as they stand on the page.
+/// The table of exceptions for the page.
 ///
 /// # Errors
 ///
-/// A public function is called by no piece and is no exception, or an exception is none.
+/// A public function is neither called by a piece nor an exception, or an exception is stale.
 pub(super) fn exceptions(context: &Context) -> Result<Table> {
     let mut missing = BTreeSet::new();
     let crates = CORE_CRATES.map(|package| (package, format!("{package}/src/")));
@@ -133,7 +133,7 @@ pub(super) fn exceptions(context: &Context) -> Result<Table> {
     })
 }
 
-/// By how many paths such a function is called. One without a type is called by its module.
+/// The number of paths by which this function is called. A free function's path is its module.
 fn ways(called: &BTreeSet<(String, String)>, function: &str) -> usize {
     let (of, name) = function.rsplit_once("::").unwrap_or(("", function));
     let is_meant = |path: &str| match of {
@@ -146,7 +146,7 @@ fn ways(called: &BTreeSet<(String, String)>, function: &str) -> usize {
     ways.count()
 }
 
-/// The public functions in files whose paths begin so, and in how many there is one of this name.
+/// The names of the public functions under this path prefix, each with its number of definitions.
 fn defined(context: &Context, sources: &str) -> Result<BTreeMap<String, usize>> {
     let mut defined = BTreeMap::new();
     for path in context.files()? {

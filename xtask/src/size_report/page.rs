@@ -1,4 +1,4 @@
-//! The page that holds the figures, and what has become of them since.
+//! Formats the tables of the size report, and compares them with the committed page.
 
 use std::fmt::Write;
 
@@ -6,12 +6,13 @@ use std::fmt::Write;
 pub(super) struct Table {
     pub(super) heading: &'static str,
     pub(super) meaning: &'static str,
-    /// The first row names the columns. Cells that are numbers are figures, all others say whose.
+    /// The first row names the columns. Numeric cells are measurements, and the others label the
+    /// row.
     pub(super) rows: Vec<Vec<String>>,
 }
 
 impl Table {
-    /// As it stands on the page.
+    /// The table as Markdown.
     pub(super) fn text(&self) -> String {
         let mut text = format!("## {}\n\n{}\n", self.heading, self.meaning);
         for (index, row) in self.rows.iter().enumerate() {
@@ -32,8 +33,8 @@ impl Table {
         text + "\n"
     }
 
-    /// What is different on the page, a line each. The page holds for another compiler if `is_exact` is false: then figures
-    /// may be lower, and higher by an eighth.
+    /// The differences from the page, one per line. `is_exact` is false if the page was made with
+    /// another compiler: figures may then be lower, or up to an eighth higher.
     pub(super) fn differences(&self, page: &str, is_exact: bool) -> Vec<String> {
         let written = rows(page, self.heading);
         let mut differences = Vec::new();
@@ -61,7 +62,7 @@ impl Table {
     }
 }
 
-/// A number as it is read, `12,345`.
+/// Formats a number as `12,345`.
 pub(super) fn figure(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();

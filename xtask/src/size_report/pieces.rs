@@ -1,10 +1,12 @@
-//! What is counted, and proved to have no way to a panic: every public function of the core crates, and of a driver's node.
+//! The functions that are measured and proved panic-free: every public function of the core crates
+//! and of a driver's node.
 //!
-//! A function that takes another one is called with one that cannot panic, and an iterator is read to its end. Functions of traits
-//! stand here where they do more than one that a type has itself: who owns a key, what bytes a value has. Out are those that
-//! format a value, for they are for people, and pay with pointers that no figure follows.
+//! A function that takes a closure gets one that cannot panic, and an iterator is read to its end.
+//! Trait methods are listed where they do more than an inherent method, such as finding a key's
+//! owner or encoding a value. Formatting is left out, because its indirect calls cannot be
+//! analysed.
 //!
-//! `super::omission` finds what is neither here nor among the exceptions.
+//! `super::omission` finds the functions that are neither here nor among the exceptions.
 
 mod chains;
 mod clocks;
@@ -44,7 +46,7 @@ impl Piece {
         Self { items, ..self }
     }
 
-    /// What one can do with the type and seldom does: most programs do not pay for it.
+    /// Marks the type's rarely used functions, which most programs do not link.
     const fn rest(self) -> Self {
         self.noted(", the rest")
     }
@@ -53,7 +55,7 @@ impl Piece {
         Self { note, ..self }
     }
 
-    /// The same where everything is left out that can be.
+    /// The same piece with all optional parts left out.
     const fn bare(self, note: &'static str) -> Self {
         let is_bare = true;
         Self { is_bare, ..self }.noted(note)

@@ -1,4 +1,4 @@
-//! What a program for a board takes of it, read off the file that the linker made.
+//! Reads a firmware's flash, RAM and stack usage from its ELF file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -19,9 +19,9 @@ mod callbacks;
 /// Memory that a program takes of a board, in bytes.
 #[derive(Clone, Copy)]
 pub(crate) struct Size {
-    /// Code, constants, and what variables begin with.
+    /// Code, constants, and the initial values of variables.
     pub(crate) flash: u64,
-    /// Variables that are there all the time.
+    /// Static variables.
     pub(crate) ram: u64,
 }
 
@@ -67,8 +67,8 @@ struct Function {
 }
 
 impl Functions {
-    /// All functions, and the addresses that stand in the variable `table`, which count as no pointers. The linker must have
-    /// left its relocations.
+    /// Reads all functions, and the addresses in the variable `table`, which do not count as
+    /// targets of indirect calls. The linker must have kept the relocations.
     pub(super) fn read(program: &Path, table: &str) -> Result<(Self, Vec<u32>)> {
         let bytes = fs::read(program).with_context(|| program.display().to_string())?;
         let file: ElfFile32 = ElfFile32::parse(&*bytes)?;
@@ -76,7 +76,7 @@ impl Functions {
             Some(section) => frames(section.data()?),
             None => BTreeMap::new(),
         };
-        // Between code stand constants; symbols say where the one ends and the other begins.
+        // Constants are interleaved with code, and mapping symbols mark the boundaries.
         let mut marks = BTreeMap::new();
         let mut found = BTreeMap::new();
         let mut list = 0..0;
@@ -94,7 +94,7 @@ impl Functions {
         let starts: Vec<u32> = found.keys().copied().collect();
         let mut functions = BTreeMap::new();
         for (index, (start, (name, length))) in found.into_iter().enumerate() {
-            // What is written in assembler may have no length: it ends where the next begins.
+            // An assembly function may have no size; it then ends where the next begins.
             let next = starts.get(index + 1).copied().unwrap_or(start + length);
             let end = if length == 0 { next } else { start + length };
             let code = data(&file, start.into(), (end - start).into())?;
@@ -117,8 +117,8 @@ impl Functions {
         Ok((functions, listed.collect()))
     }
 
-    /// How many bytes of the stack a call of the function at this address takes at most, with all that it calls; or why
-    /// nobody can tell.
+    /// The maximum stack usage of the function at this address and its callees, or why it has no
+    /// bound.
     pub(super) fn depth(&self, address: u32) -> Result<u32, String> {
         self.walk(address, &mut Vec::new(), &mut BTreeMap::new())
     }
@@ -143,7 +143,7 @@ impl Functions {
         let (mut pushed, mut deepest) = (0, 0);
         for step in &function.steps {
             match *step {
-                // A long way inside a function is gone with the instruction that calls others.
+                // A long jump within a function uses the call instruction.
                 Step::Call(to) | Step::Jump(to) if (address + 1..function.end).contains(&to) => {}
                 Step::Jump(to) if to == address => {}
                 Step::Call(to) | Step::Jump(to) => {
@@ -224,7 +224,7 @@ fn steps(code: &[u8], start: u32, marks: &BTreeMap<u32, bool>) -> Vec<Step> {
     steps
 }
 
-/// What the compiler wrote into `.stack_sizes`: for each function its address, and its frame in groups of seven bits.
+/// Parses `.stack_sizes`: each function's address, and its frame size in LEB128.
 fn frames(mut bytes: &[u8]) -> BTreeMap<u32, u32> {
     let mut frames = BTreeMap::new();
     while let Some((address, rest)) = bytes.split_at_checked(4) {

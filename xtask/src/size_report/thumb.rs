@@ -1,24 +1,25 @@
-//! Machine code of the Cortex-M, read just far enough: who calls whom, and what a function takes of the stack where the
-//! compiler did not say.
+//! Decodes just enough Thumb code to find calls, and the frame sizes that the compiler did not
+//! emit.
 
 /// What an instruction means for the stack.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Step {
-    /// Goes on at this address, and may come back.
+    /// A call of this address.
     Call(u32),
-    /// Goes on at this address.
+    /// A jump to this address.
     Jump(u32),
     /// Calls a function that is known only when the program runs.
     Pointer,
-    /// Takes so many bytes of the stack.
+    /// Pushes this number of bytes.
     Push(u32),
     /// Takes as much of the stack as a register says.
     PushUnknown,
-    /// None of it.
+    /// No effect on calls or the stack.
     Other,
 }
 
-/// The first instruction of the code, which stands at this address, and its length in bytes. `None` at the end.
+/// Decodes the first instruction of `code`, which is at `address`, and returns it with its length
+/// in bytes. `None` at the end.
 pub(super) fn step(code: &[u8], address: u32) -> Option<(Step, usize)> {
     let half = |at: usize| -> Option<u32> {
         Some(u16::from_le_bytes([*code.get(at)?, *code.get(at + 1)?]).into())
@@ -34,7 +35,7 @@ fn short(code: u32, address: u32) -> Step {
     match code {
         0xD000..0xDE00 => Step::Jump(target(address, code & 0xFF, 8)),
         0xE000..0xE800 => Step::Jump(target(address, code & 0x7FF, 11)),
-        // `blx` and `bx` with any register but the one that holds where to return to.
+        // `blx` and `bx` with any register but the link register.
         0x4700..0x4800 if code & 0x80 != 0 || code >> 3 & 0xF != 14 => Step::Pointer,
         0xB400..0xB600 => Step::Push((code & 0x1FF).count_ones() * 4),
         0xB080..0xB100 => Step::Push((code & 0x7F) * 4),
@@ -69,18 +70,18 @@ fn long(first: u32, second: u32, address: u32) -> Step {
         _ if first == 0xE92D => Step::Push(second.count_ones() * 4),
         // Registers of the floating-point unit: the last byte counts words.
         _ if first & 0xFFBF == 0xED2D => Step::Push((second & 0xFF) * 4),
-        // `sub sp, sp, #...`: only large frames are made so, and whoever has one says so.
+        // `sub sp, sp, #...`: only large frames use it, and the compiler emits their sizes.
         _ if matches!(first & 0xFBEF, 0xF1AD | 0xF2AD) && second >> 8 & 0xF == 13 => {
             Step::PushUnknown
         }
-        // `ldr pc, [...]`, unless it takes the way back from the stack.
+        // `ldr pc, [...]`, unless it pops the return address.
         _ if first & 0xFF70 == 0xF850 && first & 0xF != 13 && second >> 12 == 15 => Step::Pointer,
         _ => Step::Other,
     }
 }
 
-/// Where a jump leads from this address: over so many half-words, a number of so many bits with a sign, after the next
-/// instruction but one.
+/// The target of a jump at `address`. `distance` is a signed number of `bits` bits, and counts
+/// half-words from `address + 4`.
 fn target(address: u32, distance: u32, bits: u32) -> u32 {
     let is_back = distance >> (bits - 1) & 1 == 1;
     let distance = distance.wrapping_sub(if is_back { 1 << bits } else { 0 });

@@ -10,7 +10,7 @@
 //! - `pending`: writes that wait for their entry to be applied.
 //! - `reads`: reads that wait for leadership to be confirmed.
 //! - `members`: membership changes; `newcomer`: joins that are refused.
-//! - `office`: leadership transfer.
+//! - `leadership`: leadership transfer.
 //! - `catch_up`, `format`: the log before the window, and snapshots, for members that lag.
 //! - `slow_links`: heartbeats while entries are in transit.
 //! - `amnesia`: members that have lost acknowledged entries.
@@ -22,10 +22,10 @@ mod amnesia;
 mod catch_up;
 mod events;
 pub(super) mod format;
+mod leadership;
 pub mod machine;
 mod members;
 pub(crate) mod newcomer;
-mod office;
 pub(crate) mod pending;
 pub(crate) mod readiness;
 pub(crate) mod reads;
@@ -52,9 +52,9 @@ use crate::replicate::replica::Replica as _;
 use crate::state::operation::{Change, Operation, version_of};
 use crate::state::store::FETCHED_MAX;
 use catch_up::CatchUp;
+use leadership::Leadership;
 use machine::Machine;
 use members::Members;
-use office::Office;
 use readiness::{Readiness, Room};
 use reads::Reads;
 
@@ -79,7 +79,7 @@ pub struct Engine {
     catch_up: CatchUp,
     reads: Reads,
     members: Members,
-    office: Office,
+    leadership: Leadership,
     /// What to report when the write on its way has ended.
     ticket: Option<Ticket>,
     /// The role that the log of this process has told last.
@@ -108,7 +108,7 @@ impl Engine {
             catch_up: CatchUp::default(),
             reads: Reads::default(),
             members: Members::default(),
-            office: Office::default(),
+            leadership: Leadership::default(),
             ticket: None,
             role_said: None,
             is_diverged: false,
@@ -216,8 +216,8 @@ impl Engine {
             .reads
             .want_ticket()
             .then(|| Clock::now() + READ_RETRY_DELAY);
-        let (members, office) = (self.members.deadline(), self.office.deadline());
-        let all = [raft, self.common.deadline(), reads, members, office];
+        let (members, leadership) = (self.members.deadline(), self.leadership.deadline());
+        let all = [raft, self.common.deadline(), reads, members, leadership];
         all.into_iter().flatten().min()
     }
 
@@ -254,7 +254,7 @@ impl Engine {
             // Reads that queued behind them can be confirmed now.
             self.transmit(now)?;
         }
-        self.office.tick(&self.raft);
+        self.leadership.tick(&self.raft);
         self.follow_events();
         if let Some(fault) = self.raft.fault() {
             bail!("the Raft node has stopped: {fault}");
@@ -262,8 +262,8 @@ impl Engine {
         self.settle();
         self.follow_membership();
         let is_compacted = self.compact()?;
-        let is_free_again = self.office.follow(&self.raft);
-        let takes_none = !self.raft.is_leader() && !self.office.is_vacant(&self.raft);
+        let is_free_again = self.leadership.follow(&self.raft);
+        let takes_none = !self.raft.is_leader() && !self.leadership.is_vacant(&self.raft);
         Ok(is_compacted || is_free_again || takes_none)
     }
 
@@ -325,7 +325,7 @@ impl Engine {
     /// known.
     fn dismiss_reads(&mut self) {
         let is_proof_possible = self.raft.is_leader() && self.reads.term() == self.raft.term();
-        let is_over = !is_proof_possible && !self.office.is_vacant(&self.raft);
+        let is_over = !is_proof_possible && !self.leadership.is_vacant(&self.raft);
         if is_over && !self.reads.is_empty() {
             let redirect = self.redirection();
             self.reads.refuse(&redirect);
@@ -335,8 +335,8 @@ impl Engine {
     /// Notes what one has to read to be sent the log. A new leader sends more than it has applied.
     fn follow_versions(&mut self) {
         self.common.links.require(self.common.store.version());
-        let office = self.raft.is_leader().then(|| self.raft.term());
-        if office.is_some() && office != self.versions_known_in {
+        let leadership = self.raft.is_leader().then(|| self.raft.term());
+        if leadership.is_some() && leadership != self.versions_known_in {
             let mut index = self.raft.delivered().next();
             while let Some(entry) = self.raft.entry(index) {
                 if entry.kind == EntryKind::Command {
@@ -344,7 +344,7 @@ impl Engine {
                 }
                 index = index.next();
             }
-            self.versions_known_in = office;
+            self.versions_known_in = leadership;
         }
     }
 
@@ -471,7 +471,7 @@ impl Engine {
     pub fn give_up(&mut self) {
         self.common.pending.lose(LogIndex::ZERO);
         self.members.give_up();
-        self.office.give_up();
+        self.leadership.give_up();
         self.reads.refuse("TRYAGAIN this node is ending");
     }
 }

@@ -54,7 +54,7 @@ use catch_up::Loans;
 use machine::{Machine, place};
 use members::Members;
 use message::{Body, Whereabouts};
-use state::{PATIENCE, Seats, State};
+use state::{ELECTION_TIMEOUT, Seats, State};
 use transfer::Transfer;
 
 /// Slots that are on their way at a time. Another one leaves while the one before is being stored.
@@ -75,7 +75,7 @@ const ENVELOPE_BYTES: usize = 16;
 const VACANCY_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// A leader that was not heard for so long has gone.
-const SILENCE_MAX: Duration = Duration::from_micros(4 * PATIENCE.as_micros());
+const SILENCE_MAX: Duration = Duration::from_micros(4 * ELECTION_TIMEOUT.as_micros());
 
 /// A node's Paxos machine, its map, and everything in between.
 #[derive(Debug)]
@@ -94,7 +94,7 @@ pub struct Engine {
     received: Option<State>,
     loans: Loans,
     /// In which ballot this node leads, if it does; as it was when it last looked.
-    office: Option<Ballot>,
+    leadership: Option<Ballot>,
     /// The ballot in which this node last checked which version the log requires.
     versions_known_in: Option<Ballot>,
     gathering: Gathering,
@@ -147,7 +147,7 @@ impl Engine {
             received: None,
             loans: Loans::default(),
             state: found.state,
-            office: None,
+            leadership: None,
             versions_known_in: None,
             gathering: Gathering::default(),
             proposed: VecDeque::new(),
@@ -180,7 +180,7 @@ impl Engine {
         let delay = match self.machine.role() {
             Role::Follower => ELECTION_DELAY,
             // Making the machine may have taken all of its first round.
-            Role::Candidate | Role::Leader => PATIENCE,
+            Role::Candidate | Role::Leader => ELECTION_TIMEOUT,
         };
         self.changed_at
             .map_or(Instant::ZERO, |at| at.saturating_add(delay))
@@ -206,7 +206,7 @@ impl Engine {
     fn is_vacant(&self) -> bool {
         let is_awaited = self.vacancy_end.is_some_and(|end| Clock::now() < end);
         let is_known = self.leader().is_some();
-        let lacks_map = self.common.is_loading && self.office.is_some();
+        let lacks_map = self.common.is_loading && self.leadership.is_some();
         self.is_stopping || self.next.is_some() || lacks_map || (is_awaited && !is_known)
     }
 
@@ -217,19 +217,19 @@ impl Engine {
 
     /// Detects gaining or losing leadership. Writes that were batched but not proposed never take
     /// effect.
-    fn follow_office(&mut self) {
+    fn follow_leadership(&mut self) {
         let ballot = self.machine.ballot();
-        let office = ballot.filter(|_| self.machine.role() == Role::Leader);
-        if office == self.office {
+        let leadership = ballot.filter(|_| self.machine.role() == Role::Leader);
+        if leadership == self.leadership {
             return;
         }
-        match office {
+        match leadership {
             Some(ballot) => info!("now the leader, with ballot {ballot:?}"),
             None if self.machine.is_stalled() => warn!("stepped down: the disk has stalled"),
             None => info!("not the leader any more"),
         }
         self.common.metrics.leader_changes.inc();
-        (self.office, self.is_stopping) = (office, false);
+        (self.leadership, self.is_stopping) = (leadership, false);
         self.withdraw();
     }
 
@@ -243,9 +243,9 @@ impl Engine {
     }
 
     /// The id of a write in the batch that this leader is collecting.
-    fn name(&self, office: Ballot, number: u64) -> EntryId {
+    fn name(&self, leadership: Ballot, number: u64) -> EntryId {
         let index = place(self.machine.window().end, number);
-        EntryId::new(index, term_of(office))
+        EntryId::new(index, term_of(leadership))
     }
 
     fn is_voter(&self) -> bool {
@@ -283,7 +283,7 @@ impl Engine {
         if self.common.can_serve() {
             return self.common.handover.reset();
         }
-        if self.office.is_none() {
+        if self.leadership.is_none() {
             return;
         }
         let (best, all) = (self.successor(), Vec::from_iter(self.candidates()));
@@ -301,7 +301,7 @@ impl Engine {
         self.await_leader();
         // The others are bound to this leader until it says that it is none.
         self.machine.resign();
-        self.follow_office();
+        self.follow_leadership();
         self.send_all([(to, Body::TakeOver)]);
     }
 

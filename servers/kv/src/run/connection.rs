@@ -83,7 +83,7 @@ pub(crate) async fn run(
         .clients
         .add(id, [address, own_address], &connection.outbox);
     // Without a password there is nothing that a client could prove.
-    connection.ticket = connection.patience.is_some().then_some(ticket);
+    connection.ticket = connection.auth_timeout.is_some().then_some(ticket);
     connection.share = node.backlog.share();
     connection.outbox.join(&node.backlog);
     let _counted = Counted::new(&node, id);
@@ -160,7 +160,7 @@ struct Connection {
     end: usize,
     state: State,
     /// Runs while the client is a stranger.
-    patience: Option<Pin<Box<Sleep>>>,
+    auth_timeout: Option<Pin<Box<Sleep>>>,
     /// Held as long.
     ticket: Option<Ticket>,
     share: Share,
@@ -186,7 +186,7 @@ impl Connection {
             start: 0,
             end: 0,
             state: State::Open,
-            patience: is_stranger.then(|| Box::pin(sleep(STRANGER_TIME_MAX))),
+            auth_timeout: is_stranger.then(|| Box::pin(sleep(STRANGER_TIME_MAX))),
             ticket: None,
             share: Share::default(),
             blocked: None,
@@ -217,7 +217,7 @@ impl Connection {
             node.stall(context.waker());
             return Poll::Pending;
         }
-        if self.poll_patience(context).is_ready() {
+        if self.poll_auth_timeout(context).is_ready() {
             debug!("cut off a client that did not give the password in time");
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
@@ -314,14 +314,14 @@ impl Connection {
     /// Who has given the password once has all the time, and keeps its place.
     fn recognise(&mut self) {
         if self.session.is_authenticated() {
-            (self.patience, self.ticket) = (None, None);
+            (self.auth_timeout, self.ticket) = (None, None);
         }
     }
 
     /// `Ready` when the client has been a stranger for too long.
-    fn poll_patience(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        match &mut self.patience {
-            Some(patience) => patience.as_mut().poll(context),
+    fn poll_auth_timeout(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        match &mut self.auth_timeout {
+            Some(auth_timeout) => auth_timeout.as_mut().poll(context),
             None => Poll::Pending,
         }
     }

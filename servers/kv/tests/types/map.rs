@@ -274,7 +274,7 @@ fn fields_that_are_drawn_differ_and_each_has_its_chance() {
 }
 
 #[test]
-fn a_key_that_has_expired_begins_anew_with_any_type() {
+fn a_key_that_has_expired_can_be_recreated_with_any_type() {
     let mut map = Map::default();
     // More of them than one operation sweeps away.
     for key in 0..100 {

@@ -2,7 +2,7 @@
 
 use super::{Piece, piece};
 
-/// A ring in lent memory, to compare two without room for both.
+/// A ring in borrowed memory, so that two can be compared without room for both.
 const RING: &str = "type Ring = ring::Ring<u8, &'static [ring::Point<u8>]>;";
 
 pub(super) const PIECES: &[Piece] = &[

@@ -34,7 +34,7 @@ const MACHINE: &[&str] = &[
     "poll_timeout",
 ];
 
-/// What a driver calls that does without everything it can do without.
+/// The functions that a minimal driver calls.
 const LEAST: &[&str] = &[
     "found",
     "join",

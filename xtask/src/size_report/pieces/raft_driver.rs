@@ -1,8 +1,8 @@
-//! Of `raft-driver`: a node with a sum as its state, on a flash; and what a loop calls that does without the crate.
+//! Pieces of `raft-driver`: a node on flash whose state is a sum, and a hand-written loop without
+//! it.
 //!
-//! The node of `paxos-driver` is the same node with another protocol.
-//!
-//! The difference of the first two is what the crate costs. State, flash and clients are those of the program, and do as little as they can.
+//! The difference between the two is the cost of the crate. The state machine, flash and clients
+//! are minimal stubs. The node of `paxos-driver` is the same node with another protocol.
 
 use super::{Piece, piece};
 

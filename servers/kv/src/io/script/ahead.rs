@@ -20,7 +20,7 @@ const KEPT_MAX: usize = 1024;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Horizon {
     /// A number that changes when entries may have been replaced.
-    pub office: u64,
+    pub leadership: u64,
     /// The map has everything up to here.
     pub applied: LogIndex,
     /// The last entry. The next write stands right behind it.
@@ -62,7 +62,7 @@ struct Noted {
 impl Ahead {
     /// Moves on to a horizon. Returns the entry behind which it has to be [shown](Self::take) the log.
     pub fn advance(&mut self, horizon: Horizon) -> LogIndex {
-        if horizon.office != self.horizon.office {
+        if horizon.leadership != self.horizon.leadership {
             self.forget();
         }
         self.settle(horizon.applied);

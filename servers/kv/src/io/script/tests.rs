@@ -297,7 +297,7 @@ impl Leader {
         let (applied, hub) = (self.applied, Hub::new(0));
         let end = LogIndex::new(applied.value() + self.log.len() as u64);
         let known = self.ahead.advance(Horizon {
-            office: 1,
+            leadership: 1,
             applied,
             end,
         });

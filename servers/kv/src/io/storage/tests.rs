@@ -262,7 +262,7 @@ fn a_lost_file_or_one_of_another_node_is_refused_by_name() {
 }
 
 #[test]
-fn records_come_back_in_order_and_one_that_begins_anew_replaces_the_others() {
+fn records_come_back_in_order_and_a_full_record_replaces_the_others() {
     let disk = SimulatedDirectory::new();
     create(disk.clone(), b"a").unwrap().append(b"b").unwrap();
     let (mut journal, found) = open(disk.clone()).unwrap();

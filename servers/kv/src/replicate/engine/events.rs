@@ -4,7 +4,7 @@ use raft_core::{DropReason, Event, Role};
 use tracing::{debug, error, info, warn};
 
 use super::Engine;
-use super::office::{candidates, successor};
+use super::leadership::{candidates, successor};
 
 impl Engine {
     /// Logs what has happened, and does what follows from it.
@@ -90,7 +90,7 @@ impl Engine {
             self.common.is_removed |= !self.raft.members().any(|seat| seat.identity == own);
         }
         if self.common.is_removed {
-            self.office.end_vacancy();
+            self.leadership.end_vacancy();
         }
     }
 

@@ -13,9 +13,9 @@ use quorum::NodeId;
 use raft_core::error::{ChangeError, ReconfigureError};
 use raft_core::{Change, EntryId, Identity, LogIndex, Standing, Term};
 
+use super::leadership;
 use super::machine::Machine;
 use super::newcomer::Newcomer;
-use super::office;
 use crate::base::outbox::Asker;
 use crate::base::timestamp::Now;
 use crate::base::version::Version;
@@ -28,7 +28,7 @@ use crate::state::store::Store;
 const PROMOTION_LAG_MAX: u64 = 1000;
 
 /// How long an operator waits for an answer.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long until a step that was not possible is tried again.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -79,7 +79,7 @@ impl Members {
         self.tasks.push(Task {
             wish,
             asker,
-            end: Clock::now() + PATIENCE,
+            end: Clock::now() + CHANGE_TIMEOUT,
             is_announced: false,
             accepted: None,
         });
@@ -273,7 +273,7 @@ impl Task {
             }
             if let Wish::Remove(node) | Wish::Demote(node) = self.wish
                 && node == raft.identity().node
-                && let Some(to) = office::successor(raft, links)
+                && let Some(to) = leadership::successor(raft, links)
             {
                 // The others need not find out that nobody leads. If it is refused they do.
                 let _ = raft.transfer(now, to);

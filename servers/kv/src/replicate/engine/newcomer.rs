@@ -38,10 +38,10 @@ impl Newcomer<'_> {
         store: &Store,
     ) -> Option<String> {
         let node = self.identity.node;
-        let other_life = members
+        let other_incarnation = members
             .iter()
             .find(|known| known.node == node && **known != self.identity);
-        if let Some(known) = other_life {
+        if let Some(known) = other_incarnation {
             // Followers send each other no frames, but a connection ends when its pings do.
             let is_connected = links.find(node).is_some_and(|link| link.is_connected());
             let advice = match is_connected || answers(links, node) {
@@ -75,7 +75,8 @@ mod tests {
     use raft_core::Incarnation;
 
     #[test]
-    fn a_second_life_of_a_member_and_its_address_are_refused_with_advice_that_does_no_harm() {
+    fn a_second_incarnation_of_a_member_and_its_address_are_refused_with_advice_that_does_no_harm()
+    {
         let identity = |node, life| Identity::new(NodeId::new(node), Incarnation::new(life));
         let members = [identity(1, 7), identity(2, 8)];
         let (mut links, mut store) = (Links::default(), Store::default());

@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_leads_again_gives_up_the_writes_of_its_earlier_office_alone() {
+    fn a_node_that_leads_again_gives_up_the_writes_of_its_earlier_term_alone() {
         let mut pending = Pending::new(Metrics::new().unwrap().commit_time, 0);
         let earlier = push(&mut pending, 1, 7);
         let start = Clock::now();

@@ -77,7 +77,7 @@ impl Replica for Engine {
             return Outlook::Elsewhere;
         }
         Outlook::Clear(Horizon {
-            office: self.term_number(),
+            leadership: self.term_number(),
             applied: self.applied(),
             end: self.raft.last().index,
         })

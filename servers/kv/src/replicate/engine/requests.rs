@@ -16,7 +16,7 @@ use resp::encode::Encoder;
 impl Engine {
     /// Whether requests have to wait: for the next leader, the map of this one, or a long write.
     pub(super) fn is_unsettled(&self) -> bool {
-        self.office.is_vacant(&self.raft)
+        self.leadership.is_vacant(&self.raft)
             || self.common.long.is_busy()
             || (self.common.is_loading && self.raft.is_leader())
     }

@@ -35,7 +35,7 @@ impl Engine {
                 health: self.common.health.of(id),
             })
         });
-        let heir = self.office.heir().filter(|_| self.common.is_removed);
+        let heir = self.leadership.heir().filter(|_| self.common.is_removed);
         let leader = self.raft.leader().or(heir);
         Topology {
             group: self.raft.group().value(),
@@ -203,7 +203,7 @@ impl Engine {
             protocol,
         };
         let now = self.now();
-        self.office
+        self.leadership
             .transfer(&mut self.raft, now, &self.common.links, to, asker);
     }
 

@@ -55,7 +55,7 @@ impl Engine {
                 common
                     .log
                     .lend(first.number(), last, BATCH_BYTES_MAX, &common.storage);
-                loans.reading.push_back((node, first, self.office));
+                loans.reading.push_back((node, first, self.leadership));
                 loans.begun.insert(node, (first, Clock::now()));
             }
         }
@@ -63,8 +63,9 @@ impl Engine {
 
     /// Sends the oldest loan, if it was read.
     pub(super) fn lent(&mut self, loan: Option<Loan>) {
-        if let (Some((node, first, office)), Some(loan)) = (self.loans.reading.pop_front(), loan)
-            && office == self.machine.ballot()
+        if let (Some((node, first, leadership)), Some(loan)) =
+            (self.loans.reading.pop_front(), loan)
+            && leadership == self.machine.ballot()
         {
             self.send_slots(node, first, &loan.entries);
         }

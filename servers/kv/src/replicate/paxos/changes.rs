@@ -52,7 +52,7 @@ impl Engine {
 
     /// The leader makes known where it listens, and forgets who left.
     pub(super) fn tell_addresses(&mut self) {
-        if self.office.is_some() && !self.is_vacant() {
+        if self.leadership.is_some() && !self.is_vacant() {
             let (peer, client) = (self.common.settings.peer(), self.common.settings.client());
             let node = self.own.node;
             if self.announce(node, &peer, &client) {
@@ -69,7 +69,7 @@ impl Engine {
 
     /// Does what is possible now for operators and newcomers. A change of members comes after all that was gathered.
     pub(super) fn tend_members(&mut self) {
-        if self.office.is_some()
+        if self.leadership.is_some()
             && !self.is_vacant()
             && self.gathering.is_empty()
             && let Some(next) = self.next_members()
@@ -137,7 +137,7 @@ impl Engine {
         let text = match wanted(seats, wish) {
             Err(text) => text,
             Ok(_) if Clock::now() >= *end => "UNCERTAIN that was not possible in time".into(),
-            Ok(_) if self.office.is_none() && !self.is_vacant() && self.leader().is_some() => {
+            Ok(_) if self.leadership.is_none() && !self.is_vacant() && self.leader().is_some() => {
                 "UNCERTAIN the leadership was lost during the change".into()
             }
             Ok(_) => return false,

@@ -27,7 +27,9 @@ impl Engine {
         if self.state.seats.find(from).is_some() {
             self.heard.insert(from, there);
         }
-        if there.epoch > self.state.seats.epoch() && self.office.is_none() && self.reads.is_empty()
+        if there.epoch > self.state.seats.epoch()
+            && self.leadership.is_none()
+            && self.reads.is_empty()
         {
             // The stop may have arrived since the last turn. A lost first frame would cost an election.
             self.apply()?;
@@ -199,7 +201,7 @@ impl Engine {
 
     /// Begins an epoch with the map as it is. The journal holds the log that has led to it.
     pub(super) fn enter(&mut self, seats: Seats) -> anyhow::Result<()> {
-        let has_led = self.office.is_some();
+        let has_led = self.leadership.is_some();
         self.common.is_removed |= self.is_seated(&self.state.seats) && !self.is_seated(&seats);
         self.withdraw();
         self.machine = machine::begin(
@@ -222,7 +224,7 @@ impl Engine {
         (self.next, self.ticket, self.question) = (None, None, None);
         self.common.have_members_changed = true;
         self.await_leader();
-        self.follow_office();
+        self.follow_leadership();
         if has_led && self.is_voter() {
             // The others need not find out that nobody leads.
             self.machine.campaign(now);

@@ -11,7 +11,7 @@ use quorum::NodeId;
 use raft_core::LogIndex;
 
 use super::batch::Batch;
-use super::state::{PATIENCE, Rule, Seats};
+use super::state::{ELECTION_TIMEOUT, Rule, Seats};
 use crate::io::settings::seed;
 use crate::replicate::engine::machine::MEMBERS_MAX;
 
@@ -20,7 +20,7 @@ pub(super) const SLOTS: usize = 16 * 1024;
 
 /// How long an acceptor stays with its leader after accepting. Lease reads rely on this, and each
 /// leader decides for itself whether to use them.
-const LEASE: Duration = Duration::from_micros(3 * PATIENCE.as_micros());
+const LEASE: Duration = Duration::from_micros(3 * ELECTION_TIMEOUT.as_micros());
 
 /// Enough for some copies of a machine, which is moved while it is made.
 const STACK_BYTES: usize = 64 * 1024 * 1024;

@@ -17,7 +17,7 @@ use crate::replicate::engine::machine::MEMBERS_MAX;
 pub(super) const PROMOTION_LAG_MAX: u64 = 64;
 
 /// How long an operator waits for an answer.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How often to check whether a request has completed.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
@@ -54,7 +54,7 @@ pub(super) struct Members {
 
 impl Members {
     pub(super) fn wish(&mut self, wish: Wish, asker: Asker) {
-        let end = Clock::now() + PATIENCE;
+        let end = Clock::now() + CHANGE_TIMEOUT;
         self.tasks.push(Task { wish, asker, end });
     }
 

@@ -76,19 +76,19 @@ impl Replica for Engine {
         protocol: Protocol,
     ) -> Taken {
         let refuse = |text: &str| outbox.reply(|out| Encoder::new(out, protocol).error(text));
-        self.follow_office();
+        self.follow_leadership();
         if self.is_vacant() || self.common.long.is_busy() {
             return self.stall();
         }
         // A stalled node has stepped down. If no other node has taken over, clients are told why.
         let is_last_resort = self.machine.is_stalled() && self.leader().is_none();
         if let Some(trouble) = self.common.trouble.refuses(write, &self.common.storage)
-            && (self.office.is_some() || is_last_resort)
+            && (self.leadership.is_some() || is_last_resort)
         {
             refuse(&format!("MISCONF this node cannot store writes: {trouble}"));
             return Taken::Yes;
         }
-        let Some(office) = self.office else {
+        let Some(leadership) = self.leadership else {
             outbox.reply(|out| self.redirect(write.first_key(), out, protocol));
             return Taken::Yes;
         };
@@ -102,7 +102,7 @@ impl Replica for Engine {
                 let asker = Self::asker(outbox, reply.size(), protocol);
                 self.common
                     .pending
-                    .push(self.name(office, number), asker, reply);
+                    .push(self.name(leadership, number), asker, reply);
             }
             Err(Unfit::Now) => return self.stall(),
             Err(Unfit::Ever) => refuse(&format!(
@@ -119,11 +119,11 @@ impl Replica for Engine {
         outbox: &Rc<Outbox>,
         protocol: Protocol,
     ) -> Taken {
-        self.follow_office();
+        self.follow_leadership();
         if self.is_vacant() || self.common.long.is_busy() {
             return self.stall();
         }
-        if self.office.is_none() {
+        if self.leadership.is_none() {
             outbox.reply(|out| self.redirect(key, out, protocol));
             return Taken::Yes;
         }
@@ -136,18 +136,18 @@ impl Replica for Engine {
     }
 
     fn outlook(&mut self) -> Outlook {
-        self.follow_office();
+        self.follow_leadership();
         let end = self.machine.window().end;
         // The slots of an earlier leader have to be applied first.
         if self.is_vacant() || self.common.long.is_busy() || self.is_taking_over() {
             self.stall();
             return Outlook::Soon;
         }
-        if self.office.is_none() {
+        if self.leadership.is_none() {
             return Outlook::Elsewhere;
         }
         Outlook::Clear(Horizon {
-            office: self.withdrawals,
+            leadership: self.withdrawals,
             applied: self.applied(),
             end: place(end, self.gathering.len()),
         })
@@ -171,7 +171,7 @@ impl Replica for Engine {
     }
 
     fn leads(&self) -> bool {
-        self.office.is_some()
+        self.leadership.is_some()
     }
 
     fn is_taking_over(&self) -> bool {
@@ -179,7 +179,7 @@ impl Replica for Engine {
             .proposed
             .front()
             .map_or(self.machine.window().end, |(slot, _)| *slot);
-        self.office.is_some() && first > self.applied
+        self.leadership.is_some() && first > self.applied
     }
 
     fn term_number(&self) -> u64 {
@@ -232,7 +232,7 @@ impl Replica for Engine {
 
     fn hand_over(&mut self) -> bool {
         let successor = self.successor();
-        let successor = successor.filter(|_| self.office.is_some());
+        let successor = successor.filter(|_| self.leadership.is_some());
         successor.inspect(|to| self.hand_over_to(*to)).is_some()
     }
 

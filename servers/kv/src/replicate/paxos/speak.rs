@@ -41,7 +41,7 @@ impl Engine {
         if seats.member(self.own.node).is_none() {
             return Ok(());
         }
-        let is_staying = self.office.is_some() && !self.is_stopping && self.next.is_none();
+        let is_staying = self.leadership.is_some() && !self.is_stopping && self.next.is_none();
         let is_idle =
             is_staying && self.machine.window().end == self.applied && self.reads.is_empty();
         if self
@@ -52,7 +52,7 @@ impl Engine {
             return Ok(());
         }
         self.common.links.ready(&mut self.common.ready);
-        if self.versions_known_in != self.office {
+        if self.versions_known_in != self.leadership {
             // A new leader sends what others have told it, which not everybody may read.
             let reads = |node| self.common.links.find(node).and_then(|link| link.reads());
             self.common

@@ -15,7 +15,7 @@ use raft_core::{EntryId, LogIndex, Snapshot, Term};
 use crate::replicate::engine::machine::MEMBERS_MAX;
 
 /// The length of a round of the election, and after how long what nobody answers is said again.
-pub(super) const PATIENCE: Duration = Duration::from_millis(150);
+pub(super) const ELECTION_TIMEOUT: Duration = Duration::from_millis(150);
 
 /// How many have to agree.
 pub(super) type Rule = Threshold;
@@ -132,7 +132,7 @@ impl Seats {
             epoch: Epoch::new(self.epoch)?,
             rule: read_write(voters, majority, majority).ok()?,
             learners: self.members(|standing| standing != Standing::Voter),
-            patience: PATIENCE,
+            patience: ELECTION_TIMEOUT,
         })
     }
 

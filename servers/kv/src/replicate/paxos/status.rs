@@ -99,7 +99,7 @@ impl Engine {
                 queued: link.map_or(0, |link| link.queued()),
                 contact: link.and_then(|link| link.contact()),
                 reads: link.and_then(|link| link.reads()),
-                progress: self.office.and_then(|_| self.progress(node)),
+                progress: self.leadership.and_then(|_| self.progress(node)),
             }
         };
         others.map(peer).collect()
@@ -206,7 +206,7 @@ impl Engine {
         };
         // After a change of members another one may wait until it is known who leads.
         let is_patient = self.is_vacant() && !matches!(wish, Wish::Lead(_));
-        if self.office.is_none() && !is_patient {
+        if self.leadership.is_none() && !is_patient {
             return outbox.reply(|out| self.redirect(None, out, protocol));
         }
         if let Some(text) = self.objection_to(&wish) {

@@ -33,7 +33,7 @@ impl Engine {
             self.report_links();
         }
         self.succeed();
-        self.follow_office();
+        self.follow_leadership();
         self.give_way();
         self.dismiss_reads();
         self.apply()?;
@@ -50,7 +50,7 @@ impl Engine {
         self.speak_of_states();
         self.settle();
         let (term, applied) = (self.term(), place(self.applied, 0));
-        let decided = self.office.map(|_| place(self.machine.chosen(), 0));
+        let decided = self.leadership.map(|_| place(self.machine.chosen(), 0));
         self.common.readiness.tick(term, applied, decided);
         if self.common.readiness == Readiness::CaughtUp {
             self.ready_since.get_or_insert_with(Clock::now);
@@ -130,7 +130,7 @@ impl Engine {
 
     /// Proposes what has been gathered, unless enough is on its way.
     pub(super) fn propose(&mut self) {
-        let Some(office) = self.office.filter(|_| !self.gathering.is_empty()) else {
+        let Some(leadership) = self.leadership.filter(|_| !self.gathering.is_empty()) else {
             return;
         };
         let window = self.machine.window();
@@ -142,7 +142,7 @@ impl Engine {
             self.common.cuts.run_short();
             return;
         }
-        let batch = self.gathering.seal(office);
+        let batch = self.gathering.seal(leadership);
         match self.machine.propose(batch.clone()) {
             Ok(slot) => self.proposed.push_back((slot, batch)),
             Err(refused) => {
@@ -195,7 +195,7 @@ impl Engine {
     /// Rejects pending reads after a loss of leadership, unless the new leader is about to be
     /// known.
     pub(super) fn dismiss_reads(&mut self) {
-        let is_proof_possible = self.office.is_some() && self.reads.term() == self.term();
+        let is_proof_possible = self.leadership.is_some() && self.reads.term() == self.term();
         if !self.reads.is_empty() && !is_proof_possible && !self.is_vacant() {
             let redirect = self.redirection();
             self.reads.refuse(&redirect);
@@ -210,11 +210,11 @@ impl Engine {
             let refuse = |asker: Asker| asker.refuse(&text);
             overwritten.into_iter().for_each(refuse);
         }
-        if self.common.trouble.text().is_some() && self.office.is_none() {
+        if self.common.trouble.text().is_some() && self.leadership.is_none() {
             // Nothing more is applied here until there is room.
             self.common.pending.lose(LogIndex::ZERO);
         }
-        let led = self.office.map(|_| self.term());
+        let led = self.leadership.map(|_| self.term());
         self.common.pending.settle(led, Clock::now());
     }
 
@@ -222,7 +222,7 @@ impl Engine {
         if self.common.storing.is_some() || self.common.trouble.is_pausing() {
             return Ok(());
         }
-        self.versions_known_in = self.office;
+        self.versions_known_in = self.leadership;
         // A cut does not wait for the next write: on a full disk none may come.
         let write = match self.common.is_cut_at(self.machine.window().start.number()) {
             true => self.machine.poll_persist(),
@@ -259,7 +259,7 @@ impl Engine {
     fn matched(&self) -> Vec<u64> {
         let nodes = self.state.seats.iter().map(|seat| seat.node);
         let connected =
-            nodes.filter(|node| self.office.is_some() && self.common.is_connected(*node));
+            nodes.filter(|node| self.leadership.is_some() && self.common.is_connected(*node));
         let held = connected.map(|node| self.machine.held(self.state.seats.member(node)?));
         held.map(|held| held.map_or(0, Slot::number)).collect()
     }
@@ -292,7 +292,7 @@ impl Engine {
             return Ok(());
         };
         let (epoch, mut heard) = (self.state.seats.epoch(), self.heard.iter());
-        let is_awaited = match self.office {
+        let is_awaited = match self.leadership {
             Some(_) => {
                 Clock::now() < *until
                     && heard.any(|(node, there)| {

@@ -16,7 +16,7 @@ use crate::io::settings::Settings;
 use resp::reply::Reply;
 
 /// How long a new node keeps trying to join.
-const PATIENCE: Duration = Duration::from_secs(15);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Why a join was refused.
@@ -59,13 +59,13 @@ pub(super) async fn ask_group(
     member: &Endpoint,
     access: &Access,
 ) -> anyhow::Result<(GroupId, Protocol)> {
-    let end = Clock::now() + PATIENCE;
+    let end = Clock::now() + JOIN_TIMEOUT;
     let mut is_told = false;
     let mut connection = loop {
         match access.open(member).await {
             Err(error) if is_absence(&error) && Clock::now() < end => {
                 if !core::mem::replace(&mut is_told, true) {
-                    info!("nothing listens at {member} yet: retrying for {PATIENCE:?}");
+                    info!("nothing listens at {member} yet: retrying for {JOIN_TIMEOUT:?}");
                 }
                 sleep(RETRY_DELAY).await;
             }
@@ -114,7 +114,7 @@ pub(super) async fn ask_admission(
     incarnation: u32,
     access: &Access,
 ) -> Result<(), Denied> {
-    let (mut member, end) = (member.clone(), Clock::now() + PATIENCE);
+    let (mut member, end) = (member.clone(), Clock::now() + JOIN_TIMEOUT);
     let (id, incarnation) = (settings.id.to_string(), incarnation.to_string());
     let (peer, client) = (settings.peer(), settings.client());
     let words = ["RAFT.NODE", "ADD", &id, &incarnation, &peer, &client];

@@ -21,7 +21,7 @@ fn little_is_kept_for_a_stranger_and_only_for_a_time() {
             let session = ClientSession::new(1, password);
             let mut connection =
                 Connection::new(session, stream, Routing::new(None, String::new()));
-            assert_eq!(connection.patience.is_some(), password.is_some());
+            assert_eq!(connection.auth_timeout.is_some(), password.is_some());
             // Other clients leave no room.
             let backlog = Backlog::default();
             let mut others = backlog.share();
@@ -37,11 +37,11 @@ fn little_is_kept_for_a_stranger_and_only_for_a_time() {
             assert!(!connection.is_owed_much());
             keep(kept_max);
             assert!(connection.is_owed_much());
-            let cut_off = poll_fn(|context| Poll::Ready(connection.poll_patience(context)));
+            let cut_off = poll_fn(|context| Poll::Ready(connection.poll_auth_timeout(context)));
             assert_eq!(cut_off.await, Poll::Pending);
             connection.session = ClientSession::new(1, None);
             connection.recognise();
-            assert!(connection.patience.is_none());
+            assert!(connection.auth_timeout.is_none());
         }
     });
 }

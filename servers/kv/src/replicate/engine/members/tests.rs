@@ -77,7 +77,7 @@ fn add() -> Task {
             outbox,
             protocol: Protocol::Resp2,
         },
-        end: Clock::now() + PATIENCE,
+        end: Clock::now() + CHANGE_TIMEOUT,
         is_announced: false,
         accepted: None,
     }

@@ -23,7 +23,7 @@ use crate::chaos::demo::group::NODES;
 use crate::io::client::{Connection, Lost};
 
 /// After so long without an answer a client asks another node; nobody knows then what became of its request.
-const PATIENCE: Duration = Duration::from_millis(1200);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(1200);
 /// Between two tries.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The longest pause between two requests, in milliseconds.
@@ -237,7 +237,7 @@ impl Clients {
             let watched = connection.receive(Outcome::of_one).await?;
             Ok::<_, Lost>((watched, connection.receive(Outcome::of_one).await?))
         };
-        let answers = timeout(PATIENCE, answers).await.ok()?.ok()?;
+        let answers = timeout(REQUEST_TIMEOUT, answers).await.ok()?.ok()?;
         let (Outcome::Done(_), Outcome::Done(mut seen)) = answers else {
             return None;
         };
@@ -268,7 +268,7 @@ impl Clients {
             connection.receive(|_| ()).await?;
             Ok::<_, Lost>(ask(&mut connection, errand).await)
         };
-        match timeout(PATIENCE, answers).await.ok()?.ok()? {
+        match timeout(REQUEST_TIMEOUT, answers).await.ok()?.ok()? {
             Outcome::Done(answers) => {
                 let answers = answers.into_iter().map(Some).collect();
                 let deed = Together(requests(errand, answers).collect());
@@ -343,7 +343,7 @@ async fn ask(connection: &mut Connection, errand: &Errand) -> Outcome {
             outcome => outcome,
         })
     };
-    let answered = timeout(PATIENCE, answering).await;
+    let answered = timeout(REQUEST_TIMEOUT, answering).await;
     answered
         .ok()
         .and_then(Result::ok)

@@ -24,7 +24,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// Milliseconds by which the clocks of shards are ahead. Nodes ignore a jump of more than a second.
 const SKEWS: [i64; 3] = [0, 400, 800];
 /// How long to wait for the answer to what operators ask for.
-const OPERATOR_PATIENCE: Duration = Duration::from_secs(3);
+const OPERATOR_TIMEOUT: Duration = Duration::from_secs(3);
 /// And before it is asked for again.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
@@ -270,7 +270,7 @@ impl<'a> Faults<'a> {
             };
             connection.call(&words, text).await.ok()
         };
-        timeout(OPERATOR_PATIENCE, asking).await.ok()?
+        timeout(OPERATOR_TIMEOUT, asking).await.ok()?
     }
 
     /// Whether a node itself says what is wrong with it. That can be asked of clocks and disks.

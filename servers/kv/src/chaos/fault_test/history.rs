@@ -293,7 +293,7 @@ fn expiry(wish: &Wish, call: u64) -> Option<Done> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chaos::storm::verdict::{Judgement, judge, told};
+    use crate::chaos::fault_test::verdict::{Judgement, judge, told};
 
     #[test]
     fn a_lock_is_not_given_away_before_its_time_is_over() {

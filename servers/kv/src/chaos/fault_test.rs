@@ -104,7 +104,7 @@ pub struct Report {
 /// The group did not come up or did not recover, or the run was interrupted. All processes have ended and all their data is gone.
 pub async fn run(options: &Options) -> anyhow::Result<Report> {
     let count = options.mix.shards.map_or(1, usize::from);
-    let report = groups::with(count, async |groups| storm(options, groups).await).await;
+    let report = groups::with(count, async |groups| run_on(options, groups).await).await;
     report.with_context(|| format!("with --seed {}", options.seed))
 }
 
@@ -133,7 +133,7 @@ async fn start(
     Ok((networks, Some(shards)))
 }
 
-async fn storm(options: &Options, groups: &mut [Group]) -> anyhow::Result<Report> {
+async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Report> {
     let (screen, mix) = (Screen::new(NODES), &options.mix);
     let (networks, mut shards) = start(groups, options.protocol, &screen).await?;
     let guests = Guests::start(&mix.guests, &groups::addresses(groups))?;

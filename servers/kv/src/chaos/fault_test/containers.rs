@@ -296,7 +296,7 @@ fn show(key: &str, items: &[Item]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::chaos::storm::verdict::{Judgement, judge, told};
+    use crate::chaos::fault_test::verdict::{Judgement, judge, told};
 
     #[test]
     fn a_job_that_is_lost_repeated_or_out_of_order_is_caught() {

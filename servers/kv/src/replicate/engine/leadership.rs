@@ -14,7 +14,7 @@ use crate::base::outbox::Asker;
 use crate::io::transport::Links;
 
 /// How long an operator waits to hear who leads: longer than the Raft node tries.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How often to look whether a successor leads.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
@@ -24,7 +24,7 @@ const VACANCY_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Who waits for a transfer.
 #[derive(Debug, Default)]
-pub(super) struct Office {
+pub(super) struct Leadership {
     /// Operators.
     waiting: Vec<Waiting>,
     /// Whom this node has handed over to, or tried to.
@@ -40,7 +40,7 @@ struct Waiting {
     end: Clock,
 }
 
-impl Office {
+impl Leadership {
     /// Hands over to `to`, or to the member that is closest to this one; answers when that is done, or cannot be.
     pub(super) fn transfer(
         &mut self,
@@ -57,7 +57,7 @@ impl Office {
             Ok(()) => self.waiting.push(Waiting {
                 to,
                 asker,
-                end: Clock::now() + PATIENCE,
+                end: Clock::now() + TRANSFER_TIMEOUT,
             }),
             Err(refused) => asker.refuse(&format!("ERR {refused}")),
         }
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_office_goes_to_voters_that_are_no_witnesses() {
+    fn leadership_goes_only_to_voters_that_are_not_witnesses() {
         for standing in [Standing::Voter, Standing::Incoming] {
             assert!(can_succeed(standing), "{standing:?}");
         }
