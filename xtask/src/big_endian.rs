@@ -1,9 +1,9 @@
-//! Are the bytes the same on a processor that stores its highest byte first?
+//! Checks that the encodings are the same on a big-endian CPU.
 //!
-//! Nearly every machine at hand is little-endian with 64 bits, so code that writes numbers as they lie in memory passes
-//! every test. The golden vectors are therefore run on an emulated PowerPC, which is neither. No standard library exists
-//! for it here, and none is needed: `core` is compiled from Debian's source, the program makes its one system call
-//! itself, and its exit code is the result.
+//! Nearly every machine is 64-bit and little-endian, so code that writes numbers in native byte
+//! order passes every test. The golden vectors therefore run on an emulated PowerPC, which is
+//! neither. It needs no standard library: `core` is compiled from Debian's source, the program
+//! makes its one system call itself, and its exit code is the result.
 
 use std::path::Path;
 use std::process::Command;
@@ -69,7 +69,7 @@ fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
 }
 "#;
 
-/// Builds and runs the vectors, and then once more with one of them spoiled, which has to be noticed.
+/// Builds and runs the vectors, then corrupts one of them and checks that the run fails.
 pub(crate) fn step(context: &Context) -> Result<()> {
     if !Path::new(RUSTC).exists() || !Path::new(SOURCE).exists() || !tools::found("lld-22") {
         tools::debian(&PACKAGES)?;
@@ -112,7 +112,7 @@ fn run(context: &Context, scratch: &Scratch, vectors: &str) -> Result<Option<i32
         .current_dir(scratch.path())
         .env("CARGO_TARGET_DIR", &target)
         .env("RUSTC", RUSTC)
-        // The source of `core` belongs to one compiler, which has to be told that it may compile it.
+        // `core` uses unstable features, and compiles only with its own compiler.
         .env("RUSTC_BOOTSTRAP", "1")
         .env(
             "RUSTFLAGS",

@@ -1,7 +1,8 @@
-//! Client libraries that people use do their everyday work with a group of kv servers, and keep their locks and jobs while leaders are killed.
+//! Runs popular client libraries against a kv group, and checks that their locks and jobs survive
+//! while leaders are killed.
 //!
-//! What they do stands in `servers/kv/tests/clients`, a short script for each language. The libraries are installed once, below
-//! the build output. Their versions are fixed, so that a new one breaks nothing here before somebody has looked at it.
+//! `servers/kv/tests/clients` has a short script for each language. The libraries are installed
+//! once, below the build output, in pinned versions so that a new release cannot fail the step.
 
 use std::fs;
 use std::path::Path;
@@ -89,7 +90,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     blocks::run(context, "clients", &variables)
 }
 
-/// A program of its own: nobody else builds what the library needs.
+/// A separate project, because nothing else needs the Rust client's dependencies.
 fn rust(context: &Context, home: &Path, script: &str) -> Result<String> {
     let source = home.join("rust");
     fs::create_dir_all(&source)?;

@@ -1,9 +1,10 @@
-//! Boards of several kinds as one group, in bad weather.
+//! Runs different kinds of board as one group, under injected faults.
 //!
-//! The group of a Cortex-M4, a Cortex-M0, a RISC-V and a process of this machine has to have the history of four such processes, bit by
-//! bit, and one with another seed has to have another.
+//! A group of a Cortex-M4, a Cortex-M0, a RISC-V and a host process must have exactly the same
+//! history as four host processes. Another seed must give another history.
 //!
-//! The boards leave out what they do not need of the protocol (`raft-core/src/compiled.rs`), the processes nothing.
+//! The boards compile out the parts of the protocol that they do not need
+//! (`raft-core/src/compiled.rs`); the host processes have all of it.
 
 use std::path::Path;
 use std::process::Command;

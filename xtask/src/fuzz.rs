@@ -1,6 +1,7 @@
-//! The fuzz targets: their committed corpora, then some new inputs.
+//! Runs the fuzz targets on their committed corpora, and then on some new inputs.
 //!
-//! One build by the stable compiler serves both. Only sanitizers need a nightly one, and what is fuzzed forbids unsafe code.
+//! One build with the stable compiler serves both. Only sanitizers need a nightly one, and the
+//! fuzzed crates forbid unsafe code.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +14,7 @@ use crate::tools::{self, Context};
 const MANIFEST: &str = "fuzz/Cargo.toml";
 /// Each input is a whole history of a group.
 const FUZZ_RUNS: u32 = 3_000;
-/// Makes a program tell libFuzzer which ways it takes and what it compares, as `cargo fuzz` does.
+/// Instruments branches and comparisons for libFuzzer, as `cargo fuzz` does.
 const FLAGS: &str = "--cfg fuzzing -Cpasses=sancov-module \
                      -Cllvm-args=-sanitizer-coverage-level=4 \
                      -Cllvm-args=-sanitizer-coverage-inline-8bit-counters \
@@ -33,8 +34,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         if needs_kv(&target) && std::env::var_os("FUZZ_KV").is_none() {
             continue;
         }
-        // What is found goes to a directory that git ignores, empty at first, so that every run is the same run;
-        // the committed corpus is only read.
+        // New inputs go to a git-ignored directory that starts empty, so runs are reproducible. The
+        // committed corpus is only read.
         let found = format!("fuzz/corpus-work/{target}");
         if context.root.join(&found).exists() {
             fs::remove_dir_all(context.root.join(&found))?;
@@ -55,7 +56,7 @@ fn needs_kv(target: &str) -> bool {
 
 fn cargo(context: &Context, word: &str, flags: &str) -> Command {
     let mut cargo = context.cargo(&[word, "--manifest-path", MANIFEST, "--profile", "guided"]);
-    // With a target, macros are built without the flags.
+    // With `--target`, procedural macros are built without the flags.
     cargo
         .args(["--target", "host-tuple"])
         .env("RUSTFLAGS", flags);

@@ -1,4 +1,4 @@
-//! The steps `clippy` and `doc`: what the compiler's tools warn of. Both check the crates in the same way, so that happens once.
+//! The steps `clippy` and `doc`. Both check the crates with the same settings, and share that work.
 
 use std::path::Path;
 use std::process::Command;
@@ -18,7 +18,8 @@ const CLIPPY: [(&str, &str); 2] = [
 
 const OTHER_SYSTEMS: [&str; 2] = ["x86_64-pc-windows-msvc", "aarch64-apple-darwin"];
 
-/// Gives all warnings, and writes no pages. The variable is for rustdoc alone: cargo would build much anew because of it.
+/// A rustdoc wrapper that reports all warnings and writes no pages. Only rustdoc gets the variable,
+/// because it would make cargo rebuild many crates.
 const RUSTDOC: &str =
     "#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc -Zunstable-options --check \"$@\"\n";
 
@@ -27,7 +28,7 @@ pub(crate) fn clippy(context: &Context) -> Result<()> {
     let check = |words: &[&str]| cargo(context, &[&["check"], words].concat());
     context.run(check(&["--all-targets", "--all-features"]).args(selection(context)?))?;
     context.run(&mut check(&["-p", "conformance"]))?;
-    // With their default features; all others but the core crates would be the same once more.
+    // With default features. Apart from the core crates, no other crate would differ.
     context.run(&mut check(&["--lib", "-p", "raft-driver", "-p", "device"]))?;
     context.run(check(&["--lib", "--no-default-features"]).args(steps::packages()))?;
     other_systems(context)
@@ -57,7 +58,7 @@ fn other_systems(context: &Context) -> Result<()> {
     context.run(check.args(OTHER_SYSTEMS.map(|target| format!("--target={target}"))))
 }
 
-/// With private items: what is wrong without them is a warning with them too.
+/// Includes private items, which gives all the warnings of a public build too.
 pub(crate) fn doc(context: &Context) -> Result<()> {
     let scratch = Scratch::new("doc")?;
     let rustdoc = scratch.script("rustdoc", RUSTDOC)?;

@@ -1,6 +1,7 @@
-//! Boards in real time: one that counts on after a loss of power, two with a server, and three on a network.
+//! Real-time tests of emulated boards: one across a power cut, two with a server, and three on a
+//! network.
 //!
-//! Nothing here is the same twice, so nothing is compared: the group has to get to its goal, whatever the emulators do.
+//! These runs are not deterministic, so nothing is compared: the group only has to reach its goal.
 
 use std::fs::File;
 use std::io;
@@ -21,21 +22,22 @@ use crate::unit;
 
 /// Seconds that each meter has to count.
 const GOAL: &str = "8";
-/// What the server says of the first meter, whose power fails when it has counted so far.
+/// The server's output about the first meter, whose power is cut partway through.
 const FIRST: &str = "meter 2: ";
 const HALFWAY: u32 = 4;
-/// Many times what a group says until then: some would count for ever while others are not let in.
+/// Many times a group's normal output. Without a limit, some meters could count for ever while
+/// others fail to join.
 const LINES_MAX: usize = 400;
 /// A meter counts each second: this only guards against a hang.
 const HANG: Duration = Duration::from_secs(120);
 
-/// Where emulators meet that have a network.
+/// The multicast address of the emulators' network.
 const NETWORK: Ipv4Addr = Ipv4Addr::new(230, 0, 0, 1);
 /// Reads what boards log.
 const PRINT: &str = "defmt-print";
 
 pub(crate) fn run(context: &Context, sysroot: &Sysroot) -> Result<()> {
-    // In calls of their own: in one, all would log, and have nobody to tell.
+    // Separate builds: a joint one would enable logging in firmware that has no logger.
     for packages in [
         &["-p", "meter", "--features", "defmt"][..],
         &["-p", "counter", "-p", "tasks", "-p", "udp"],
@@ -66,7 +68,7 @@ pub(crate) fn run(context: &Context, sysroot: &Sysroot) -> Result<()> {
     Ok(())
 }
 
-/// A board that agrees with itself, twice with the same flash.
+/// Runs a single-node group twice on the same flash.
 fn through_a_loss_of_power(program: &Path) -> Result<()> {
     let scratch = Scratch::new("counter")?;
     let mut sum = 0;
@@ -140,9 +142,9 @@ fn has_multicast() -> bool {
     try_it().is_ok()
 }
 
-/// Three boards on a network; the first founds the group, and ends when all have counted far enough.
+/// Three boards on a network. The first bootstraps the group, and exits when all reach the goal.
 fn over_udp(firmware: &Path) -> Result<()> {
-    // With blank flashes: those of before belong to another group.
+    // Start with empty flashes, because the earlier ones belong to another group.
     let scratch = Scratch::new("udp")?;
     // Other groups of emulators may run on this machine.
     let port = 20_000 + std::process::id() % 20_000;
@@ -182,7 +184,7 @@ fn group(lines: &Receiver<String>) -> Result<String> {
     Ok(group.to_owned())
 }
 
-/// Gives each line to `each` until the process has no more to say.
+/// Passes each line to `each` until the process closes its output.
 fn follow(lines: &Receiver<String>, mut each: impl FnMut(&str) -> Result<()>) -> Result<()> {
     for _ in 0..LINES_MAX {
         match lines.recv_timeout(HANG) {
@@ -194,7 +196,8 @@ fn follow(lines: &Receiver<String>, mut each: impl FnMut(&str) -> Result<()>) ->
     bail!("the group makes no progress")
 }
 
-/// A board with this address, whose flash and log are files here. It still needs a way to the others.
+/// A board with this address, whose flash and log are files. The caller adds its link to the
+/// others.
 pub(crate) fn board(
     directory: &Path,
     firmware: &Path,
@@ -215,8 +218,8 @@ pub(crate) fn board(
     Ok(board)
 }
 
-/// What a board has logged are numbers, whose texts stand in the firmware's file. Building the program that joins them takes as long as all
-/// the rest here, so it is used where it is.
+/// Decodes a board's defmt log, whose strings are in the ELF file. Building the decoder takes as
+/// long as the rest of this test, so it is used only if it is installed.
 fn look_at_log(firmware: &Path, numbers: &Path) -> Result<()> {
     let len = std::fs::metadata(numbers)?.len();
     ensure!(len > 0, "the board has logged nothing");

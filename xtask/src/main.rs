@@ -44,7 +44,7 @@ use parallel::{Outcome, Report};
 use steps::{STEPS, Step};
 use tools::{Context, Skip};
 
-/// What is no step, because it takes as long as one lets it, and arguments of its own.
+/// A command that is not a CI step: it takes its own arguments, and may run for a long time.
 struct Command {
     word: &'static str,
     what: &'static str,
@@ -235,7 +235,7 @@ fn run(context: &Context, step: &'static Step) -> Report {
     }
 }
 
-/// What the result of a step means, and what there is to say about it.
+/// Turns a step's result into its outcome and a message.
 fn judge(result: anyhow::Result<()>, ci: bool) -> (Outcome, Option<String>) {
     let Err(error) = result else {
         return (Outcome::Passed, None);
@@ -250,9 +250,9 @@ fn judge(result: anyhow::Result<()>, ci: bool) -> (Outcome, Option<String>) {
     }
 }
 
-/// Prints the table and the counting line, and says whether the run as a whole may be called good.
+/// Prints the table and the summary line, and returns the exit code of the whole run.
 ///
-/// What the processors worked tells what a step costs; minutes also depend on what ran beside it.
+/// CPU time shows what a step costs; elapsed time also depends on what ran beside it.
 fn close(reports: &[Report], took: Duration) -> ExitCode {
     let minutes = |time: Duration| time.as_secs_f64() / 60.0;
     println!("\n{:<11} minutes  CPU min  result", "step");
@@ -312,7 +312,7 @@ mod tests {
         assert_eq!(outcome(Ok(()), true), Outcome::Passed);
     }
 
-    /// Scripts have them. Their flags are tested where they are read.
+    /// Users' scripts rely on these names. Their flags are tested where they are parsed.
     const RELEASED: &str = "test fmt style clippy unit doc bare-metal big-endian boards ntp simulate museum loom fuzz \
          outside campaign ledger mutants on-target upgrade storm clients course promises playground";
 

@@ -1,13 +1,13 @@
-//! Generic mutants of the protocol: `cargo xtask mutants [--shard I/N]`.
+//! Generated mutants of the protocol: `cargo xtask mutants [--shard I/N]`.
 //!
-//! cargo-mutants replaces each body and each operator by another one and runs the tests: a mutant that no test notices
-//! says what the tests do not look at. Building the tests anew for each of a thousand mutants takes a day here, so only
-//! its list is taken. The mutants are composed behind one selector, as those of the [hand-written ones](crate::mutation), and
-//! built once; then one takes as long as the tests run. Mutants that do not compile are found by the compiler's
-//! errors and left out, as cargo-mutants does.
+//! cargo-mutants replaces function bodies and operators; a mutant that survives shows what the
+//! tests do not check. Rebuilding the tests for each of a thousand mutants would take a day, so
+//! only its list is used. The mutants are built once behind a run-time selector, like the
+//! [hand-written ones](crate::mutation), and each then costs one test run. Mutants that do not
+//! compile are identified from the compiler's errors and dropped, as cargo-mutants does.
 //!
-//! What is known is kept between runs; shards are every N-th mutant. Survivors are explained in docs/mutants.md, and one
-//! that is not fails the run.
+//! Results are cached between runs, and a shard is every N-th mutant. A survivor fails the run
+//! unless docs/mutants.md explains it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -20,7 +20,7 @@ use crate::tools::{self, Context};
 const USAGE: &str = "cargo xtask mutants [--shard I/N] [--only TEXT]... [--list]";
 pub(crate) const PAGE: &str = "docs/mutants.md";
 
-/// What is mutated: the modules that decide.
+/// The modules with the protocol's logic.
 const FILES: [&str; 18] = [
     "quorum/src/joint.rs",
     "quorum/src/majority.rs",
@@ -42,7 +42,7 @@ const FILES: [&str; 18] = [
     "raft-core/src/node/timeout.rs",
 ];
 
-/// How often mutants that do not compile may be taken out before something else must be wrong.
+/// The limit on rounds of dropping mutants that do not compile. More indicate another problem.
 const ROUNDS: u32 = 20;
 
 /// What the command line asks for.
@@ -82,7 +82,7 @@ impl Arguments {
 pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
     let Arguments { shard, lists, only } = Arguments::parse(words)?;
     let mut mutants = list(context)?;
-    // Those alone whose title has one of these in it: a few are built soon.
+    // Keep only the mutants with a matching title, since a few build quickly.
     if !only.is_empty() {
         let is_meant = |title: &str| only.iter().any(|text| title.contains(text.as_str()));
         mutants.retain(|mutant| is_meant(&without_place(&mutant.title)));
@@ -204,7 +204,7 @@ fn list(context: &Context) -> Result<Vec<Mutant>> {
     parse(&output)
 }
 
-/// Reads a list with differences: a title, then a diff whose second line is no file but the title again.
+/// Parses the list of mutants: each is a title, then a diff whose second line repeats the title.
 fn parse(output: &str) -> Result<Vec<Mutant>> {
     let lines: Vec<&str> = output.lines().collect();
     let begins = |at: usize| {
@@ -216,7 +216,7 @@ fn parse(output: &str) -> Result<Vec<Mutant>> {
     let starts: Vec<usize> = (1..lines.len()).filter(|at| begins(*at)).collect();
     let mut mutants = Vec::new();
     for (place, start) in starts.iter().enumerate() {
-        // The last line before the next difference is the next title.
+        // The last line before the next diff is the next title.
         let end = starts.get(place + 1).map_or(lines.len(), |next| next - 1);
         let file = lines[*start].trim_start_matches("--- ");
         let title = lines[start - 1].to_owned();
@@ -248,7 +248,7 @@ fn edits(file: &str, diff: &[&str]) -> Result<Vec<Edit>> {
             at = digits.parse::<usize>()?.saturating_sub(1);
             continue;
         }
-        // An empty line of a file begins with a blank; others stand between two differences.
+        // An empty context line begins with a space; a truly empty line separates two diffs.
         let Some((side @ ("-" | "+"), text)) = line.split_at_checked(1) else {
             at += 1;
             continue;
@@ -276,7 +276,7 @@ fn edits(file: &str, diff: &[&str]) -> Result<Vec<Edit>> {
 
 /// A copy with the mutants that compile; the others are taken out.
 fn viable(context: &Context, mutants: &mut Vec<Mutant>) -> Result<Copy> {
-    // What stands outside of a function cannot be selected.
+    // A change outside a function cannot be selected at run time.
     mutants.retain(|mutant| Copy::can_hold(context, mutant));
     for _ in 0..ROUNDS {
         let copy = Copy::make(context, "mutants", mutants)?;
@@ -318,7 +318,7 @@ fn arm_at(text: &str, line: usize) -> Option<u32> {
     let before: Vec<&str> = text.lines().take(line).collect();
     before.iter().rev().find_map(|line| {
         let pattern = line.strip_suffix(" => {")?;
-        // The arm of the code as it is ends the search: the error is not a mutant's.
+        // The default arm holds the original code, so the error is not a mutant's.
         (pattern == "_")
             .then_some(None)
             .or_else(|| pattern.parse().ok().map(Some))

@@ -240,7 +240,7 @@ pub(crate) fn misfits(context: &Context) -> Result<Vec<String>> {
 }
 
 /// The time limit for a mutant that is recorded as caught quickly: many times what it needs.
-const GATE_SECONDS: u64 = 30;
+const STEP_SECONDS: u64 = 30;
 
 /// How long a checker runs on unmutated code: several times what it needs to catch a mutant.
 const CONTROL_SECONDS: u64 = 1;
@@ -265,7 +265,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
                 mutant: mutant.number,
                 checker,
                 number: 0,
-                seconds: GATE_SECONDS,
+                seconds: STEP_SECONDS,
                 dropped: &[],
             };
             let result = table::Result {

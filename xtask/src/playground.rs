@@ -1,7 +1,7 @@
-//! The playground: one HTML file in which visitors break a group, and the step that visits it.
+//! Builds the playground, one HTML file in which visitors inject faults, and tests it in a browser.
 //!
-//! The group of `learn/playground` is compiled for browsers and stands in the page itself, so the file opens from disk and needs
-//! no network.
+//! `learn/playground` is compiled to WebAssembly and embedded in the page, so the file opens from
+//! disk and needs no network.
 
 mod compiler;
 mod pack;
@@ -26,7 +26,7 @@ const VISIT_MAX: Duration = Duration::from_secs(180);
 
 /// Chromium, by the names under which it is installed.
 const BROWSERS: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "chrome"];
-/// Without a window, and without asking anybody for anything.
+/// Flags for a headless browser that makes no network requests.
 const QUIETLY: [&str; 7] = [
     "--headless",
     "--disable-gpu",
@@ -67,12 +67,12 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// How much time the compiler takes.
+/// The trade-off between build time and file size.
 #[derive(Clone, Copy)]
 enum Finish {
     /// A small file, for visitors.
     Small,
-    /// A file soon, for a step: half of the work, and twice as large.
+    /// For the CI step: half the build time, and twice the size.
     Quick,
 }
 
@@ -80,7 +80,7 @@ enum Finish {
 fn build(context: &Context, finish: Finish) -> Result<PathBuf> {
     let (level, directory) = match finish {
         Finish::Small => ("s", context.target.clone()),
-        // In the usual directory each would replace the other.
+        // The two builds would overwrite each other in one directory.
         Finish::Quick => ("0", context.target.join("playground-visit")),
     };
     let words = ["build", "--release", "-p", "playground", "--lib"];

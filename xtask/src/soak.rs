@@ -168,7 +168,7 @@ impl Soak<'_> {
              figure soak slices 1 sum\nfigure soak seconds {seconds} sum\n{output}",
             self.head, slice.line
         );
-        // All or nothing: half a file must not count as a slice.
+        // Write and rename, so that a partial file never counts as a finished slice.
         let half = path.with_extension("half");
         fs::write(&half, &text)?;
         fs::rename(&half, &path)?;
@@ -241,7 +241,7 @@ fn figure(line: &str) -> Option<String> {
     })
 }
 
-/// The commit, marked when there are changes beside it.
+/// The commit, marked if the working tree has changes.
 fn commit(context: &Context) -> Result<String> {
     let git = |arguments: &[&str]| {
         let mut command = Command::new("git");
@@ -261,7 +261,7 @@ fn commit(context: &Context) -> Result<String> {
     Ok(format!("{}{mark}", commit.trim()))
 }
 
-/// The processor and how many of it.
+/// The CPU model and the number of cores.
 fn machine() -> String {
     let info = fs::read_to_string(Path::new("/proc/cpuinfo")).unwrap_or_default();
     let mut models = info.lines().filter(|line| line.starts_with("model name"));

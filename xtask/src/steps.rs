@@ -1,4 +1,4 @@
-//! The steps: each is a word, a sentence and a function.
+//! The CI steps: each has a name, a description and a function.
 
 use std::process::Command;
 
@@ -264,8 +264,8 @@ fn storm(context: &Context) -> Result<()> {
 fn bare_metal(context: &Context) -> Result<()> {
     let sysroot = Sysroot::prepare(context)?;
     let _reserved = Sysroot::reserve(context)?;
-    // What a crate needs of others is known before any code is made of it, so checking proves as much as building.
-    // `--release`, so that the firmware can share macros with this, where it asks for the same features.
+    // Missing dependencies show before code generation, so a check proves as much as a build.
+    // `--release` lets the firmware reuse the macros built here, where its features are the same.
     let check = |words: &[&str]| {
         let mut cargo = sysroot.cargo(context, &["check", "--release"]);
         cargo.args(words);
@@ -287,7 +287,7 @@ fn bare_metal(context: &Context) -> Result<()> {
     let mut on_m4 = check(&["--features", &of_async, "--target", sysroot::CORTEX_M4]);
     context.run(on_m4.args(ASYNC_CRATES.iter().flat_map(|name| ["-p", name])))?;
     let features = features.join(",");
-    // Features only add code, so without them the poorest processor stands for all.
+    // Features only add code, so without them the most limited CPU is enough.
     let poorest = ["--no-default-features", "--target", sysroot::CORTEX_M0];
     let all = [&["--features", &features], kinds.as_flattened()].concat();
     for words in [&poorest[..], &all] {

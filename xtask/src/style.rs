@@ -1,7 +1,7 @@
 //! The rules of the repository that neither the compiler nor clippy checks.
 //!
-//! A finding in code can be answered where it stands: a comment `// style: why` on the same line or the line above
-//! accepts it, and the reader learns the reason.
+//! A comment `// style: why` on the same line or the line above suppresses a finding in code, and
+//! tells the reader the reason.
 
 mod foreign_source;
 mod length;
@@ -24,7 +24,8 @@ const BIBLIOGRAPHY: &str = "docs/papers.md";
 /// What a core crate must state at its root.
 const CORE_ATTRIBUTES: [&str; 2] = ["#![forbid(unsafe_code)]", "#![no_std]"];
 
-/// What code of a core crate must not say outside its tests, and why. Conversions are clippy's affair, which knows types.
+/// What core crates must not use outside tests, and why. Conversions need types, so clippy checks
+/// them.
 ///
 /// Clippy denies the calls that panic too, but does not see them in the body of a macro or in code
 /// for another CPU. Without `extern crate`, `#![no_std]` rules out all of `std` and `alloc`.
@@ -45,7 +46,7 @@ const BANNED: [(&str, &str); 11] = [
     ("f64", "floats differ between processors"),
 ];
 
-/// Directories that belong to somebody's machine. In halves, so that this file does not break its own rule.
+/// Machine-specific directories, split in two so that this file does not break its own rule.
 const MACHINE_PATHS: [&str; 5] = [
     concat!("/ho", "me/"),
     concat!("/ro", "ot/"),
@@ -247,7 +248,7 @@ fn cited_keys(line: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Whether a word occurs with no letter, digit or underscore going on at an end that is itself one.
+/// Whether `word` occurs other than as part of a longer identifier.
 fn contains_word(line: &str, word: &str) -> bool {
     let is_name = |c: char| c.is_alphanumeric() || c == '_';
     line.match_indices(word).any(|(at, _)| {

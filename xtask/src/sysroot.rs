@@ -32,8 +32,8 @@ pub(crate) const TARGETS: [&str; 7] = [
     WEB,
 ];
 
-/// One target of each kind that the crates tell apart: without compare-and-swap, with it, and with atomics of 64 bits. The step
-/// `boards` builds them for the other processors.
+/// One target for each level of atomics: no compare-and-swap, compare-and-swap, and 64-bit atomics.
+/// The step `boards` builds the crates for the other CPUs.
 pub(crate) const KINDS: [&str; 3] = [CORTEX_M0, RISC_V_ATOMIC, WEB];
 
 const LIBRARIES: [&str; 2] = ["core", "compiler_builtins"];
@@ -128,7 +128,7 @@ impl Sysroot {
         command
     }
 
-    /// Fills the directory anew when the compiler or the targets are others than last time.
+    /// Rebuilds the sysroot if the compiler or the targets have changed.
     fn fill_once(&self, fill: impl Fn(&Self) -> Result<()>) -> Result<()> {
         let (success, version) = tools::capture(Command::new(&self.rustc).arg("-vV"))?;
         ensure!(success, "{} does not run: {version}", self.rustc.display());
@@ -161,7 +161,7 @@ impl Sysroot {
             .args(["build", "--release", "-Zbuild-std=core"])
             .current_dir(scratch.path());
         cargo.args(every_target());
-        // The source of `core` belongs to one compiler, which has to be told that it may compile it.
+        // `core` uses unstable features, and compiles only with its own compiler.
         cargo.env("RUSTC", &self.rustc).env("RUSTC_BOOTSTRAP", "1");
         cargo
             .env("CARGO_ENCODED_RUSTFLAGS", "-Cembed-bitcode=yes")
@@ -212,7 +212,7 @@ fn installed_libraries() -> Result<Option<PathBuf>> {
     Ok(complete.then_some(libraries))
 }
 
-/// The files of one library: the code, and what describes it to the compiler where that is a file of its own.
+/// The files of one library: its code, and its metadata if that is a separate file.
 fn library_files(directory: &Path, library: &str) -> Vec<OsString> {
     let prefix = format!("lib{library}-");
     let is_library = |name: &OsString| {

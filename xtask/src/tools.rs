@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 
-/// Where the steps work and how they talk.
+/// The directories and output settings that all steps share.
 pub(crate) struct Context {
     /// The repository's root.
     pub(crate) root: PathBuf,
@@ -123,7 +123,8 @@ impl Context {
     }
 }
 
-/// Why a step could not run here and how to change that. Travels as an error, ends as a skip.
+/// Why a step cannot run here, and how to fix that. It is passed as an error and reported as a
+/// skip.
 #[derive(Debug)]
 pub(crate) struct Skip(String);
 
@@ -196,15 +197,15 @@ pub(crate) fn guarded(command: &mut Command, limit: Duration) -> Result<Option<i
     }
 }
 
-/// What Linux counts processor time in.
+/// The unit in which Linux counts CPU time.
 pub(crate) const TICK: Duration = Duration::from_millis(10);
 
-/// The processor time of a process that runs; nothing where there is no Linux to ask.
+/// The CPU time of a running process; `None` except on Linux.
 pub(crate) fn process_time(process: u32) -> Option<Duration> {
     time_in(&format!("/proc/{process}/stat"), &[13, 14])
 }
 
-/// The processor time of this process, and of all that it started and waited for, and of theirs.
+/// The CPU time of this process and of all descendants that were waited for.
 pub(crate) fn work_so_far() -> Duration {
     time_in("/proc/self/stat", &[13, 14, 15, 16]).unwrap_or_default()
 }
@@ -293,7 +294,7 @@ pub(crate) fn debian(packages: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Waits until no other step holds this file or directory, and holds it until the result is dropped.
+/// Locks this file or directory against other steps, until the result is dropped.
 pub(crate) fn alone(path: &Path) -> Result<File> {
     let file = File::open(path).with_context(|| path.display().to_string())?;
     file.lock()?;
@@ -309,7 +310,7 @@ pub(crate) fn line(command: &Command) -> String {
         .join(" ")
 }
 
-/// Output as long as one reads: of thousands of lines the first and the last ones.
+/// Cuts a long output down to its first and last lines.
 fn shortened(output: &str) -> String {
     const FIRST: usize = 100;
     const LAST: usize = 50;
@@ -330,7 +331,8 @@ fn cannot_start(command: &Command) -> String {
     format!("cannot start `{}`", line(command))
 }
 
-/// Writes a file that can be run, making the directories that lead to it. It appears whole: another step may be about to run it.
+/// Writes an executable file and its parent directories. It appears atomically, because another
+/// step may be about to run it.
 pub(crate) fn script(path: &Path, text: &str) -> Result<()> {
     if let Some(directory) = path.parent() {
         std::fs::create_dir_all(directory)?;
@@ -380,7 +382,7 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // Best effort: a directory left in the system's temporary place harms nobody.
+        // Best effort: a leftover temporary directory is harmless.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn without_features(context: &Context) -> Result<()> {
     without_parts(context)
 }
 
-/// Groups of `raft-core` without the parts that flags of the compiler leave out.
+/// Tests `raft-core` with the parts left out that compiler flags can disable.
 fn without_parts(context: &Context) -> Result<()> {
     let program = context.target.join("without-parts");
     let mut cargo = context.cargo(&["rustc", "-p", "raft-core", "--lib", "--profile", "test"]);

@@ -25,7 +25,7 @@ const LOGGED: usize = 40;
 /// The year 2100, in seconds.
 const EXPIRY: u64 = 4_102_444_800;
 
-/// The nodes of the specimens are where they were: everybody knows their addresses. Node 1 leads at the end.
+/// The nodes of the fixtures, at the addresses stored in them. Node 1 leads at the end.
 fn nodes(protocol: &str, root: &Path) -> Vec<Node> {
     let subnet = match protocol {
         "raft" => 1,

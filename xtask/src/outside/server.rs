@@ -1,4 +1,4 @@
-//! Three servers made of nothing but the lines in a driver's README, which are killed: one, then all at once.
+//! Runs three servers made only of a driver's README example, and kills one and then all of them.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -26,7 +26,7 @@ impl Server {
         Ok(Server { process, answers })
     }
 
-    /// Says a line to it, and returns what it answers.
+    /// Sends it a line, and returns its reply.
     fn ask(&mut self, line: &str) -> Result<String> {
         let input = self.process.stdin.as_mut().context("it has no input")?;
         writeln!(input, "{line}")?;

@@ -1,4 +1,4 @@
-//! A compiler that has the standard library for browsers.
+//! Finds or installs a compiler with the standard library for WebAssembly.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,10 +13,10 @@ use crate::tools::{self, Context};
 const VERSION: &str = "1.96.0";
 const PACKAGES: [&str; 2] = ["rust", "rust-std-wasm32-unknown-unknown"];
 
-/// Tells `cargo` which compiler to take and to build in this directory, or in one beside it, which is returned.
+/// Sets the compiler and the build directory of `cargo`, and returns that directory.
 ///
-/// It is the usual compiler, if it has the library or rustup gets it. If not, `micromamba` installs one beside the build output.
-/// That one has a directory of its own: it would replace all that the usual one has built.
+/// The usual compiler is used if it has the library or rustup can add it. Otherwise `micromamba`
+/// installs one, which gets a separate directory so that it does not invalidate existing builds.
 pub(super) fn choose(
     context: &Context,
     cargo: &mut Command,

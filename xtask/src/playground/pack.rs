@@ -1,4 +1,4 @@
-//! One file of a page and all that it names.
+//! Inlines a page's resources into one file.
 
 use std::fs;
 use std::path::Path;
@@ -46,7 +46,7 @@ fn between<'a>(line: &'a str, (start, end): (&str, &str)) -> Option<&'a str> {
     line.strip_prefix(start)?.strip_suffix(end)
 }
 
-/// The bytes of a file, packed where there is a program for that: a third of the size.
+/// A file's bytes, compressed to about a third if a compressor is installed.
 fn packed(file: &Path) -> Result<(Vec<u8>, bool)> {
     if !tools::found("gzip") {
         return Ok((fs::read(file)?, false));

@@ -36,8 +36,9 @@ const JARGON_IN_NAMES: [&str; 8] = [
 ];
 
 /// Released crates, modules and commands, and the fixtures, which never change.
-const RELEASED_PATHS: [&str; 12] = [
+const RELEASED_PATHS: [&str; 13] = [
     "examples/medium/",
+    "xtask/promises/commands/medium.txt",
     "proof-kit/src/law.rs",
     "proof-kit/src/storm",
     "proof-kit/src/story.rs",
@@ -151,11 +152,7 @@ mod tests {
 
     #[test]
     fn comments_are_checked_but_not_code() {
-        let text = "/// A law.
-fn office() {}
-let a = \"// storm\";
-let b; // Patience.
-";
+        let text = "/// A law.\nfn office() {}\nlet a = \"// storm\";\nlet b; // Patience.\n";
         let expected = [
             "a.rs:1: for \"law\" write invariant",
             "a.rs:4: for \"patience\" write timeout",

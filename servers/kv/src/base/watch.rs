@@ -15,7 +15,7 @@ pub struct Watch {
     origin: Duration,
 }
 
-/// By how many milliseconds the wall clock is wrong, as far as `kv storm` wants that.
+/// The wall clock offset that `kv storm` injects, in milliseconds.
 static WALL_CLOCK_AHEAD: AtomicI64 = AtomicI64::new(0);
 
 /// What the wall clock of this machine shows: the time since 1970.

@@ -52,9 +52,9 @@ const LIMITS: Limits = Limits {
     request_len_max: STRING_BYTES_MAX + Limits::TRUSTED.request_len_max,
 };
 /// As [`KEPT_BYTES_MAX`], for a client that has not given the password yet.
-const STRANGER_KEPT_BYTES_MAX: usize = 16 * 1024;
+const UNAUTHENTICATED_KEPT_BYTES_MAX: usize = 16 * 1024;
 /// How long a client may take to give the password.
-const STRANGER_TIME_MAX: Duration = Duration::from_secs(10);
+const UNAUTHENTICATED_TIME_MAX: Duration = Duration::from_secs(10);
 /// The buffer at first, and again when a large request is done.
 const BUFFER_BYTES: usize = 16 * 1024;
 
@@ -159,7 +159,7 @@ struct Connection {
     start: usize,
     end: usize,
     state: State,
-    /// Runs while the client is a stranger.
+    /// Runs until the client has authenticated.
     auth_timeout: Option<Pin<Box<Sleep>>>,
     /// Held as long.
     ticket: Option<Ticket>,
@@ -176,7 +176,7 @@ struct Connection {
 
 impl Connection {
     fn new(session: ClientSession, stream: Stream, routing: Rc<Routing>) -> Self {
-        let is_stranger = !session.is_authenticated();
+        let needs_password = !session.is_authenticated();
         Self {
             decoder: Decoder::new(limits(&session)),
             session,
@@ -186,7 +186,7 @@ impl Connection {
             start: 0,
             end: 0,
             state: State::Open,
-            auth_timeout: is_stranger.then(|| Box::pin(sleep(STRANGER_TIME_MAX))),
+            auth_timeout: needs_password.then(|| Box::pin(sleep(UNAUTHENTICATED_TIME_MAX))),
             ticket: None,
             share: Share::default(),
             blocked: None,
@@ -318,7 +318,7 @@ impl Connection {
         }
     }
 
-    /// `Ready` when the client has been a stranger for too long.
+    /// `Ready` when the client has failed to authenticate in time.
     fn poll_auth_timeout(&mut self, context: &mut Context<'_>) -> Poll<()> {
         match &mut self.auth_timeout {
             Some(auth_timeout) => auth_timeout.as_mut().poll(context),
@@ -329,7 +329,7 @@ impl Connection {
     fn is_owed_much(&mut self) -> bool {
         let load = self.outbox.load();
         if !self.session.is_authenticated() {
-            return load.held + load.unread >= STRANGER_KEPT_BYTES_MAX;
+            return load.held + load.unread >= UNAUTHENTICATED_KEPT_BYTES_MAX;
         }
         if load.waiting >= WAITING_MAX || load.held >= KEPT_BYTES_MAX {
             return true;

@@ -35,7 +35,7 @@ use crate::run::routing::Routing;
 use crate::run::shutdown::Signals;
 use crate::run::{connection, http, shard, shutdown};
 
-/// Open files for connections from other nodes. `node-io` bounds handshakes and strangers below this.
+/// Open files for peer connections. `node-io` keeps handshakes and non-members below this.
 const PEERS_MAX: usize = 256;
 /// The most connections that are not those of clients, the ones to other nodes included.
 const OTHERS_MAX: usize = PEERS_MAX + MEMBERS_MAX + STRANGERS_MAX + http::CONNECTIONS_MAX;
@@ -274,8 +274,9 @@ impl Ports {
     }
 }
 
-/// A thread of its own reads, because a pending read of the runtime's would keep that from ending. The line `clock N` sets the wall
-/// clock of this process N milliseconds ahead: so `kv storm` lets it leap.
+/// Waits for the end of standard input. A dedicated thread reads it, because a pending read would
+/// keep the runtime from shutting down. The line `clock N` sets this process's wall clock N
+/// milliseconds ahead, which is how `kv storm` injects clock jumps.
 async fn end_of_stdin() {
     let (ended, end) = oneshot::channel();
     std::thread::spawn(move || {

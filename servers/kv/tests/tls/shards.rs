@@ -9,7 +9,7 @@ use crate::support::{Node, wait_for};
 fn only_a_group_with_certificates_of_the_authority_becomes_a_shard() {
     let root = tempfile::tempdir().unwrap();
     let [ours, theirs] = ["ours", "theirs"].map(|name| Authority::new(root.path(), name));
-    // The stranger trusts both authorities, so it is the shard that has to refuse.
+    // The foreign node trusts both authorities, so it is the shard that has to refuse.
     let mut foreign = theirs.sign("node-3.kv");
     foreign.authority = root.path().join("both.pem");
     let both = [&ours, &theirs].map(|it| fs::read(it.certificate()).unwrap());

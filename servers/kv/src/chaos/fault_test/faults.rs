@@ -343,7 +343,7 @@ impl<'a> Faults<'a> {
         bail!("the group takes no writes")
     }
 
-    /// Makes sure that a node was removed, and lets it join anew.
+    /// Ensures that a node was removed, and has it join again.
     async fn replace(&mut self, victim: usize) -> anyhow::Result<()> {
         let node = self.group.nodes()[victim].id;
         let end = Instant::now() + WAIT_TIME_MAX;

@@ -14,7 +14,10 @@ fn little_is_kept_for_a_stranger_and_only_for_a_time() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         for (password, kept_max) in [
-            (Some(&Password::new("open sesame")), STRANGER_KEPT_BYTES_MAX),
+            (
+                Some(&Password::new("open sesame")),
+                UNAUTHENTICATED_KEPT_BYTES_MAX,
+            ),
             (None, KEPT_BYTES_MAX),
         ] {
             let stream = Stream::Plain(TcpStream::connect(address).await.unwrap());

@@ -20,7 +20,7 @@ use crate::run::node::Node;
 use crate::state::operation::{Layout, ShardChange};
 use crate::state::store::View;
 
-/// One more ends the oldest, so strangers cannot keep shards out.
+/// A further handshake ends the oldest, so unauthenticated connections cannot lock shards out.
 const HANDSHAKES_MAX: usize = 64;
 /// Each other leader has up to three links, and each node without a leader one.
 const LINKS_MAX: usize = 512;

@@ -61,7 +61,7 @@ pub struct Cost {
 
 impl Cost {
     /// Whether the entry may have another result from [`Version::SEVENTH`] on, if its keys grow by
-    /// so many bytes before it is applied.
+    /// `growth` bytes before it is applied.
     pub fn needs_raised_bounds(&self, growth: usize) -> bool {
         let is_beyond = |reach: usize| reach.saturating_add(growth) > VALUE_BYTES_MAX;
         self.reach

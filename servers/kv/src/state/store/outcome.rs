@@ -20,7 +20,7 @@ pub enum Outcome {
     NotAnInteger,
     /// The sum does not fit 64 bits; nothing changed.
     Overflow,
-    /// The string would have more than so many bytes; nothing changed.
+    /// The string would exceed this number of bytes; nothing changed.
     TooLong(usize),
     /// The entry would exceed its [budget](crate::base::budget); nothing changed.
     TooCostly,
