@@ -52,9 +52,9 @@ const LIMITS: Limits = Limits {
     request_len_max: STRING_BYTES_MAX + Limits::TRUSTED.request_len_max,
 };
 /// As [`KEPT_BYTES_MAX`], for a client that has not given the password yet.
-const STRANGER_KEPT_BYTES_MAX: usize = 16 * 1024;
+const UNAUTHENTICATED_KEPT_BYTES_MAX: usize = 16 * 1024;
 /// How long a client may take to give the password.
-const STRANGER_TIME_MAX: Duration = Duration::from_secs(10);
+const UNAUTHENTICATED_TIME_MAX: Duration = Duration::from_secs(10);
 /// The buffer at first, and again when a large request is done.
 const BUFFER_BYTES: usize = 16 * 1024;
 
@@ -83,7 +83,7 @@ pub(crate) async fn run(
         .clients
         .add(id, [address, own_address], &connection.outbox);
     // Without a password there is nothing that a client could prove.
-    connection.ticket = connection.patience.is_some().then_some(ticket);
+    connection.ticket = connection.auth_timeout.is_some().then_some(ticket);
     connection.share = node.backlog.share();
     connection.outbox.join(&node.backlog);
     let _counted = Counted::new(&node, id);
@@ -159,8 +159,8 @@ struct Connection {
     start: usize,
     end: usize,
     state: State,
-    /// Runs while the client is a stranger.
-    patience: Option<Pin<Box<Sleep>>>,
+    /// Runs until the client has authenticated.
+    auth_timeout: Option<Pin<Box<Sleep>>>,
     /// Held as long.
     ticket: Option<Ticket>,
     share: Share,
@@ -176,7 +176,7 @@ struct Connection {
 
 impl Connection {
     fn new(session: ClientSession, stream: Stream, routing: Rc<Routing>) -> Self {
-        let is_stranger = !session.is_authenticated();
+        let needs_password = !session.is_authenticated();
         Self {
             decoder: Decoder::new(limits(&session)),
             session,
@@ -186,7 +186,7 @@ impl Connection {
             start: 0,
             end: 0,
             state: State::Open,
-            patience: is_stranger.then(|| Box::pin(sleep(STRANGER_TIME_MAX))),
+            auth_timeout: needs_password.then(|| Box::pin(sleep(UNAUTHENTICATED_TIME_MAX))),
             ticket: None,
             share: Share::default(),
             blocked: None,
@@ -217,7 +217,7 @@ impl Connection {
             node.stall(context.waker());
             return Poll::Pending;
         }
-        if self.poll_patience(context).is_ready() {
+        if self.poll_auth_timeout(context).is_ready() {
             debug!("cut off a client that did not give the password in time");
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
@@ -314,14 +314,14 @@ impl Connection {
     /// Who has given the password once has all the time, and keeps its place.
     fn recognise(&mut self) {
         if self.session.is_authenticated() {
-            (self.patience, self.ticket) = (None, None);
+            (self.auth_timeout, self.ticket) = (None, None);
         }
     }
 
-    /// `Ready` when the client has been a stranger for too long.
-    fn poll_patience(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        match &mut self.patience {
-            Some(patience) => patience.as_mut().poll(context),
+    /// `Ready` when the client has failed to authenticate in time.
+    fn poll_auth_timeout(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        match &mut self.auth_timeout {
+            Some(auth_timeout) => auth_timeout.as_mut().poll(context),
             None => Poll::Pending,
         }
     }
@@ -329,7 +329,7 @@ impl Connection {
     fn is_owed_much(&mut self) -> bool {
         let load = self.outbox.load();
         if !self.session.is_authenticated() {
-            return load.held + load.unread >= STRANGER_KEPT_BYTES_MAX;
+            return load.held + load.unread >= UNAUTHENTICATED_KEPT_BYTES_MAX;
         }
         if load.waiting >= WAITING_MAX || load.held >= KEPT_BYTES_MAX {
             return true;
