@@ -26,10 +26,11 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
 const SAVING_TIME_MAX: Duration = Duration::from_secs(600);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Copies the map of the group that `member` belongs to into a new file. Returns what it is, in a line for people.
+/// Copies the map of the group that `member` belongs to into a new file, and returns a summary
+/// line.
 ///
 /// # Errors
-/// One line that says why not; there is no file then.
+/// The reason, in one line. No file is left behind.
 pub async fn save(member: &Endpoint, access: &Access, path: &Path) -> anyhow::Result<String> {
     let shown = path.display();
     if path.exists() {

@@ -19,7 +19,7 @@ use crate::replicate::engine::machine::Machine;
 use crate::replicate::setup::{self, first_record};
 use crate::state::operation::Operation;
 
-/// Whether the operator takes what it costs.
+/// Whether the operator accepts the data loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consent {
     /// The node goes on alone.

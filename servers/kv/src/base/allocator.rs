@@ -14,8 +14,8 @@ const BOUNDS: [&str; 2] = ["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_"];
 /// Above the longest value and the usual record of the journal, whose memory is better used again.
 const BOUND_BYTES: usize = 2 * 1024 * 1024;
 
-/// Starts this program again in the same process, with fixed bounds, unless the environment has one. Call it before anything else
-/// is done. If that fails, the program goes on as it is.
+/// Re-executes this program with fixed allocator thresholds, unless the environment already sets
+/// one. Call it first. If it fails, the program continues unchanged.
 pub fn fix_bounds() {
     let is_glibc = cfg!(all(target_os = "linux", target_env = "gnu"));
     if !is_glibc || BOUNDS.iter().any(|name| env::var_os(name).is_some()) {

@@ -10,13 +10,13 @@ use std::rc::Rc;
 
 use super::budget::TURN_STEPS_MAX;
 
-/// With more than this kept for a client until others are answered, its requests are not taken; nor with more than this
-/// to be read by it, unless there is room for more.
+/// A client's requests are not read while more than this is buffered behind its pending replies.
+/// The same holds for its unread replies, unless the shared budget has room.
 pub const KEPT_BYTES_MAX: usize = 1024 * 1024;
 /// The room for all clients together.
 pub const BACKLOG_BYTES_MAX: usize = 512 * 1024 * 1024;
 
-/// What all clients together have not read.
+/// The unread replies of all clients.
 #[derive(Clone, Debug, Default)]
 pub struct Backlog(Rc<Counts>);
 
@@ -60,7 +60,7 @@ impl Backlog {
         self.0.steps.get() >= TURN_STEPS_MAX
     }
 
-    /// The engine has had its turn.
+    /// Resets the step count after a turn of the engine.
     pub fn begin_turn(&self) {
         self.0.steps.take();
     }

@@ -20,7 +20,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// As people write it.
+    /// The text `HOST:PORT`.
     pub fn as_str(&self) -> &str {
         &self.text
     }
@@ -33,7 +33,7 @@ impl Endpoint {
         }
     }
 
-    /// Whether it says where to listen, and not where to find anybody.
+    /// Whether it is a wildcard address, which can be listened on but not dialled.
     pub fn is_open(&self) -> bool {
         let is_open = |address: SocketAddr| address.ip().is_unspecified() || address.port() == 0;
         self.address.is_some_and(is_open)

@@ -21,7 +21,7 @@ const SHARDS_MAX: usize = 768;
 /// `others_max` other connections. A client whose requests are forwarded takes two files.
 ///
 /// # Errors
-/// Hardly any.
+/// The limit leaves room for too few clients.
 pub fn clients_max(others_max: usize, per_client: usize) -> anyhow::Result<usize> {
     let wanted = u64::try_from(CLIENTS_MAX * per_client + OWN_MAX + SHARDS_MAX + others_max)?;
     let (now, _) = Resource::NOFILE

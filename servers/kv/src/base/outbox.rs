@@ -69,10 +69,11 @@ enum Slot {
     Filled(Vec<u8>),
 }
 
-/// What is kept for a client.
+/// The replies and requests that are buffered for a client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Load {
-    /// Replies that wait for one that is not known yet, that one included. Those that became known at once count as one.
+    /// The number of replies from the first pending one on. A run of immediate replies counts as
+    /// one.
     pub waiting: usize,
     /// The bytes of these, and of the requests that wait.
     pub held: usize,
@@ -80,18 +81,18 @@ pub struct Load {
     pub unread: usize,
 }
 
-/// The place of one reply among those of a connection.
+/// The position of one reply among those of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place(u64);
 
-/// Where an answer goes.
+/// The destination of a pending reply.
 #[derive(Clone, Debug)]
 pub struct Asker {
     /// The replies of its connection.
     pub outbox: Rc<Outbox>,
     /// Its place among them.
     pub place: Place,
-    /// How to spell it.
+    /// The RESP version of the reply.
     pub protocol: Protocol,
 }
 
@@ -102,8 +103,9 @@ impl Asker {
             .fill(self.place, self.protocol, |encoder| encoder.error(text));
     }
 
-    /// The job did not take place, as a key held something else than it saw. It is tried again, unless the client has sent more:
-    /// it must not take place after that. A transaction that watches keys has no job, and is answered with null.
+    /// Retries a job that was aborted because a key had changed, unless the client has sent further
+    /// requests: it must not take effect after those. A transaction that watches keys has no job,
+    /// and is answered with null.
     pub fn try_again(&self, job: Option<&Job>) {
         let Some(job) = job else {
             let null = |encoder: &mut Encoder<'_>| encoder.null_array();
@@ -211,7 +213,7 @@ impl Outbox {
         }
     }
 
-    /// Sends messages that answer no request, behind all replies that are owed.
+    /// Queues push messages behind all pending replies.
     pub fn push(&self, messages: &[u8]) {
         if !self.is_closed() {
             // The subscriber counts them in the backlog.
@@ -225,12 +227,12 @@ impl Outbox {
         self.0.borrow().again.clone()
     }
 
-    /// It has been tried.
+    /// Marks the retry as done.
     pub fn finish_job(&self) {
         self.0.borrow_mut().again = None;
     }
 
-    /// How many replies wait for one that is not known yet, that one included.
+    /// The number of replies from the first pending one on.
     pub fn waiting(&self) -> usize {
         self.0.borrow().slots.len()
     }
@@ -245,7 +247,7 @@ impl Outbox {
         }
     }
 
-    /// Lets the task be woken when a reply becomes known.
+    /// Registers the task to wake when a reply is ready.
     pub fn register(&self, waker: &Waker) {
         let mut inner = self.0.borrow_mut();
         match &inner.waker {

@@ -28,7 +28,7 @@ impl Port {
     /// Listens at an address.
     ///
     /// # Errors
-    /// What the system says.
+    /// The operating system's error.
     pub async fn open(
         address: SocketAddr,
         whom: &'static str,
@@ -40,13 +40,14 @@ impl Port {
         Ok(Self { port, whom, secure })
     }
 
-    /// Takes only connections that are encrypted; to the others, `hint` is said.
+    /// Requires TLS. A plaintext client is sent `hint`.
     pub fn secure(mut self, tls: &Tls, hint: &[u8]) -> Self {
         self.secure = Some((tls.for_clients().into(), hint.to_vec()));
         self
     }
 
-    /// Lets `serve` serve each connection, for ever. While it holds the ticket, the connection may have to go.
+    /// Runs `serve` for each connection, for ever. A connection that holds its ticket may be
+    /// evicted.
     pub async fn accept<Serving>(
         self,
         serve: impl Fn(Stream, SocketAddr, Ticket) -> Serving + 'static,

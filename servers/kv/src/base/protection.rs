@@ -15,7 +15,7 @@ pub use server_kit::password::Password;
 use crate::base::PROGRAM;
 use crate::base::tls::Files;
 
-/// What the operator has given.
+/// The operator's security options.
 #[derive(Clone, Debug, Default)]
 pub struct Protection {
     /// Certificates.
@@ -35,10 +35,10 @@ pub enum Trust {
 }
 
 impl Protection {
-    /// Makes sure that an address exposes nothing without its operator wanting to.
+    /// Checks that listening on this address does not expose the node unintentionally.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The address is not local and is unprotected.
     pub fn check(&self, name: &str, address: SocketAddr) -> anyhow::Result<()> {
         if address.ip().is_loopback() || self.files.is_some() || self.trust == Trust::Network {
             return Ok(());
@@ -49,10 +49,10 @@ impl Protection {
         )
     }
 
-    /// Makes sure that clients of other machines need a password.
+    /// Checks that clients on other machines need a password.
     ///
     /// # Errors
-    /// They do not.
+    /// They could connect without one.
     pub fn check_password(
         &self,
         address: SocketAddr,
@@ -83,7 +83,7 @@ impl Protection {
         Ok(Some(Tls::load(files, PROGRAM, NodeId::new(id))?))
     }
 
-    /// How peers prove who they are, given what [`load`](Self::load) has returned.
+    /// How peers authenticate, given the result of [`load`](Self::load).
     pub fn security(&self, tls: Option<Tls>) -> Security {
         match (tls, self.trust) {
             (Some(tls), _) => Security::Tls(tls),

@@ -1,6 +1,6 @@
 //! The consensus protocol of a group.
 
-/// By what the members of a group agree.
+/// A group's consensus protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocol {
     /// [`raft_core::Raft`].

@@ -30,10 +30,10 @@ pub enum Stream {
 }
 
 impl Stream {
-    /// Takes a connection. To whom does not speak TLS where that is wanted, `hint` is said.
+    /// Accepts a connection. If TLS is required, a plaintext client is sent `hint`.
     ///
     /// # Errors
-    /// Why it is none to be served.
+    /// The reason why the connection is not served.
     pub async fn accept(
         stream: TcpStream,
         acceptor: Option<&TlsAcceptor>,
@@ -49,10 +49,10 @@ impl Stream {
         accepted.unwrap_or_else(|_| Err(io::Error::other("the TLS handshake took too long")))
     }
 
-    /// Makes a connection to a server that is to prove that it has this name.
+    /// Connects to a server. With TLS, its certificate must have this name.
     ///
     /// # Errors
-    /// Nobody is there, or it cannot prove that.
+    /// The server is unreachable, or its certificate is not valid.
     pub async fn connect(
         address: &str,
         secure: Option<(&TlsConnector, ServerName<'static>)>,
@@ -72,8 +72,8 @@ impl Stream {
     }
 }
 
-/// Connects to the first address that answers. What is lost on the way is not waited for: the next attempt is earlier
-/// than the kernel's.
+/// Connects to the first address that answers. It does not wait for the kernel to retransmit a lost
+/// packet, because a new attempt comes sooner.
 pub(crate) async fn dial(address: &str) -> io::Result<TcpStream> {
     let mut failure = io::Error::other("that is not a valid address");
     for address in lookup_host(address).await? {
@@ -110,8 +110,8 @@ async fn accept_tls(
     }
 }
 
-/// Ends a connection so that the other end hears what was said last: closing it with unread data would take that
-/// back.
+/// Closes a connection so that the peer receives the last reply. Closing with unread data would
+/// reset the connection and discard that reply.
 pub async fn linger(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
     let draining = async {
         stream.shutdown().await?;

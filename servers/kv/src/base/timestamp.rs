@@ -32,7 +32,7 @@ pub struct Timestamp(pub u64);
 pub struct Now {
     /// The time by which keys expire.
     pub time: Timestamp,
-    /// By how many milliseconds that is ahead of the wall clock, after a leap of that.
+    /// How far that is ahead of the wall clock after a clock jump, in milliseconds.
     pub ahead: i64,
 }
 
@@ -43,7 +43,7 @@ impl From<Timestamp> for Now {
 }
 
 impl Now {
-    /// What this machine's clocks say, and not before `told`, the latest time in the log.
+    /// Reads the clocks. The result is no earlier than `told`, the latest time in the log.
     pub fn read(told: Timestamp) -> Self {
         thread_local! {
             static WATCH: Watch = Watch::start();

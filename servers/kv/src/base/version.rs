@@ -32,7 +32,7 @@ impl Version {
     /// Kinds 32 to 63. From its first operation on, strings may have 16 MiB, and deleting a range
     /// costs the same at any size.
     pub const SEVENTH: Self = Self(7);
-    /// That of the operation with which tests try all this.
+    /// The version of an operation that exists only to test upgrades.
     #[cfg(feature = "trial")]
     pub const TRIAL: Self = Self(200);
     /// The latest that this program reads.

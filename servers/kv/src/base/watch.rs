@@ -69,13 +69,13 @@ impl Watch {
         Instant::from_micros(u64::try_from(micros).unwrap_or(u64::MAX))
     }
 
-    /// When it will show `at`, by the clock of timers.
+    /// Converts `at` to the clock that timers use.
     pub fn when(&self, at: Instant) -> Clock {
         let micros = at.as_micros().saturating_sub(self.now().as_micros());
         Clock::now() + Duration::from_micros(micros)
     }
 
-    /// Makes it look as if it had been started so much earlier.
+    /// Moves its start back by `by`.
     #[cfg(test)]
     pub fn age(&mut self, by: Duration) {
         self.origin = self.origin.saturating_sub(by);

@@ -63,16 +63,16 @@ const LEVEL_TIME_MAX: Duration = Duration::from_secs(5);
 /// How many times reading back is tried again because the leader changed.
 const READ_BACK_TRIES: usize = 5;
 
-/// What can be chosen.
+/// The options of the demo.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// By what the nodes agree.
+    /// The consensus protocol.
     pub protocol: Protocol,
     /// The file whose lines are written; the text files around if there is none.
     pub input: Option<PathBuf>,
     /// The minimum number of writes.
     pub writes_min: usize,
-    /// For at least so long.
+    /// The minimum duration of the load.
     pub time_min: Duration,
     /// The number of connections.
     pub connections: usize,
@@ -371,13 +371,13 @@ impl Run<'_> {
     }
 }
 
-/// Up to which entry anybody knows that they are committed.
+/// The highest commit index that any node reports.
 pub fn commit_of(views: &[Option<View>]) -> u64 {
     let commits = views.iter().flatten().map(|view| view.commit);
     commits.max().unwrap_or(0)
 }
 
-/// Whether all nodes answer and have applied that much.
+/// Whether all nodes answer and have applied the log up to `commit`.
 pub fn are_level(views: &[Option<View>], commit: u64) -> bool {
     let is_level = |view: &View| view.applied >= commit;
     views.iter().all(|view| view.as_ref().is_some_and(is_level))

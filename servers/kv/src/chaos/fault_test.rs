@@ -48,16 +48,16 @@ use shards::Shards;
 /// How long the last looks may take: far longer than they do.
 const LAST_LOOKS_TIME_MAX: Duration = Duration::from_secs(120);
 
-/// What can be chosen.
+/// The options of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// By what the nodes agree.
+    /// The consensus protocol.
     pub protocol: Protocol,
     /// How long it lasts.
     pub time: Duration,
-    /// What happens, and what is asked for.
+    /// The seed of the faults and requests.
     pub seed: u64,
-    /// Who takes part, and what may happen.
+    /// The clients and the kinds of fault.
     pub mix: Mix,
 }
 
@@ -98,7 +98,7 @@ pub struct Report {
     moves: usize,
 }
 
-/// Runs it all.
+/// Runs the test.
 ///
 /// # Errors
 /// The group did not come up or did not recover, or the run was interrupted. All processes have ended and all their data is gone.
@@ -196,7 +196,7 @@ fn sum<'a>(counts: impl Iterator<Item = &'a BTreeMap<Fault, usize>>) -> BTreeMap
 }
 
 impl Report {
-    /// Whether one order explains all answers.
+    /// Whether no violation of linearizability was found.
     pub const fn is_sound(&self) -> bool {
         self.tally.contradiction.is_none()
     }

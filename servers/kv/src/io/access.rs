@@ -30,19 +30,20 @@ const ASKING: Rules = Rules {
 /// What a client needs besides an address.
 #[derive(Clone, Default)]
 pub struct Access {
-    /// What to say to `AUTH`.
+    /// The password for `AUTH`.
     pub password: Option<Password>,
-    /// How to see that it is a node of the group.
+    /// Verifies the node's certificate.
     pub tls: Option<TlsConnector>,
-    /// Whether the password may go where anybody on the way can read it.
+    /// Whether the password may be sent unencrypted.
     pub trust: Trust,
 }
 
 impl Access {
-    /// Connects to a node, which serves the connection from then on.
+    /// Connects to a node and authenticates.
     ///
     /// # Errors
-    /// Nobody is there, it cannot prove who it is, or does not accept the password, or others could read that.
+    /// The node is unreachable, has an invalid certificate or refuses the password, or the password
+    /// would be exposed.
     pub async fn open(&self, member: &Endpoint) -> anyhow::Result<Connection> {
         let is_exposed = self.password.is_some() && self.tls.is_none() && !member.is_loopback();
         if is_exposed && self.trust == Trust::Machine {

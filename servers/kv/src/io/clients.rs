@@ -60,7 +60,7 @@ pub(crate) struct Subscribing {
 }
 
 impl Clients {
-    /// A client has connected from one address to the other.
+    /// Registers a client, with the addresses of both ends of its connection.
     pub fn add(
         &self,
         id: u64,
@@ -91,12 +91,12 @@ impl Clients {
         client
     }
 
-    /// It has gone.
+    /// Unregisters a client.
     pub fn remove(&self, id: u64) {
         self.0.borrow_mut().remove(&id);
     }
 
-    /// A line for each of those that are meant; `own` asks.
+    /// The `CLIENT LIST` lines of the selected clients. `own` is the caller.
     pub fn list(&self, selection: &Selection<'_>, own: &Client) -> String {
         let mut text = String::new();
         let clients = self.0.borrow();
@@ -106,7 +106,7 @@ impl Clients {
         text
     }
 
-    /// Ends the connections of those that are meant, `own` after its answer. Says how many they are.
+    /// Closes the selected connections, `own` only after its reply, and returns their number.
     pub fn kill(&self, selection: &Selection<'_>, own: &Client) -> usize {
         let clients = self.0.borrow();
         let meant = clients.values().filter(|it| it.is_meant(selection, own));
@@ -159,7 +159,7 @@ impl Client {
         self.is_killed.get()
     }
 
-    /// It has asked for something.
+    /// Records the client's latest command.
     pub fn note(&self, command: &'static str, session: &ClientSession) {
         self.active.set(Instant::now());
         self.command.set(command);
@@ -170,7 +170,7 @@ impl Client {
         self.transaction.set((queued, watching.count()));
     }
 
-    /// It calls itself otherwise from now on, or speaks another version.
+    /// Updates the client's names and protocol version from its session.
     pub fn rename(&self, session: &ClientSession) {
         self.names.replace(session.names());
         if let Some(subscriber) = &*self.subscriber.borrow() {
@@ -178,7 +178,7 @@ impl Client {
         }
     }
 
-    /// Its line.
+    /// Appends its `CLIENT LIST` line.
     pub fn describe(&self, out: &mut String) {
         let Self {
             id,

@@ -23,7 +23,7 @@ pub(crate) enum Kind {
     Paxos { group: u64, life: u32 },
 }
 
-/// What a node is made with. Its id is for good.
+/// A node's settings. Its id never changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// Its id in the group.
@@ -36,11 +36,11 @@ pub struct Settings {
     pub announce: Option<Endpoint>,
     /// Where other nodes reach it, if not there.
     pub peer_announce: Option<Endpoint>,
-    /// The operator has said where it is to be reached since it was made, or other than by where it listens.
+    /// Whether the operator has changed its addresses, or announces others than it listens on.
     pub is_moved: bool,
 }
 
-/// What is to be different from now on.
+/// Changes to a node's addresses.
 #[derive(Clone, Debug, Default)]
 pub struct Changes {
     /// Where it serves clients.
@@ -54,7 +54,7 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// Whether nothing is.
+    /// Whether there are no changes.
     pub fn is_empty(&self) -> bool {
         let Self {
             listen,
@@ -79,7 +79,7 @@ impl Settings {
         announced.unwrap_or_else(|| self.peer_listen.to_string())
     }
 
-    /// Makes sure that nobody exposes a node without wanting to, and that others can reach it.
+    /// Checks that the node is not exposed unintentionally, and that others can reach it.
     ///
     /// # Errors
     /// What is wrong with which address.

@@ -55,7 +55,7 @@ pub const ON_RESERVE: &str =
 /// How often a node on a full disk compacts its journal and looks for room.
 const RESERVE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Work on files that is no write of the log.
+/// File work other than a log write.
 #[derive(Debug)]
 pub enum Job {
     /// Reads entries for a member that catches up.
@@ -87,7 +87,7 @@ pub enum Job {
     },
 }
 
-/// What became of it.
+/// A completion from the storage threads.
 #[derive(Debug)]
 pub enum Done {
     /// A write ended; the buffer comes back to be used again.
@@ -102,7 +102,7 @@ pub enum Done {
     Saved(io::Result<Snapshot>),
 }
 
-/// The threads that store things.
+/// The storage threads.
 #[derive(Debug)]
 pub struct Storage {
     records: mpsc::Sender<Vec<u8>>,
@@ -145,10 +145,10 @@ fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHan
 }
 
 impl Storage {
-    /// Starts the threads. What they have done comes out of the receiver.
+    /// Starts the threads. The receiver yields their completions.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// A thread cannot be spawned.
     pub fn start(
         mut journal: Journal,
         snapshots: Snapshots,
@@ -201,7 +201,7 @@ impl Storage {
     /// Saves a map that has everything up to `last`; the report comes later.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// A thread cannot be spawned.
     pub fn save(&mut self, frozen: Frozen, last: EntryId) -> io::Result<()> {
         let (done, snapshots) = (self.done.clone(), self.snapshots.clone());
         let (journal, usage) = (self.journal.clone(), Arc::clone(&self.usage));
@@ -233,7 +233,7 @@ impl Storage {
     /// Frees a map and then loads a snapshot, so that the node never holds both. The report comes later.
     ///
     /// # Errors
-    /// The file cannot be opened, or the system gives no thread.
+    /// The file cannot be opened, or a thread cannot be spawned.
     pub fn load(&mut self, snapshot: &Snapshot, old: Store) -> io::Result<()> {
         let source = self.snapshots.open(snapshot)?;
         let (done, saver) = (self.done.clone(), self.saver.take());

@@ -97,7 +97,8 @@ impl Link {
         self.heard.get().map(|at| at.elapsed())
     }
 
-    /// Up to which version the peer reads operations, while it is connected: it may come back as another program.
+    /// The latest version of operations that the peer supports. It is known only while connected,
+    /// since the peer may restart with another release.
     pub fn reads(&self) -> Option<Version> {
         self.is_connected().then(|| self.reads.get())
     }
@@ -151,7 +152,7 @@ impl Link {
         recent(&self.congested, STORING_TIME).is_some()
     }
 
-    /// Whether entries are on their way to the peer, or have just arrived. None is sent again then.
+    /// Whether entries are in transit to the peer, or have just arrived. None are resent meanwhile.
     pub fn is_carrying(&self) -> bool {
         self.was_congested() || recent(&self.delivered, STORING_TIME).is_some()
     }
@@ -267,7 +268,7 @@ impl Links {
         Some(link)
     }
 
-    /// As [`Links::add`] for a node that nobody here has heard of, unless there are too many of them.
+    /// As [`Links::add`] for an unknown node, unless there are too many links to non-members.
     pub fn add_stranger(&mut self, peer: NodeId, members: usize) -> Option<Rc<Link>> {
         match self.links.len() < members + STRANGERS_MAX {
             true => self.add(peer),
@@ -275,12 +276,12 @@ impl Links {
         }
     }
 
-    /// The latest version of an operation in the log, as far as known here: who reads less is not connected.
+    /// The latest known version of an operation in the log. Peers that lack it are not connected.
     pub fn version(&self) -> Version {
         self.version
     }
 
-    /// The log has operations of this version, or will: who reads less is cut off before it is sent one.
+    /// Disconnects the peers that lack this version, before the log's operations of it reach them.
     pub fn require(&mut self, version: Version) {
         if version <= self.version {
             return;
@@ -334,7 +335,7 @@ impl Links {
         }
     }
 
-    /// Collects who can be sent to now.
+    /// Collects the peers that are ready for messages.
     pub fn ready(&self, out: &mut Vec<NodeId>) {
         out.clear();
         let ready = self.links.iter().filter(|(_, link)| link.is_ready());

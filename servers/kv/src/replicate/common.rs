@@ -32,7 +32,7 @@ use crate::state::archive::Origin;
 use crate::state::command::Backup;
 use crate::state::store::Store;
 
-/// What a client is told that would read the map before it is filled, or while it is replaced.
+/// The reply to a read while the map is being loaded or replaced.
 pub const LOADING: &str = "LOADING this node is loading the data of its group";
 /// Operations applied before others get their turn.
 pub(super) const APPLY_MAX: usize = 4096;

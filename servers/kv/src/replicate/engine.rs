@@ -176,7 +176,7 @@ impl Engine {
         }
     }
 
-    /// The storage thread has done something.
+    /// Handles a storage completion.
     pub fn report(&mut self, done: Done) -> anyhow::Result<()> {
         let now = self.now();
         match done {
@@ -221,7 +221,7 @@ impl Engine {
         all.into_iter().flatten().min()
     }
 
-    /// Lets everything happen that is due. Says whether clients that found no room should try again.
+    /// Does all work that is due. Returns whether clients that found no room should try again.
     ///
     /// # Errors
     /// The node cannot go on.
@@ -467,7 +467,7 @@ impl Engine {
         self.common.pending.settle(led, Clock::now());
     }
 
-    /// Answers all who wait: there is no time to find out what becomes of their requests.
+    /// Answers all waiting clients at once, without waiting for the outcome of their requests.
     pub fn give_up(&mut self) {
         self.common.pending.lose(LogIndex::ZERO);
         self.members.give_up();

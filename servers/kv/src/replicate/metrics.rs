@@ -69,7 +69,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Nothing has been counted yet.
+    /// Creates the metrics, all at zero.
     ///
     /// # Errors
     /// A name or a bucket that Prometheus does not allow: a mistake of this program.
@@ -117,7 +117,7 @@ impl Metrics {
         })
     }
 
-    /// Everything as text, with what the node is at this moment.
+    /// The exposition text, with gauges computed from the node's current state.
     ///
     /// # Errors
     /// As for [`Metrics::new`].

@@ -40,7 +40,7 @@ pub enum Taken {
     NoRoom,
 }
 
-/// Whether a node knows what its map will come to.
+/// Whether a node can predict its map once the whole log is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outlook {
     /// It leads, and can [show](Replica::show_log) the entries that are on their way.
@@ -51,7 +51,7 @@ pub enum Outlook {
     Elsewhere,
 }
 
-/// One member of a group: its map, and the machine that agrees with the others on every change to it.
+/// One member of a group: its map, and the consensus state machine that replicates it.
 pub trait Replica: Debug {
     // ----- what it is -----
 
@@ -251,8 +251,8 @@ pub trait Replica: Debug {
         self.links().hint(hello);
     }
 
-    /// Where a peer listens, if anybody has said so: itself, the operator, or the group. They may differ after it has
-    /// moved, so each attempt follows another one.
+    /// A peer's address, according to itself, the operator or the group. These may differ after it
+    /// has moved, so attempts rotate through them.
     fn peer_address(&mut self, peer: NodeId, attempt: usize) -> Option<Box<str>> {
         let known = self.store().address(peer.value());
         let known = known.map(|address| address.peer.clone());

@@ -29,7 +29,7 @@ use admission::{Denied, ask_admission, ask_group};
 /// A window that is just large enough to write the first record.
 pub(crate) const SMALL_WINDOW_BYTES: usize = 64 * 1024;
 
-/// Founds a group: makes the data directory of its first node.
+/// Bootstraps a group: creates the data directory of its first node.
 ///
 /// # Errors
 /// One line that says why not; nothing was changed.
@@ -148,10 +148,10 @@ impl Member {
         self.stored.0.journal.identity()
     }
 
-    /// Starts its engine, and the threads that store things.
+    /// Starts its engine and storage threads.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// A thread cannot be spawned.
     pub fn start(
         self,
         window_len: usize,

@@ -129,7 +129,7 @@ impl Node {
         self.group
     }
 
-    /// What clients have to know to be served.
+    /// The client password, if one is set.
     pub fn password(&self) -> Option<&Password> {
         self.password.as_ref()
     }
@@ -202,7 +202,7 @@ impl Node {
         }
     }
 
-    /// From now on no requests are taken.
+    /// Stops accepting requests.
     pub fn end(&self) {
         self.is_ending.send_replace(true);
     }
@@ -213,7 +213,7 @@ impl Node {
         let _ = self.is_ending.subscribe().wait_for(|is| *is).await;
     }
 
-    /// Waits until the group goes on without this node.
+    /// Waits until this node has been removed from the group.
     pub async fn dismissed(&self) {
         self.dismissal.notified().await;
     }
@@ -325,12 +325,12 @@ impl Node {
         self.engine.borrow_mut().links().remove(peer);
     }
 
-    /// What a peer has to read to be sent anything.
+    /// The version of operations that a peer must support to be sent anything.
     pub fn log_version(&self) -> Version {
         self.engine.borrow_mut().links().version()
     }
 
-    /// Where a peer listens and what to say to it first.
+    /// A peer's address, and the hello to send it.
     pub fn introduction(&self, peer: NodeId, attempt: usize) -> Option<(Box<str>, Vec<u8>)> {
         let mut engine = self.engine.borrow_mut();
         let address = engine.peer_address(peer, attempt)?;
@@ -366,10 +366,10 @@ impl Node {
 
     // ----- the loop -----
 
-    /// Turns the engine until it cannot go on.
+    /// Runs the engine until it fails.
     ///
     /// # Errors
-    /// Why it cannot.
+    /// The fatal error.
     pub async fn run(self: Rc<Self>, mut reports: UnboundedReceiver<Done>) -> anyhow::Result<()> {
         let mut alarm = pin!(sleep_until(Instant::now()));
         let mut applied_before = self.look(|engine| engine.applied());

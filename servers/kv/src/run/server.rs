@@ -50,15 +50,15 @@ pub struct Options {
     pub directory: PathBuf,
     /// Bytes of the log in memory.
     pub window_len: usize,
-    /// Where it is from now on, if that changes.
+    /// Changes to its addresses.
     pub changes: Changes,
     /// Where other nodes are, if they have moved.
     pub peers: Vec<(u64, Endpoint)>,
-    /// What clients have to know, if anything.
+    /// The client password, if any.
     pub password: Option<Password>,
-    /// What keeps others away.
+    /// The security options.
     pub protection: Protection,
-    /// By how many millionths the clock of any member may run too fast or too slow, if reads may rely on it.
+    /// The bound on every member's clock drift in parts per million, if lease reads may rely on it.
     pub drift: Option<u32>,
     /// The bytes that the map may take, if the operator says so; 0 for no limit.
     pub max_memory: Option<usize>,

@@ -31,10 +31,10 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// From now on the process ends only by this module.
+    /// Installs the signal handlers, so that these signals no longer kill the process.
     ///
     /// # Errors
-    /// What the system says.
+    /// The operating system's error.
     pub fn new() -> std::io::Result<Self> {
         // A file that may not grow any more is a write that fails, like a full disk, and not the end.
         let _ = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?;
@@ -60,7 +60,7 @@ impl Signals {
     }
 }
 
-/// Lets those who wait be answered, while the node goes on turning elsewhere.
+/// Waits for pending requests to be answered, while another task keeps running the engine.
 pub async fn drain(node: &Node) {
     node.end();
     answer_all(node).await;

@@ -30,7 +30,7 @@ pub(crate) const KEYS_MAX: usize = 250_000;
 /// How many keys `SCAN` looks at, whatever its `COUNT`.
 pub(crate) const SCAN_MAX: usize = 10_000;
 
-/// What the client of an operation hears once it is applied.
+/// How to reply to an operation once it is applied.
 #[derive(Clone, Debug, Default)]
 pub enum Reply {
     /// What it came to.
@@ -44,7 +44,7 @@ pub enum Reply {
     Foreseen(Rc<Foreseen>),
 }
 
-/// What the client of an operation hears now that it is applied.
+/// The reply to an operation that has been applied.
 #[derive(Debug)]
 pub enum Told<'a> {
     /// What it came to.
@@ -119,7 +119,7 @@ impl Reply {
 }
 
 impl Told<'_> {
-    /// Tells it.
+    /// Encodes the reply.
     pub fn encode(&self, encoder: &mut Encoder<'_>) {
         match self {
             Self::Outcome(outcome) => write(outcome, encoder),

@@ -46,7 +46,7 @@ pub use write::{Stay, When, Write};
 /// What a parser makes of a request.
 pub(crate) type Parsed<'a> = Result<Command<'a>, CommandError>;
 
-/// One understood request.
+/// A parsed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command<'a> {
     /// Changes the map.
@@ -181,7 +181,7 @@ pub enum Session<'a> {
 }
 
 impl Session<'_> {
-    /// Whether the client may call itself otherwise afterwards.
+    /// Whether it may change the client's names.
     pub fn is_about_names(&self) -> bool {
         let is_name = matches!(self, Self::SetName(_) | Self::SetLibrary(_));
         let is_version = matches!(self, Self::SetLibraryVersion(_) | Self::Hello { .. });
@@ -305,7 +305,7 @@ pub enum Backup {
     },
 }
 
-/// Understands a request of at least one argument.
+/// Parses a request of at least one argument.
 ///
 /// # Errors
 /// The client's fault; the error's text is what Redis answers. Nothing changed.

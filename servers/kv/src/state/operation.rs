@@ -267,7 +267,7 @@ impl<'a> Operation<'a> {
 }
 
 impl<'a> Change<'a> {
-    /// Who can read it.
+    /// The version that a node must support to decode it.
     pub fn version(&self) -> Version {
         match self {
             Change::Transaction(transaction) => transaction.version(),
@@ -317,7 +317,7 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Who can read an encoded operation.
+/// The version that a node must support to decode an encoded operation.
 pub fn version_of(operation: &[u8]) -> Version {
     match operation.first() {
         None => Version::FIRST,

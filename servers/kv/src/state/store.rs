@@ -82,7 +82,7 @@ use watch::Watches;
 /// How many expired keys one operation removes from memory.
 pub const SWEEP_MAX: usize = 16;
 
-/// How long a key stays.
+/// A key's remaining time to live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lifetime {
     /// There is no such key.
@@ -131,7 +131,7 @@ pub(crate) enum Audience {
     Nobody,
 }
 
-/// Looks on while the changes of a transaction take place.
+/// Observes the changes of a transaction as they are applied.
 pub trait Observer {
     /// A change is about to take place.
     fn before(&mut self, store: &Store, change: &Change<'_>);
@@ -157,7 +157,7 @@ impl Store {
         self.apply_for(Audience::Nobody, operation, &mut ());
     }
 
-    /// The same, while an observer looks on, which can change nothing.
+    /// Applies an operation with a read-only observer.
     pub fn apply_before(
         &mut self,
         operation: &Operation<'_>,
@@ -209,7 +209,8 @@ impl Store {
         Outcome::Done
     }
 
-    /// Looks at what some operations will change, at most [`FETCHED_MAX`] of them. They take less time afterwards, and do the same.
+    /// Prefetches the entries that up to [`FETCHED_MAX`] operations will change. It affects only
+    /// speed.
     pub fn fetch<'a>(&self, operations: impl Iterator<Item = &'a [u8]>) {
         let keys = |operation| first_keys_of(operation).take(FETCHED_MAX);
         self.entries
@@ -332,13 +333,13 @@ impl Store {
         self.live(key, now).is_some()
     }
 
-    /// When a key goes away, if it is there at `now` and goes away some time.
+    /// A key's expiry, if any; the outer `None` if the key is absent at `now`.
     pub fn expiry(&self, key: &[u8], now: Timestamp) -> Option<Option<Timestamp>> {
         self.live(key, now).map(Entry::expiry)
     }
 
-    /// Shows some keys, about `count`, and returns where to go on: 0 if that was all. Between the calls the map may change: a key
-    /// that is there all the time is shown once.
+    /// Visits about `count` keys, and returns the next cursor, or 0 at the end. The map may change
+    /// between calls; a key that exists throughout is visited once.
     pub fn scan<'a>(
         &'a self,
         start: usize,
@@ -354,7 +355,7 @@ impl Store {
         })
     }
 
-    /// A number that tells apart whatever a key may hold at `now`, its expiry included; none if it holds nothing.
+    /// A hash of a key's value and expiry at `now`; `None` if the key is absent.
     pub fn fingerprint(&self, key: &[u8], now: Timestamp) -> Option<u64> {
         let entry = self.live(key, now)?;
         let expiry = entry.expiry().unwrap_or_default();
@@ -366,7 +367,7 @@ impl Store {
         self.watches.add(key, mark);
     }
 
-    /// How long from `now` a key stays.
+    /// A key's time to live at `now`.
     pub fn lifetime(&self, key: &[u8], now: Timestamp) -> Lifetime {
         match self.live(key, now).map(Entry::expiry) {
             None => Lifetime::Absent,
@@ -385,7 +386,7 @@ impl Store {
         self.len() == 0
     }
 
-    /// How many keys go away some time.
+    /// The number of keys with an expiry.
     pub fn expiring_len(&self) -> usize {
         self.expiring.len()
     }
@@ -400,12 +401,12 @@ impl Store {
         self.clock
     }
 
-    /// The latest version of an operation applied: who does not read it can make nothing of this map.
+    /// The latest version of an applied operation. A node must support it to use this map.
     pub fn version(&self) -> Version {
         self.version
     }
 
-    /// What has not expired: keys, values, and until when they stay, in no order.
+    /// The live keys with their values and expiries, in no order.
     pub fn entries(&self) -> impl Iterator<Item = (&[u8], Value<'_>, Option<Timestamp>)> {
         let live = self.entries.iter();
         let live = live.filter(|entry| entry.is_live(self.clock));

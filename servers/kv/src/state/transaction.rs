@@ -20,12 +20,12 @@ pub const QUEUED_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The most keys that one client may watch.
 pub const WATCHED_MAX: usize = 65_536;
 
-/// What a client has said towards its next transaction.
+/// A client's pending transaction.
 #[derive(Debug, Default)]
 pub struct Transaction {
-    /// The commands since `MULTI`, if it was said.
+    /// The commands since `MULTI`, if one is open.
     pub queue: Option<Queue>,
-    /// What `WATCH` was said for.
+    /// The watched keys.
     pub watching: Watching,
     /// The slot of the first key among both.
     pub slot: Option<u16>,
@@ -68,7 +68,7 @@ impl Transaction {
         self.queue.as_ref().map_or(0, |queue| queue.requests.len()) + self.watching.size
     }
 
-    /// A command cannot take place. If it stands behind `MULTI`, the others will not either.
+    /// Records that a command was refused. After `MULTI`, that aborts the transaction.
     pub fn refuse(&mut self) {
         if let Some(queue) = &mut self.queue {
             queue.is_refused = true;
@@ -104,7 +104,7 @@ impl Queue {
         true
     }
 
-    /// It takes place now, from when on clients count times to live.
+    /// Converts its times to live into absolute times, counting from `now`.
     pub fn set_times(&mut self, now: Now) {
         for (place, when) in &self.times {
             self.draft.set_time(*place, when.since(now));
@@ -153,7 +153,7 @@ impl Watching {
             || (self.term == term && !self.mark.is_touched() && !self.keys.iter().any(is_expired))
     }
 
-    /// The keys have to hold what they hold now when the transaction takes place.
+    /// Makes the transaction conditional on the keys still holding their current values.
     pub fn require(&self, store: &Store, now: Timestamp, draft: &mut Draft) {
         draft.require_nothing();
         for (key, _) in &self.keys {

@@ -29,7 +29,7 @@ pub enum Fate {
     Refused,
 }
 
-/// A write that somebody is responsible for.
+/// A write whose outcome is not recorded yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pending {
     /// Its number.
@@ -99,7 +99,7 @@ impl Ledger {
         }
     }
 
-    /// Notes that nobody will ever know.
+    /// Records that the outcome of a write is unknown.
     pub fn lose_track(&mut self, pending: Pending) {
         self.settle(pending, Fate::Unknown);
         self.unknown += 1;
@@ -155,7 +155,7 @@ impl Ledger {
         (self.refused, self.first_refusal.as_deref())
     }
 
-    /// The time that so much of all acknowledged writes took at most; 0.5 is the median.
+    /// A quantile of the latency of acknowledged writes; 0.5 is the median.
     pub fn latency(&self, quantile: f64) -> Duration {
         Duration::from_micros(self.latencies.value_at_quantile(quantile))
     }

@@ -43,7 +43,7 @@ impl Screen {
         }
     }
 
-    /// Reports something that happened, for good.
+    /// Prints a permanent line about an event.
     pub fn say(&self, text: &str) {
         let seconds = self.start.elapsed().as_secs_f64();
         let line = format!("{seconds:6.2} s  {text}");

@@ -115,12 +115,12 @@ impl Load {
         tasks
     }
 
-    /// Lets no write begin any more.
+    /// Stops the writers from starting new writes.
     pub fn stop(&self) {
         self.stop_at(0);
     }
 
-    /// Lets no write begin from this number on.
+    /// Stops the writers at the write with this number.
     pub fn stop_at(&self, number: usize) {
         self.end.store(number, Ordering::Relaxed);
     }

@@ -29,20 +29,20 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The longest pause between two requests, in milliseconds.
 const REST_MILLIS: u64 = 4;
 
-/// What happened so far.
+/// The statistics of a run so far.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
     /// Requests and transactions that were answered.
     pub answered: usize,
-    /// Those of which nobody knows whether they took place.
+    /// Those whose outcome is unknown.
     pub unknown: usize,
-    /// Objects whose answers are explained.
+    /// Objects whose history is linearizable.
     pub explained: usize,
     /// Objects whose check took too many steps.
     pub undecided: usize,
-    /// For how long nobody was answered.
+    /// The longest time in which no client got a reply.
     pub longest_pause: Duration,
-    /// Deeds that no order explains.
+    /// A counterexample to linearizability, if one was found.
     pub contradiction: Option<String>,
     last_answer: Option<Instant>,
 }
@@ -72,7 +72,8 @@ enum Outcome {
 }
 
 impl Clients {
-    /// Clients of these nodes. If they read old values, some reads are answered by any node alone, and count as if they were not.
+    /// Clients of these nodes. With `reads_old`, some reads are served locally by any node, but are
+    /// checked as linearizable ones.
     pub fn new(nodes: Vec<SocketAddr>, reads_old: bool) -> Self {
         Self {
             nodes,

@@ -89,7 +89,7 @@ impl fmt::Display for Fault {
     }
 }
 
-/// The group, and what is wrong with it.
+/// A group and its active faults.
 #[derive(Debug)]
 pub struct Faults<'a> {
     group: &'a mut Group,
@@ -112,7 +112,7 @@ pub struct Faults<'a> {
 }
 
 impl<'a> Faults<'a> {
-    /// Nothing is wrong yet.
+    /// Starts without any fault.
     pub fn new(
         group: &'a mut Group,
         network: Network,
@@ -134,14 +134,14 @@ impl<'a> Faults<'a> {
         }
     }
 
-    /// Lets only these happen, if any are named.
+    /// Restricts the run to these faults, unless the list is empty.
     pub fn choose(&mut self, faults: &'a [Fault]) {
         if !faults.is_empty() {
             self.possible = faults;
         }
     }
 
-    /// How often what happened.
+    /// How often each fault was injected.
     pub const fn counts(&self) -> &BTreeMap<Fault, usize> {
         &self.counts
     }
@@ -291,7 +291,7 @@ impl<'a> Faults<'a> {
         }
     }
 
-    /// Ends all that is wrong, and waits until everybody has everything.
+    /// Heals all faults, and waits until all nodes have caught up.
     ///
     /// # Errors
     /// The group does not recover, or a process ended by itself.

@@ -30,14 +30,14 @@ const EARLY: u64 = 2_000_000;
 /// One transaction or request, timed in nanoseconds since the run began.
 pub type Done = Timed<Together>;
 
-/// What a client is to do next.
+/// A client's next request or transaction.
 #[derive(Debug)]
 pub struct Errand {
     /// With which object.
     pub object: u64,
     /// A key to watch and read before.
     pub watched: Option<String>,
-    /// What to ask for; all together, if it is more than one.
+    /// The requests. Several form a transaction.
     pub wishes: Vec<Wish>,
     /// Nothing follows, and the history is complete.
     is_last: bool,
@@ -90,7 +90,8 @@ pub struct Histories {
 }
 
 impl Histories {
-    /// Histories that are checked without a rest: wrong answers are found sooner, writes that are lost later are not found.
+    /// Histories that are checked at once: wrong replies are found sooner, but later losses are
+    /// missed.
     pub fn restless() -> Self {
         Self {
             is_restless: true,
@@ -165,7 +166,7 @@ impl Histories {
         })
     }
 
-    /// Notes something that took place, or may have.
+    /// Records an operation that took effect, or may have.
     pub fn note(&mut self, object: u64, done: Done) {
         if let Some(object) = self.objects.get_mut(&object) {
             object.unknown += usize::from(done.end.is_none());
@@ -173,7 +174,7 @@ impl Histories {
         }
     }
 
-    /// A client is done with its errand. Returns the history of the object, if that is complete.
+    /// Records the end of a client's request. Returns the object's history if that is now complete.
     pub fn end(&mut self, errand: &Errand, done: Option<Done>) -> Option<Vec<Done>> {
         let is_last = errand.is_last && done.as_ref().is_some_and(|done| done.end.is_some());
         if let Some(done) = done {
@@ -235,7 +236,7 @@ impl Histories {
             .is_some()
     }
 
-    /// Whatever was on its way has arrived or is lost by now.
+    /// Declares that all requests in flight have taken effect or are lost by `now`.
     pub fn settle(&mut self, now: u64) {
         for clear in &mut self.clears {
             clear.over = clear.over.min(now);
@@ -245,12 +246,12 @@ impl Histories {
             .retain(|clear| clear.over > oldest.unwrap_or(now));
     }
 
-    /// Whether nothing is begun any more.
+    /// Whether the run is ending.
     pub fn is_over(&self) -> bool {
         self.is_over
     }
 
-    /// Nothing is begun any more but the last looks.
+    /// Ends the run: only the final reads are still started.
     pub fn finish(&mut self) {
         self.is_over = true;
         self.live.clear();

@@ -64,7 +64,8 @@ impl Request {
         }
     }
 
-    /// What it says of one key, if it says anything. Of an `MSETNX` without an answer it says that the other keys let it happen.
+    /// Its projection onto one key, if it concerns that key. For an unanswered `MSETNX`, it assumes
+    /// that the other keys were absent.
     pub fn of_key(&self, key: &str) -> Option<Self> {
         let (name, keys) = self.words.split_first()?;
         let place = keys.iter().position(|word| word == key);
@@ -90,7 +91,7 @@ impl Request {
     }
 }
 
-/// Requests that took place together.
+/// Requests that took effect atomically.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Together(pub Vec<Request>);
 
@@ -123,7 +124,7 @@ struct Entry {
 }
 
 impl Map {
-    /// Carries out a request, and returns the answer in words.
+    /// Executes a request, and returns the reply as text.
     pub fn answer(&mut self, words: &[&str]) -> String {
         if let Some(answer) = self.1.answer(words).or_else(|| self.2.answer(words)) {
             return answer;

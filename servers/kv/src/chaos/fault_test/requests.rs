@@ -157,7 +157,7 @@ impl Names {
         names.map(|key| format!("{tag}{}:{key}", self.object))
     }
 
-    /// The requests that show all that the keys hold.
+    /// The requests that read the full contents of the keys.
     pub fn looks(&self) -> Vec<Wish> {
         let keys = self.keys();
         let streams = keys.iter().filter(|key| key.ends_with(":stream"));
@@ -172,7 +172,7 @@ impl Names {
         looks.map(wish).collect()
     }
 
-    /// Any request.
+    /// Generates a random request.
     pub fn wish(&mut self, chance: &mut Random) -> Wish {
         self.fill(chance.pick(self.kind().1), chance)
     }

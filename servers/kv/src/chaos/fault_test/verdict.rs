@@ -13,7 +13,7 @@ const STEPS_MAX: u64 = 300_000;
 /// The step limit for each check while a counterexample is shrunk.
 const SHORTENING_STEPS_MAX: u64 = 5_000;
 
-/// What became of a check.
+/// The result of a linearizability check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Judgement {
     /// One order explains all answers.

@@ -12,7 +12,7 @@ use raft_core::LogIndex;
 /// The approximate size of a page, the unit in which history is kept and dropped.
 const PAGE_BYTES: usize = 32 * 1024;
 
-/// Where a change stands in the log. It is the same on every node of a group.
+/// The position of a change in the log. It is the same on every node of a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     /// The entry.

@@ -46,7 +46,7 @@ impl Table {
     }
 }
 
-/// A name that is understood.
+/// A parsed channel name or pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Name<'a> {
     pub(super) table: Table,
@@ -54,14 +54,14 @@ pub struct Name<'a> {
     pub(super) text: &'a [u8],
     /// Its end, by which it is looked up: the key of a watcher, otherwise all of it.
     pub(super) target: &'a [u8],
-    /// The place after which a watcher wants to hear everything, unless it begins now.
+    /// The position after which a watcher resumes; `None` if it starts now.
     pub after: Option<Place>,
     /// The shard of that place.
     shard: u16,
 }
 
 impl<'a> Name<'a> {
-    /// Understands a name; none if it is that of a watcher and has no place.
+    /// Parses a name. Returns `None` for a watcher's name without a valid position.
     pub fn new(audience: Audience, text: &'a [u8]) -> Option<Self> {
         let (mut target, mut after, mut shard) = (text, None, UNSHARDED);
         let table = match (Table::of(audience), text.strip_prefix(b"__changes@")) {

@@ -52,12 +52,12 @@ impl Subscriber {
         }
     }
 
-    /// Its messages are in this version from now on.
+    /// Sets the RESP version of its messages.
     pub fn speak(&self, protocol: Protocol) {
         self.listener.protocol.set(protocol);
     }
 
-    /// It has read some of its messages.
+    /// Updates its count of unread bytes after it has read some messages.
     pub fn weigh(&self) {
         self.listener.weigh(0);
     }

@@ -23,11 +23,11 @@ pub struct Horizon {
     pub leadership: u64,
     /// The map has everything up to here.
     pub applied: LogIndex,
-    /// The last entry. The next write stands right behind it.
+    /// The last entry. The next write follows it directly.
     pub end: LogIndex,
 }
 
-/// What the entries on their way will change.
+/// The changes that the entries in flight will make.
 #[derive(Debug, Default)]
 pub struct Ahead {
     /// All entries up to its end are taken into account.
@@ -60,7 +60,8 @@ struct Noted {
 }
 
 impl Ahead {
-    /// Moves on to a horizon. Returns the entry behind which it has to be [shown](Self::take) the log.
+    /// Moves to a new horizon. Returns the entry after which the log must be passed to
+    /// [`take`](Self::take).
     pub fn advance(&mut self, horizon: Horizon) -> LogIndex {
         if horizon.leadership != self.horizon.leadership {
             self.forget();
@@ -72,7 +73,7 @@ impl Ahead {
         known
     }
 
-    /// Forgets what the map has by now.
+    /// Drops the changes that the map has applied by now.
     pub fn settle(&mut self, applied: LogIndex) {
         if applied >= self.horizon.end {
             return self.forget();
@@ -92,7 +93,7 @@ impl Ahead {
         });
     }
 
-    /// Forgets everything: some of it will not take place.
+    /// Drops all changes, because some of them will not take effect.
     pub fn forget(&mut self) {
         if !self.keys.is_empty() {
             for (name, _) in self.keys.drain() {
@@ -170,7 +171,7 @@ impl Ahead {
         self.horizon.end = self.next();
     }
 
-    /// Where the next write will stand.
+    /// The index of the next write.
     pub fn next(&self) -> LogIndex {
         self.horizon.end.next()
     }

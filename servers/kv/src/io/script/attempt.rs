@@ -16,7 +16,7 @@ use crate::state::command::{Read, Write};
 use crate::state::operation::{Change, Draft, Operation};
 use crate::state::store::Store;
 
-/// One try of a script, or of a transaction that has one.
+/// One speculative run of a script, or of a transaction that has one.
 #[derive(Debug)]
 pub struct Attempt<'a> {
     store: &'a Store,
@@ -35,7 +35,8 @@ pub struct Attempt<'a> {
 }
 
 impl<'a> Attempt<'a> {
-    /// An attempt on a map and on what lies ahead of it. Time stands still at `now`, or at the latest stamp of the log.
+    /// An attempt on a map and its pending changes. Time is fixed at `now`, or at the log's latest
+    /// timestamp if that is later.
     pub fn new(store: &'a Store, ahead: &'a mut Ahead, hub: &'a Hub, mut now: Now) -> Self {
         now.time = ahead.tick(now.time.max(store.clock()));
         Self {
@@ -107,7 +108,7 @@ impl<'a> Attempt<'a> {
             || held == self.store.fingerprint(key, self.now.time)
     }
 
-    /// Tries out a write, and tells what it comes to.
+    /// Applies a write speculatively, and encodes its reply.
     pub fn write(&mut self, write: &Write<'_>, encoder: &mut Encoder<'_>) {
         self.reply(encoder, |attempt, encoder| {
             attempt.try_write(write, encoder)

@@ -11,15 +11,15 @@ use crate::state::command::Write;
 /// How long to wait before a failed write is tried again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// What keeps a node from storing, if anything does.
+/// The storage failure that blocks writes, if there is one.
 #[derive(Debug, Default)]
 pub struct Trouble(Option<(String, Clock)>);
 
 impl Trouble {
-    /// A write has ended. Says whether it is durable; if not, it is to be tried again.
+    /// Takes the result of a write. Returns whether it is durable; if not, it must be retried.
     ///
     /// # Errors
-    /// Nobody knows what the disk holds: the process has to end.
+    /// The contents of the disk are unknown, so the process must exit.
     pub fn hear(&mut self, stored: Result<(), Failure>) -> anyhow::Result<bool> {
         let Err(Failure { text, is_final }) = stored else {
             if self.0.take().is_some() {
@@ -37,7 +37,7 @@ impl Trouble {
         Ok(false)
     }
 
-    /// What the system says.
+    /// The text of the failure.
     pub fn text(&self) -> Option<&str> {
         self.0.as_ref().map(|(text, _)| text.as_str())
     }

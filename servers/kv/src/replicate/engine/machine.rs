@@ -2,7 +2,7 @@
 
 use raft_core::Raft;
 
-/// The most members of a group, those that come and those that go in one change counted together.
+/// The most members of a group, counting both those that join and those that leave in a change.
 pub const MEMBERS_MAX: usize = 16;
 
 /// The Raft node of this server.

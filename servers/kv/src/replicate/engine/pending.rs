@@ -184,9 +184,9 @@ impl Pending {
         self.lost_at.map(|at| at + UNCERTAIN_DELAY)
     }
 
-    /// Gives up those whose leadership has been over for too long; `led` is the term in which this node
-    /// leads, if it does. That it leads again decides nothing: what it has of them may be overwritten, and
-    /// the log not as long again as it was.
+    /// Gives up the writes of a leadership that ended too long ago. `led` is the term in which this
+    /// node leads, if any. Leading again resolves nothing: those entries may have been overwritten,
+    /// and the log may not grow back to their indices.
     pub(crate) fn settle(&mut self, led: Option<Term>, now: Clock) {
         self.commit_time.flush();
         let is_lost = |write: &Waiting| Some(write.id.term) != led;

@@ -187,8 +187,8 @@ impl<T: PartialEq> Reads<T> {
         }
     }
 
-    /// Answers those that are proven and whose entries are applied, at the time `now`. It has to be a time after
-    /// all that is applied was applied; until the next entry is, what is read is the state of that time.
+    /// Answers the confirmed reads whose entries are applied. `now` must be later than the last
+    /// apply; the map then holds the state of that time until the next entry is applied.
     pub(crate) fn answer_proven(&mut self, applied: LogIndex, now: Instant, store: &Store) {
         self.time = None;
         if self.waiting.is_empty() || self.proven <= self.gone {

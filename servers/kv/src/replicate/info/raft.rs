@@ -15,7 +15,7 @@ use crate::io::slots::Health;
 /// A node's part in its group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RaftFacts {
-    /// By what the group agrees.
+    /// The consensus protocol.
     pub protocol: Protocol,
     /// The group's id.
     pub group: u64,
@@ -25,15 +25,15 @@ pub struct RaftFacts {
     pub role: &'static str,
     /// The latest term it has seen.
     pub term: u64,
-    /// Who leads, if it knows.
+    /// The leader, if known.
     pub leader: Option<u64>,
-    /// Up to which entry a majority is known to have them.
+    /// The commit index.
     pub commit: u64,
-    /// Up to which entry the map has them.
+    /// The applied index.
     pub applied: u64,
     /// The last entry of the log.
     pub last: u64,
-    /// Up to which entry the log is on disk.
+    /// The last durable index.
     pub durable: u64,
     /// How many members there are.
     pub members: usize,
@@ -80,12 +80,12 @@ pub struct PeerFacts {
     pub contact: Option<Duration>,
     /// Up to which version it reads operations, while it is connected.
     pub reads: Option<Version>,
-    /// How far it is; only a leader knows.
+    /// Its replication progress; only a leader knows.
     pub progress: Option<MemberProgress>,
 }
 
 impl PeerFacts {
-    /// Up to which entry its log is known to be this node's; only a leader knows.
+    /// Its match index; only a leader knows.
     pub fn matched(&self) -> Option<u64> {
         Some(self.progress?.matched.value())
     }

@@ -173,8 +173,8 @@ impl Engine {
         }
     }
 
-    /// A change of the leader's own, one at a time: it is looked for again when the last one is applied. Everybody can
-    /// read it: nothing here asks who reads what.
+    /// Batches one change of the leader's own; the next is looked for once this one is applied. All
+    /// releases can decode it, so there is no version check.
     fn gather(&mut self, change: Change<'_>) {
         debug_assert_eq!(change.version(), Version::FIRST);
         if self.members.said.is_some_and(|slot| self.applied <= slot) {

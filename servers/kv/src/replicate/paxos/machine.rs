@@ -30,10 +30,10 @@ pub(super) type Machine = Multi<Batch, Rule, Rule, { MEMBERS_MAX + 1 }, SLOTS>;
 /// What a journal comes to.
 pub(super) type Memory = Recovered<Batch, SLOTS>;
 
-/// Does something on a stack on which a machine has room. It is large and made in place nowhere.
+/// Runs `work` on a thread with a large stack. A machine is large, and cannot be built in place.
 ///
 /// # Errors
-/// The system gives no thread.
+/// The thread cannot be spawned.
 pub(super) fn with_room<T: Send>(work: impl FnOnce() -> T + Send) -> anyhow::Result<T> {
     thread::scope(|scope| {
         let builder = thread::Builder::new().stack_size(STACK_BYTES);

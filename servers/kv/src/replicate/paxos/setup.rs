@@ -39,12 +39,12 @@ impl Member {
     }
 }
 
-/// Makes the data directory of a node that founds a group.
+/// Creates the data directory of a group's bootstrap node.
 ///
 /// `snapshot` is the saved map that it begins with, if it has a size.
 ///
 /// # Errors
-/// What the file system says.
+/// The file system's error.
 pub fn found(
     directory: &NewDirectory,
     settings: &Settings,
@@ -56,10 +56,10 @@ pub fn found(
     create(directory, settings, seed, life, State { seats, snapshot })
 }
 
-/// Makes the data directory of a node that wants to join a group. Returns which life of its id it is.
+/// Creates the data directory of a node that will join a group, and returns its incarnation.
 ///
 /// # Errors
-/// What the file system says.
+/// The file system's error.
 pub fn join(
     directory: &NewDirectory,
     settings: &Settings,

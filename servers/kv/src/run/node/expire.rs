@@ -1,7 +1,7 @@
 //! Removes expired keys from an idle group, so that watchers hear of it.
 //!
-//! Replicas remove what has expired when they apply an entry with a later stamp. If no client writes one, the leader writes an entry
-//! that changes nothing. Every release reads it.
+//! Replicas remove expired keys when they apply an entry with a later timestamp. If no client
+//! writes one, the leader writes a no-op entry that every release can decode.
 
 use core::time::Duration;
 use std::rc::Rc;

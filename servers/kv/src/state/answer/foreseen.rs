@@ -3,7 +3,7 @@
 use crate::base::outbox::Job;
 use crate::base::timestamp::Now;
 
-/// A reply that is true if the keys hold what its script saw.
+/// A script's reply, which is valid if the keys still hold what the script saw.
 #[derive(Debug)]
 pub struct Foreseen {
     /// When the script ran. Its transaction has this stamp, so that the same keys have expired.

@@ -4,7 +4,7 @@ use super::{
     Args, Client, Command, CommandError, Describe, Parsed, Session, Words, integer, unsigned,
 };
 
-/// Which clients are meant.
+/// A filter that selects clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Selection<'a> {
     /// One of these ids, if any is given.

@@ -109,7 +109,7 @@ pub enum Write<'a> {
     Trial,
 }
 
-/// How long a key that is `SET` stays.
+/// The expiry option of `SET`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Stay {
     /// For ever.

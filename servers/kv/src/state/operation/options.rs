@@ -53,7 +53,7 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// When a key that is `Set` goes away.
+/// The expiry of a `Set`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Expiry {
     /// Never.
@@ -65,7 +65,7 @@ pub enum Expiry {
     At(Timestamp),
 }
 
-/// What the client of a `Set` wants to hear.
+/// The reply that the client of a `Set` expects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Answer {
     /// `OK`, or null if the condition failed.

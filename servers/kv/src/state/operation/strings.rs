@@ -8,7 +8,7 @@ use core::fmt;
 use super::DecodeError;
 use resp::decode::Args;
 
-/// A list of byte strings that somebody else owns.
+/// A borrowed list of byte strings.
 #[derive(Clone, Copy)]
 pub struct Strings<'a>(Source<'a>);
 

@@ -80,19 +80,19 @@ pub struct Draft {
     changes: Gathered,
 }
 
-/// Where in a draft the time of a change stands: when its key goes away, or when a stream is changed.
+/// The position in a draft of a change's time: a key's expiry, or the time of a stream change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimePlace(usize);
 
 impl Draft {
-    /// The key has to hold what has this fingerprint, or nothing.
+    /// Requires the key to have this fingerprint, or to be absent if it is `None`.
     pub fn require(&mut self, key: &[u8], fingerprint: Option<u64>) {
         self.watched.push(key);
         let held = fingerprint.map(u64::to_le_bytes);
         self.watched.push(held.as_ref().map_or(&[], |held| held));
     }
 
-    /// No key has to hold anything.
+    /// Removes all requirements on keys.
     pub fn require_nothing(&mut self) {
         self.watched.clear();
     }

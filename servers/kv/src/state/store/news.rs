@@ -118,7 +118,7 @@ impl Store {
         self.news.steps = 0;
     }
 
-    /// Forgets the news so far, and keeps those of the operations that follow.
+    /// Clears the recorded events, and records those of the operations that follow.
     pub fn expect_news(&mut self) {
         self.news.is_wanted = true;
         self.news.items.clear();

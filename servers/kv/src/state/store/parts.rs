@@ -113,8 +113,8 @@ impl Parts {
         part.find_mut(key.hash, |entry| entry.key() == key.bytes)
     }
 
-    /// Looks at the entries of some keys before they are needed. In a large table an access takes as long as memory takes to
-    /// answer, four times in a row. Here the processor need not wait for one key before it asks for the next.
+    /// Prefetches the entries of some keys. In a large table each access costs four dependent cache
+    /// misses; here the CPU can overlap those of different keys.
     pub(super) fn fetch<'a, 'k>(mut keys: impl Iterator<Item = (&'a Self, &'k [u8])>) {
         loop {
             let mut hashes = [None; FETCHED_MAX];

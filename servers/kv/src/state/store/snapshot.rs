@@ -143,8 +143,8 @@ impl Store {
         )
     }
 
-    /// The map as it is now. Takes no time worth mentioning; until [`Store::thaw`], changes are kept apart,
-    /// which makes every access a little slower.
+    /// Takes a cheap copy-on-write snapshot of the map. Until [`Store::thaw`], changes go to a
+    /// delta, which makes every access a little slower.
     pub fn freeze(&mut self) -> Frozen {
         Frozen {
             entries: self.entries.freeze(),

@@ -11,7 +11,7 @@ use crate::state::store::Store;
 use resp::Protocol;
 use resp::encode::Encoder;
 
-/// An `XREAD` that can be answered again and again. The first answer settles what `$` and `+` stand for.
+/// An `XREAD` that can be retried. The first attempt resolves `$` and `+` to ids.
 #[derive(Clone, Debug)]
 pub struct Following {
     count: u64,

@@ -1,7 +1,7 @@
-//! A consumer group: how far it has read, and which entries its consumers have got and not acknowledged yet.
+//! A consumer group: how far it has read, and which delivered entries are not acknowledged yet.
 //!
-//! A group hands each new entry to one consumer. The entry is then pending until it is acknowledged. If that consumer dies, another
-//! one claims the entry. So each entry is worked on at least once.
+//! Each new entry is delivered to one consumer, and is pending until it is acknowledged. If that
+//! consumer dies, another claims the entry, so each is processed at least once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
