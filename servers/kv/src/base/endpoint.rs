@@ -33,7 +33,7 @@ impl Endpoint {
         }
     }
 
-    /// Whether it is a wildcard address, which can be listened on but not dialled.
+    /// Whether it has a wildcard address or port 0, which can be listened on but not dialled.
     pub fn is_open(&self) -> bool {
         let is_open = |address: SocketAddr| address.ip().is_unspecified() || address.port() == 0;
         self.address.is_some_and(is_open)
