@@ -198,7 +198,7 @@ fn an_erase_that_left_data_damaged_the_journal_at_a_later_start() {
     history.board.cells().defects = kept.map(|at| (at, 0xff, Defect::StaysZero)).collect();
     let refusal = history.board.open(usize::MAX);
     assert_eq!(refusal, Err(OpenError::Journal(Error::Damaged)));
-    // The records are whole, and a correct driver finds them.
+    // The records are intact, and a correct driver finds them.
     history.board.cells().defects.clear();
     goes_on(&mut history, Call::Open);
 }

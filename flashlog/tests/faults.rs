@@ -24,7 +24,7 @@ const CALLS: [Call<'_>; 12] = [
     Call::Append(200),
 ];
 
-/// Says which case failed.
+/// Prints the current case if the test panics.
 pub(crate) struct Case<T: std::fmt::Debug>(pub(crate) T);
 
 impl<T: std::fmt::Debug> Drop for Case<T> {
@@ -35,7 +35,7 @@ impl<T: std::fmt::Debug> Drop for Case<T> {
     }
 }
 
-/// The history in which the last of these calls is interrupted, unless it ends before the fault.
+/// Runs these calls and interrupts the last one, unless it ends before the fault.
 fn interrupted(start: &dyn Fn() -> History, calls: &[Call<'_>], fault: Fault) -> Option<History> {
     let (mut history, (last, before)) = (start(), calls.split_last()?);
     for call in before {
@@ -44,7 +44,7 @@ fn interrupted(start: &dyn Fn() -> History, calls: &[Call<'_>], fault: Fault) ->
     (history.call(*last, Some(fault)) == Err(Error::Flash(()))).then_some(history)
 }
 
-/// The records are right after a reset, after further records, and after the cells have drifted.
+/// Checks the records after a reset, after further writes, and after the cells have drifted.
 pub(crate) fn goes_on(history: &mut History, first: Call<'_>) {
     let _ = history.call(first, None);
     for call in [Call::Open, Call::Rewrite(&[3]), Call::Open] {
@@ -149,7 +149,7 @@ fn a_future_that_is_dropped_at_any_await_loses_nothing() {
     assert!(cases > 1_000, "{cases}");
 }
 
-/// A journal that has gone around the ring, and whose last call has these records.
+/// A journal that has wrapped around the ring.
 fn used(model: &Model, pages: usize) -> History {
     let mut history = blank(model, pages, Interface::Blocking)();
     for call in CALLS.iter().chain(&[Call::Open, Call::Rewrite(&[9, 30])]) {
@@ -175,7 +175,7 @@ fn reads_that_fail_for_a_while_are_not_taken_for_a_torn_write() {
 fn a_flipped_bit_or_an_erased_page_is_harmless_or_refused() {
     for (model, pages) in [(&MODELS[0], 2), (&MODELS[0], 5), (&MODELS[6], 6)] {
         let mut history = used(model, pages);
-        // On five pages or more, this record lies on two.
+        // With five pages or more, this record spans two pages.
         let _ = history.call(Call::Open, None);
         let _ = history.call(Call::Append(400), None);
         let cells = history.board.cells();

@@ -1,4 +1,5 @@
-//! What the released firmware has stored opens whole, whatever interrupted it or the migration.
+//! Journals of the released firmware open without loss, even after interrupted writes or
+//! migrations.
 
 use flashlog::{Error, OpenError};
 use harness::bytes::Bytes;
@@ -14,7 +15,7 @@ const PAGE: usize = 512;
 /// It has write words of 8 bytes, so each field is one step.
 const MODEL: &Model = &MODELS[3];
 
-/// The released firmware after this many starts, which is the number of its area.
+/// The released firmware's journal after this many starts. The count is also its area's number.
 fn started(pages: usize, starts: usize) -> History {
     let mut history = History::new(MODEL.blank(pages, Interface::Released), Records::new());
     for _ in 0..starts {
@@ -100,7 +101,7 @@ fn filled_with(payload: &[u8], len: usize) -> History {
 
 #[test]
 fn payload_bytes_passed_for_seals() {
-    // The checksum of this record is a seal, in the place of one.
+    // This record's checksum looks like a seal, and sits where a seal would.
     survives_clean_cuts(&|| filled_with(&[0xff], 4));
     for number in [9, u32::MAX] {
         survives_clean_cuts(&|| filled_with(&seal(number), 560));
@@ -134,7 +135,8 @@ fn the_migration_erased_the_area_that_a_fading_number_falls_back_to() {
         survives_clean_cuts(&|| {
             let mut history = started(6, starts);
             history.call(Call::Append(960), None).expect("room");
-            // Two erases and the record come before the number. It is valid at the next start.
+            // Two erases and the record precede the area's number, which reads as valid at the next
+            // start.
             cut(&mut history, Call::Open, 2 + 123, Tear::LooksUntouched);
             history
         });
@@ -241,7 +243,7 @@ fn a_released_journal_of_other_thirds_is_refused_or_opens_whole() {
                 let mut board = MODEL.with_image(image, Interface::Blocking);
                 match board.open(usize::MAX) {
                     Ok(found) if found == history.acknowledged => {}
-                    // The range has none of the journal's data, and so is a new one.
+                    // The range holds none of the journal's data, so it counts as a new journal.
                     Ok(_) if image.iter().all(|byte| *byte == 0xff) => {}
                     Ok(_) => panic!("{old} pages as {new} from {first}, {starts} starts"),
                     Err(_) => {

@@ -1,4 +1,4 @@
-//! Images of every format open whole, and take further records.
+//! Images of every format open without loss, and accept further records.
 //!
 //! `tests/specimens/README.md` says how they were made. They never change.
 #![expect(deprecated, reason = "the released `open` keeps working")]
@@ -28,7 +28,7 @@ fn chip(image: &[u8]) -> Chip {
     chip
 }
 
-/// Records of lengths that end at, before and behind the border of a field.
+/// Records that end at, before and after a field boundary.
 fn records() -> Vec<Vec<u8>> {
     let lens = [24, 1, 7, 8, 65];
     let record = |(number, len): (u8, usize)| vec![number; len];
@@ -159,7 +159,7 @@ fn a_released_journal_of_another_size_is_refused_unchanged() {
     }
 }
 
-/// Version 1 takes the area with the highest number, and a flash without any for a blank one.
+/// Version 1 picks the area with the highest number, and treats a flash without areas as empty.
 #[test]
 fn released_code_finds_damage_after_the_migration_instead_of_older_records() {
     let (image, _) = released(7);
@@ -193,7 +193,7 @@ fn write_version_2(model: &Model) -> History {
     history
 }
 
-/// Its segment skips a dead page, and names that and a page with a stuck bit.
+/// An image whose segment skips a dead page, and lists it and a page with a stuck bit as bad.
 fn write_bad_pages() -> History {
     let mut history = History::new(MODELS[0].blank(8, Interface::Blocking), Records::new());
     history.call(Call::Open, None).expect("a blank flash");
@@ -235,7 +235,7 @@ fn version_2_is_written_and_read_as_in_its_fixtures() {
     }
 }
 
-/// One wrong byte in a record that was whole is damage, never a shorter journal.
+/// One wrong byte in a complete record must be reported as damage, and never shorten the journal.
 #[test]
 fn a_damaged_fixture_is_refused_as_damaged() {
     let last = records().pop().expect("there are some");

@@ -1,4 +1,4 @@
-//! Links whose bus or channel takes less than they want to send.
+//! Links that have more to send than their bus or channel can carry.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;

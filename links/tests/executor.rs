@@ -1,4 +1,4 @@
-//! What the tests of the links share.
+//! Helpers that the tests of the links share.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -18,7 +18,7 @@ fn board(incarnation: u32, start: u32, entropy: u64) -> Node {
     board
 }
 
-/// A peer that has had a message from this incarnation at the start `HIGH`.
+/// A peer that has received a message from this incarnation with the start number `HIGH`.
 fn peer_of(incarnation: u32) -> Node {
     let (mut board, mut peer) = (board(incarnation, HIGH, 5), Node::new(2, 258));
     connect(&mut board, &mut peer).unwrap();
@@ -84,7 +84,8 @@ fn older_copy_of_an_incarnation_stops_however_old_it_is() {
 #[test]
 fn older_copy_passed_a_peer_that_had_seen_only_handshakes() {
     let start_min = number(HIGH + 1);
-    // The later start is heard in its first hello alone, or answers a peer that has restarted.
+    // The peer learns of the later start only from its first hello, or from its answer after the
+    // peer has restarted.
     for has_peer_restarted in [false, true] {
         let (mut later, mut peer) = (board(OLD, HIGH, 5), Node::new(2, 258));
         assert_eq!(later.seal(2, b"x"), Err(Error::NotConnected));
@@ -118,10 +119,10 @@ fn new_board_waited_for_an_objection_that_a_released_peer_never_sends() {
     assert_eq!(new.1.outnumbered(), Some(number(HIGH + 1)));
 }
 
-/// The frames of `sealed-1.hex` are those of 14c6d6c0, which knows no objections.
+/// The frames in `sealed-1.hex` are those of 14c6d6c0, which has no objection frames.
 #[test]
 fn released_peer_stops_a_recent_copy_and_is_challenged_once_for_each_message() {
-    // It is from node 1, and names the start 258 of node 2.
+    // This frame is from node 1, and names start number 258 of node 2.
     let welcome = &frames(include_str!("specimens/sealed-1.hex"))[2];
     let mut copy = Node::new(2, 257);
     copy.1.set_incarnation(OLD, false);

@@ -16,7 +16,7 @@ pub(crate) fn number(start: u32) -> NonZeroU32 {
     NonZeroU32::new(start).unwrap()
 }
 
-/// Its messages are numbered from 0.
+/// A start whose messages are numbered from 0.
 pub(crate) fn fixed_start(start: u32) -> Start {
     Start::new(number(start), 0)
 }
@@ -124,7 +124,7 @@ fn an_erased_start_counter_stops_the_link_before_it_encrypts() {
         let mut erased = Node::new(1, 1);
         let start_min = number(earlier + 1);
         let reused = Error::StartReused { start_min };
-        // A message from the peer does not stand in for the handshake.
+        // A message from the peer does not replace the handshake.
         let _ = erased.open(2, &second.seal(1, b"heartbeat").unwrap());
         assert!(erased.seal(2, b"secret").is_err());
         assert_eq!(connect(&mut erased, &mut second), Err(reused));
@@ -187,7 +187,7 @@ fn random_histories_repeat_no_nonce_and_deliver_no_replay() {
     assert!(sums.iter().all(|sum| *sum > 50), "{sums:?}");
 }
 
-/// Both nodes are restored from copies, so neither can tell the other.
+/// Both nodes are restored from copies, so neither can detect the other's rollback.
 #[test]
 fn restored_counters_sealed_other_messages_under_the_same_nonces() {
     let mut nonces = BTreeSet::new();

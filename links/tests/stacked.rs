@@ -61,7 +61,7 @@ fn node(node: u64, start: u32) -> (Stack, Radio) {
     )
 }
 
-/// Carries the frames backwards, one at a time, with a new `receive` for each.
+/// Delivers the frames in reverse order, one at a time, with a new `receive` for each.
 fn carry(from: &Radio, (link, radio): &mut (Stack, Radio)) -> Vec<Result<Vec<u8>, Error>> {
     let frames = std::mem::take(&mut from.0.borrow_mut().outgoing);
     let received = frames.into_iter().rev().filter_map(|frame| {

@@ -93,7 +93,7 @@ fn a_dead_peer_takes_neither_the_queue_nor_all_arp_requests() {
     run(&mut executor, 20);
     assert_eq!(inbox.take().len(), 200);
 
-    // The dead peer is found again, although it says nothing.
+    // The peer that was dead is found again, although it sends no message.
     let second = board(&mut executor, &hub, 2, [1, 3]);
     let inbox = spawn_listener(&mut executor, second);
     run(&mut executor, 12);

@@ -1,4 +1,4 @@
-//! Checked files and the identity.
+//! Checksummed files and the node's identity.
 
 use harness::journal_histories::Damage;
 use node_io::testing::SimulatedDirectory;

@@ -1,4 +1,4 @@
-//! Single rules of the journal.
+//! Tests of the journal's rules, one at a time.
 
 use harness::journal_histories::{Damage, small_options, warnings};
 use node_io::journal::{BLOCK_BYTES, Batch, Options, Position, Recovery};
@@ -67,8 +67,8 @@ fn a_small_append_is_one_write_of_one_block_and_one_sync() {
 #[test]
 fn records_that_imitate_headers_are_not_taken_for_batches() {
     let (directory, mut journal) = with(&[b"a"]);
-    // A later batch of this very journal from another offset, and one of another journal from the
-    // same offset.
+    // Two misplaced batches: a later one of this journal from another offset, and one of another
+    // journal from the same offset.
     let (mut twin, twin_directory) = (journal.clone(), directory.fork());
     *twin.directory() = twin_directory.clone();
     for _ in 0..4 {
@@ -147,7 +147,7 @@ fn an_older_manifest_called_a_crashed_journal_closed() {
 #[test]
 fn two_different_batches_with_one_number_are_refused() {
     let (directory, journal) = with(&[]);
-    // Two copies of a directory go different ways, and a restore mixes their blocks.
+    // Two copies of a directory diverge, and a restore mixes their blocks.
     let [one, two] = [b"a", b"b"].map(|record| {
         let (mut journal, copy) = (journal.clone(), directory.fork());
         *journal.directory() = copy.clone();
@@ -255,7 +255,7 @@ fn a_failed_migration_leaves_the_old_journal() {
         journal.close()
     });
     assert!(matches!(gives_up, Err(Error::Misuse(_))));
-    // Nor does it help to ignore a failed write.
+    // Creation also fails if the callback ignores a failed write.
     let ignores = journal.create(|journal| {
         directory.inject(1, Fault::Error);
         journal.append(&mut batch(b"half")).unwrap_err();

@@ -129,7 +129,7 @@ fn a_second_power_cut_at_any_operation_of_the_recovery_loses_nothing() {
 fn after_a_failed_operation_a_power_cut_loses_nothing_that_a_restart_has_shown() {
     let counters = interrupt_histories((6, 50), Fault::ErrorLosingNames, |mut world, seed| {
         survives(world.fork(), Step::Kill, seed);
-        // The model knows whether the journal must be dead now, or must go on working.
+        // The model knows whether the journal must now refuse all calls or keep working.
         for step in [
             small(),
             Step::ReleaseSpace,

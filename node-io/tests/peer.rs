@@ -1,4 +1,4 @@
-//! Peer connections: what their tests share.
+//! Helpers for the tests of peer connections.
 
 mod bulk;
 mod handshake;
@@ -36,7 +36,7 @@ fn start(identity: Identity, settings: Settings, mut history: History) -> Peers 
     Peers::new(identity, settings, history, node_io::random().unwrap()).unwrap()
 }
 
-/// Cluster 0 is none.
+/// Cluster 0 means that the node has no cluster.
 fn node(cluster: u64, node: u64) -> Peers {
     start(identity(cluster, node), settings(node), History::default())
 }
@@ -87,7 +87,7 @@ impl Pair {
         }
     }
 
-    /// Says whether a frame gets through.
+    /// Returns whether a frame gets through.
     fn carries(&mut self, frame: &[u8]) -> bool {
         let mut queue = Vec::new();
         push_frame(&mut queue, &[frame]);

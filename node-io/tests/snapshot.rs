@@ -11,7 +11,7 @@ use crate::seeds::{each_fault, each_seed, noise};
 
 const BLOCK: usize = 64 << 10;
 const NAME: &str = "snapshot";
-/// The first line and the salt.
+/// The length of the first line and the salt.
 const START: usize = 27;
 
 fn store(directory: &mut dyn Directory, bytes: &[u8]) -> Result<(), Error> {
@@ -84,7 +84,7 @@ fn a_fault_at_any_operation_leaves_the_old_or_the_new_snapshot() {
             let found = load(&mut directory).unwrap();
             assert!(found == new || (found == old && !is_done));
             outcomes[usize::from(found == new)] += u32::from(!is_done);
-            // What the fault has left is no obstacle.
+            // Files left by the fault do not block the next snapshot.
             store(&mut directory, b"next").unwrap();
             assert_eq!(load(&mut directory).unwrap(), b"next");
         });

@@ -1,6 +1,6 @@
 //! Boards for the runner's tests: an executor on virtual time, a timer and a lossy link.
 //!
-//! A task is polled only after a wake, so a lost wake shows.
+//! A task is polled only after a wake, so a lost wake-up fails the test.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -14,7 +14,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use replication_driver::links::{Error, Link, Timer};
 use replication_driver::{Duration, Instant, NodeId};
 
-/// A link whose id is this much higher is that of a second device with the same id.
+/// Added to a link's id to address a second device with the same node id.
 pub(crate) const TWIN: u64 = 256;
 
 struct Woken(AtomicBool);
@@ -47,15 +47,15 @@ pub(crate) struct World {
     sleepers: RefCell<BTreeMap<Instant, Vec<Waker>>>,
     tasks: RefCell<Vec<Task>>,
     inboxes: RefCell<BTreeMap<NodeId, Inbox>>,
-    /// Every message, also if it was lost.
+    /// Every message that was sent, including lost ones.
     pub(crate) sent: RefCell<Vec<Sent>>,
     /// How long each `send` takes.
     pub(crate) send_time: Cell<Duration>,
-    /// What the next calls of `receive` return, the last first.
+    /// A stack of errors for the next calls of `receive`.
     pub(crate) receive_errors: RefCell<Vec<Error>>,
     /// One message in this many is lost; none if it is 0.
     pub(crate) loss_period: Cell<u64>,
-    /// What every call of a link returns.
+    /// If set, every call of a link returns this error.
     pub(crate) link_error: Cell<Option<Error>>,
     pub(crate) polls: Cell<u64>,
 }

@@ -1,4 +1,4 @@
-//! Replicas on a network without faults of its own: what they send, and what they refuse.
+//! Replicas on a reliable network: what they send, and what they refuse.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +39,7 @@ impl Network {
         network
     }
 
-    /// Starts a device with blank flash.
+    /// Starts a device with empty flash.
     fn start(&mut self, node: u64, peers: &[u64]) {
         let device = Device::new(&config(node, &ids(peers)), self.now).unwrap();
         self.devices.insert(node, device);
@@ -69,7 +69,7 @@ impl Network {
         }
     }
 
-    /// Lets time pass, and leaves in `sent` what was sent in it.
+    /// Advances time. Afterwards `sent` holds the messages of that period.
     fn run(&mut self, seconds: u64) {
         let (end, mut next) = (self.now.saturating_add(Duration::from_secs(seconds)), 0);
         self.sent.clear();

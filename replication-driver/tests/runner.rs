@@ -131,7 +131,7 @@ fn a_runner_that_is_cancelled_at_any_await_goes_on_and_loses_nothing() {
     for round in 0..=255 {
         let value = [round; 16];
         let mut write = pin!(settings.set(round % 32, &value));
-        // Each attempt gets further than the one before, so the write ends at last.
+        // Each attempt gets further than the one before, so the write eventually completes.
         for polls in (1 + usize::from(round % 40)..).step_by(41) {
             if let Some(result) = poll_times(2, write.as_mut()) {
                 result.unwrap();

@@ -27,7 +27,7 @@ fn trailer(sent: &Sent) -> &[u8] {
     &sent.bytes[sent.bytes.len() - OVERHEAD_BYTES..][..14]
 }
 
-/// The start numbers that a node has sent under, from this message of the world on.
+/// The start numbers that a node has used, from the message with index `first` on.
 fn starts(world: &World, node: u64, first: usize) -> BTreeSet<u32> {
     let sent = world.sent.borrow();
     let own = sent[first..].iter().filter(|it| it.from.value() == node);
@@ -175,7 +175,7 @@ fn the_start_number_rises_across_compaction_and_a_power_cut_at_any_flash_operati
                     settings.set(0, &[round; 16]).await.unwrap();
                 }
             };
-            // With the same entropy, so that only the stored number keeps the starts apart.
+            // The entropy is the same, so only the stored number distinguishes the starts.
             was_cut |= world
                 .finish(beside(runner.run_sealed(KEY, 0), writes))
                 .is_err();
@@ -309,7 +309,7 @@ fn a_busy_flash_driver_stopped_the_runner() {
                 false => runner.run().await,
             }
         };
-        // Together these take more retries than one failure may.
+        // Together these failures exceed the retry limit for a single one.
         let writes = async {
             for round in 0..5 {
                 chip.cells().refused = 0..12;

@@ -215,7 +215,7 @@ fn bytes(value: Option<u32>) -> Option<Vec<u8>> {
     value.map(|value| value.to_le_bytes().to_vec())
 }
 
-/// Whether a hazard has taken this device's storage, or given it a second one.
+/// Whether a hazard has erased or duplicated this device's storage.
 fn has_lost_storage(group: &Group<'_, Device>, me: usize) -> bool {
     use Hazard::*;
     let losses = [WipedDisk, RolledBackDisk, DamagedRecord, DuplicateId];
@@ -320,7 +320,7 @@ impl Judge<Device> for Invariants {
         self.answers.to_vec()
     }
 
-    /// All have the same settings, with every acknowledged write or a later one.
+    /// Whether all devices have the same settings, with every acknowledged write or a later one.
     fn is_well(&self, group: &Group<'_, Device>) -> bool {
         let healthy = (0..group.len()).filter(|me| !group.is_faulty(*me));
         let models: BTreeSet<_> = healthy

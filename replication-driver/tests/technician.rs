@@ -1,6 +1,7 @@
 //! The sealed runner under [`harness::technician`].
 //!
-//! Each board counts up in a key of its own, and all of them write key 0. The update has more keys.
+//! Each board counts up in a key of its own, and all of them write key 0. The updated firmware has
+//! more keys.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -36,7 +37,7 @@ struct Group {
     world: Rc<World>,
     random: Jitter,
     peers: Vec<u64>,
-    /// An error is that of `open`.
+    /// Each socket's device, or the error that `open` returned.
     devices: [Option<Result<Device, Stop>>; 2 * SOCKETS],
     /// For each key, the last count that its board has acknowledged.
     acknowledged: Rc<[Cell<u32>; KEYS]>,

@@ -27,7 +27,7 @@ pub const LETTER_BYTES_MAX: usize = FRAME_BYTES + 1;
 /// The broadcast address.
 pub const ALL: u8 = 0;
 
-/// As long as a frame of a small radio.
+/// The frame size of a small radio.
 pub(crate) const FRAME_BYTES: usize = 127;
 const HELLO_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -181,7 +181,7 @@ fn log(event: Event) {
     defmt::info!("{}", event);
 }
 
-/// Nobody listens.
+/// Discards the event.
 #[cfg(not(feature = "defmt"))]
 fn log(_: Event) {}
 

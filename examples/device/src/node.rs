@@ -23,7 +23,7 @@ use crate::State;
 /// The longest frame that a node sends.
 pub const FRAME_BYTES_MAX: usize = 256;
 
-/// In the journal, the first byte says what follows.
+/// The first byte of a journal record is a tag that gives its type.
 const RECORD: &[u8] = b"r";
 const SNAPSHOT: &[u8] = b"s";
 
@@ -117,12 +117,12 @@ impl<E> From<HandleError> for Failure<E> {
 pub struct Node<B, F, S, const N: usize, const BYTES: usize> {
     raft: Raft<B, N>,
     journal: Journal<F>,
-    /// For the longest record.
+    /// A buffer for the longest record.
     record: B,
     state: S,
-    /// Stands for the log before the window.
+    /// The snapshot that replaces the log before the window.
     snapshot: Vec<u8, BYTES>,
-    /// What has arrived of a leader's snapshot.
+    /// The chunks of a leader's snapshot that have arrived so far.
     incoming: Vec<u8, BYTES>,
 }
 
@@ -263,7 +263,7 @@ where
             let [header, configuration, head, tail] = write.record(&mut scratch);
             let record = [RECORD, header, configuration, head, tail];
             let stored = if write.begins_anew() {
-                // The snapshot and the log after it change in one step.
+                // Replace the snapshot and the log after it atomically.
                 let records: [&[&[u8]]; 2] = [&[SNAPSHOT, &self.snapshot], &record];
                 self.journal.begin_anew(&records)
             } else {
@@ -300,7 +300,7 @@ where
                     out(Output::Applied { command, state });
                 }
                 Committed::Snapshot(name) => {
-                    // It was looked at when its last piece was taken.
+                    // The snapshot was validated when its last chunk arrived.
                     self.state = snapshot::load(&name, &self.snapshot).unwrap_or_default();
                 }
             }

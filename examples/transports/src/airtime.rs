@@ -99,11 +99,11 @@ impl Modulation {
         } else {
             factor
         };
-        // The eight symbols that are always there carry the header, and some of the frame.
+        // The eight mandatory symbols carry the header and the start of the payload.
         let bits = (8 * bytes as u64 + 44).saturating_sub(4 * factor);
         let blocks = bits.div_ceil(4 * bits_each);
         let symbols = 8 + blocks * (4 + self.coding_rate as u64);
-        // Behind the preamble comes a mark of four symbols and a quarter.
+        // The preamble is followed by 4.25 synchronization symbols.
         let quarters = 4 * (self.preamble_symbols as u64 + symbols) + 17;
         Duration::from_micros(quarters * self.symbol_time().as_micros() / 4)
     }

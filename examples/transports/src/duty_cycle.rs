@@ -11,8 +11,9 @@
 use clocks::{Duration, Instant};
 
 const MINUTE: Duration = Duration::from_secs(60);
-/// A frame counts for sixty minutes after that in which it begins. What of it reaches into the next one is made good by what is sent in
-/// its place, which takes as long.
+/// A frame counts for sixty minutes after the minute in which it starts. It may extend into the
+/// next minute, but the frame that reuses its budget takes just as long, which compensates for
+/// that.
 const MINUTES: usize = 61;
 
 /// Tracks the airtime of one station in one band.
@@ -20,9 +21,9 @@ const MINUTES: usize = 61;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct DutyCycle {
     hourly: Duration,
-    /// Microseconds on the air in each of the latest minutes, the latest first.
+    /// The airtime of each recent minute in microseconds, latest first.
     sent: [u32; MINUTES],
-    /// Which minute the first of these is.
+    /// The minute that `sent[0]` covers.
     latest: u64,
 }
 
@@ -45,7 +46,7 @@ impl DutyCycle {
         for (age, sent) in (0..).zip(self.sent) {
             used += u64::from(sent);
             if used > spare {
-                // This one and all before it have to be forgotten first.
+                // This minute and all earlier ones must leave the one-hour window first.
                 let minute = self.latest.saturating_sub(age) + MINUTES as u64;
                 let start = Instant::from_micros(minute.saturating_mul(MINUTE.as_micros()));
                 return Some(now.max(start));
@@ -54,7 +55,7 @@ impl DutyCycle {
         Some(now)
     }
 
-    /// A frame of this airtime is being sent since `start`.
+    /// Records a transmission of this airtime that began at `start`.
     pub fn record(&mut self, start: Instant, airtime: Duration) {
         let minute = start.as_micros() / MINUTE.as_micros();
         let passed = minute.saturating_sub(self.latest);

@@ -70,7 +70,7 @@ pub struct Reception {
 ///
 /// # Errors
 ///
-/// What the pin says.
+/// The error of the pin.
 pub fn reset<P: OutputPin>(pin: &mut P, delay: &mut impl DelayNs) -> Result<(), P::Error> {
     pin.set_low()?;
     delay.delay_us(100);
@@ -106,7 +106,7 @@ impl<S: SpiDevice> Radio<S> {
         if version != VERSION {
             return Err(Error::WrongChip { version });
         }
-        // Only a sleeping chip changes to LoRa.
+        // The chip switches to LoRa only in sleep mode.
         radio.write(register::OP_MODE, Mode::Sleep as u8)?;
         radio.enter(Mode::Sleep)?;
         radio.set_up_channel()?;
@@ -127,7 +127,7 @@ impl<S: SpiDevice> Radio<S> {
         let [.., high, middle, low] = steps.to_be_bytes();
         self.write_all(register::FREQUENCY, [high, middle, low])?;
         self.write(register::PA_CONFIG, 0x80 | (power - 2))?;
-        // The amplifier of the receiver at its best, for the upper band too.
+        // Maximum LNA gain, with the boost for the upper band.
         self.write(register::LNA, 0x23)?;
         self.write(register::SYNC_WORD, sync_word)
     }
@@ -141,9 +141,9 @@ impl<S: SpiDevice> Radio<S> {
         };
         let config = [
             bandwidth << 4 | (modulation.coding_rate as u8) << 1,
-            // With a checksum.
+            // Enable the payload CRC.
             (modulation.spreading_factor as u8) << 4 | 0x04,
-            // The amplifier is controlled by the chip.
+            // Enable automatic gain control.
             u8::from(modulation.has_long_symbols()) << 3 | 0x04,
         ];
         self.write_all(register::MODEM_CONFIG, config)?;
@@ -158,7 +158,7 @@ impl<S: SpiDevice> Radio<S> {
             let tuning = if self.is_in_low_band() { 0x7f } else { 0x64 };
             self.write_all(register::HIGH_BANDWIDTH, [0x02, tuning])
         } else {
-            // Erratum 2.3, frames that are none.
+            // Erratum 2.3, spurious reception.
             self.write_all(register::INTERMEDIATE_FREQUENCY, [0x40, 0x00])?;
             self.write(register::DETECT_OPTIMIZE, 0x43)
         }
@@ -184,7 +184,7 @@ impl<S: SpiDevice> Radio<S> {
         self.enter(Mode::Transmit)
     }
 
-    /// Says what has happened, if anything; a frame that was heard is written into `buffer`.
+    /// Returns the latest event, if any. A received frame is written into `buffer`.
     ///
     /// # Errors
     ///
@@ -220,7 +220,7 @@ impl<S: SpiDevice> Radio<S> {
         self.read_into(register::FIFO, frame)?;
         let snr = i8::from_be_bytes([snr]);
         let floor = if self.is_in_low_band() { -164 } else { -157 };
-        // Below the noise, what was measured is the noise.
+        // Below the noise floor the RSSI measures the noise, so add the negative SNR.
         let rssi = floor + i16::from(rssi) + i16::from(snr.min(0)) / 4;
         let len = usize::from(len);
         Ok(Reception { len, snr, rssi })
@@ -248,7 +248,7 @@ impl<S: SpiDevice> Radio<S> {
                 let answer = flag::ACTIVITY_LOOKED_FOR | flag::ACTIVITY_FOUND;
                 self.write(register::IRQ_FLAGS, answer)?;
                 self.listen()?;
-                // A frame that was heard just before waits to be fetched.
+                // A frame that was just received and is still unread also counts as busy.
                 return Ok(flags & (flag::ACTIVITY_FOUND | flag::RECEIVED) != 0);
             }
         }
@@ -285,7 +285,7 @@ impl<S: SpiDevice> Radio<S> {
         self.spi.write(&bytes).map_err(Error::Spi)
     }
 
-    /// This register and those behind it.
+    /// Reads `N` consecutive registers, starting at `register`.
     fn read<const N: usize>(&mut self, register: u8) -> Result<[u8; N], Error<S::Error>> {
         let mut values = [0; N];
         self.read_into(register, &mut values)?;

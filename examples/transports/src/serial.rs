@@ -111,9 +111,9 @@ pub fn encode<const LINE: usize>(parts: &[&[u8]]) -> Option<Vec<u8, LINE>> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Receiver<const LINE: usize> {
     line: Vec<u8, LINE>,
-    /// The frame was handed out: the next byte begins another.
+    /// The frame was returned to the caller, so the next byte starts a new one.
     is_over: bool,
-    /// More arrived than there is room for: what follows is dropped up to the next zero.
+    /// The buffer has overflowed, so input is dropped up to the next zero.
     is_overlong: bool,
     damaged: u32,
 }
@@ -158,7 +158,7 @@ impl<const LINE: usize> Receiver<LINE> {
     }
 }
 
-/// Decodes a frame in its place and checks it; its length without the checksum.
+/// Decodes a frame in place and verifies its checksum. Returns its length without the checksum.
 fn open(line: &mut [u8]) -> Option<usize> {
     let len = cobs::decode_in_place(line).ok()?;
     let (frame, checksum) = line.get(..len)?.split_last_chunk::<CRC_BYTES>()?;

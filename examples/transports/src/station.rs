@@ -38,9 +38,10 @@ use crate::duty_cycle::DutyCycle;
 
 /// The length of the header before each Raft frame: sender and receiver.
 pub const HEADER_BYTES: usize = 2;
-/// The name that stands for everybody.
+/// The broadcast address.
 const ALL: u8 = 255;
-/// An acknowledgement when all is well. A longer one runs into the next slot, whose owner hears it and waits.
+/// The length of a normal acknowledgement. A longer one overruns into the next slot, whose owner
+/// detects the busy channel and waits.
 const ACK_BYTES: usize = 36;
 
 /// Medium access control (MAC) for one Raft node. `F` is the length of the longest frame on the
@@ -58,15 +59,15 @@ pub struct Station<const F: usize> {
     name: u8,
     modulation: Modulation,
     duty_cycle: DutyCycle,
-    /// How long an acknowledgement takes, with all that comes before it.
+    /// The length of a response slot: an acknowledgement's airtime and the delay before it.
     slot: Duration,
-    /// From when on this member may speak.
+    /// The earliest time at which this member may transmit.
     turn: Instant,
-    /// Whether there may be something to say then.
+    /// Whether a frame may be waiting for that time.
     is_waiting: bool,
-    /// The latest contact that was made with all.
+    /// The latest heartbeat round that was broadcast.
     contact: Option<(Term, Round)>,
-    /// What is to be sent, and how many answers it gets.
+    /// The next frame to send, its length, and the number of responses that it expects.
     frame: [u8; F],
     len: usize,
     answers: usize,
@@ -154,7 +155,7 @@ impl<const F: usize> Station<F> {
         Ok(frame.filter(|frame| !frame.is_empty()))
     }
 
-    /// The frame is being sent since `now`.
+    /// Records that the frame's transmission began at `now`.
     pub fn handle_sent(&mut self, now: Instant) {
         let airtime = self.modulation.airtime(self.len);
         self.duty_cycle.record(now, airtime);
@@ -184,7 +185,7 @@ impl<const F: usize> Station<F> {
         [raft.poll_timeout(), turn].into_iter().flatten().min()
     }
 
-    /// Writes the next thing to say, if there is one.
+    /// Encodes the next outgoing frame, if there is one.
     fn compose<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(
         &mut self,
         now: Instant,
@@ -223,13 +224,13 @@ impl<const F: usize> Station<F> {
     }
 }
 
-/// The name on the air.
+/// The node's one-byte radio address.
 fn name_of(node: NodeId) -> Option<u8> {
     let name = u8::try_from(node.value()).ok()?;
     (name != ALL).then_some(name)
 }
 
-/// How many of these stand before this node in the configuration; all of them if it is no member.
+/// How many of `members` precede this node in the configuration. For a non-member, all of them.
 fn earlier<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(
     raft: &Raft<B, N>,
     members: MemberSet,
@@ -240,7 +241,7 @@ fn earlier<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize>(
     members.intersection(places).len() as u64
 }
 
-/// Whether the receiver of this frame has something to say to it.
+/// Whether this frame expects a response.
 fn is_question(frame: &[u8]) -> bool {
     let Ok(message) = wire::decode(frame) else {
         return false;

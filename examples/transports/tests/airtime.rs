@@ -1,4 +1,4 @@
-//! Time on air, beside values that others have published.
+//! Checks the time on air against published values.
 
 use transports::airtime::{Bandwidth, CodingRate, Modulation, SpreadingFactor};
 
@@ -6,7 +6,8 @@ use Bandwidth::{Khz125, Khz250, Khz500};
 use CodingRate::{Eight, Five, Seven, Six};
 use SpreadingFactor::{Sf7, Sf8, Sf9, Sf10, Sf11, Sf12};
 
-/// The first ones are those that The Things Stack checks itself with (`pkg/toa`), the last two those of the calculator `lorawan_toa`.
+/// The values are from the tests of The Things Stack (`pkg/toa`), except the last two, which are
+/// from the calculator `lorawan_toa`.
 #[test]
 fn airtime_is_what_others_publish() {
     for (spreading_factor, bandwidth, coding_rate, bytes, micros) in [

@@ -8,12 +8,12 @@ const HOUR: u64 = 3_600_000_000;
 const MINUTE: u64 = 60_000_000;
 const AIRTIME_MAX: u64 = 3_000_000;
 
-/// Every frame that was sent: when it began, and how long it took.
+/// The start and the airtime of every frame that was sent.
 #[derive(Default)]
 struct Memory(Vec<(u64, u64)>);
 
 impl Memory {
-    /// What was on the air in this hour.
+    /// The airtime used in this hour.
     fn used(&self, hour: u64) -> u64 {
         let overlap = |(start, airtime): &(u64, u64)| {
             let end = (start + airtime).min(hour + HOUR);
@@ -22,7 +22,7 @@ impl Memory {
         self.0.iter().map(overlap).sum()
     }
 
-    /// The first time at which a frame may begin so that the hour that ends with it is not too full.
+    /// The earliest start of a frame that keeps the hour ending with it within the limit.
     fn next(&self, now: u64, airtime: u64, hourly: u64) -> u64 {
         let fits = |start: u64| {
             let hour = (start + airtime).saturating_sub(HOUR);

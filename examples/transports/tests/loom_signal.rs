@@ -12,7 +12,7 @@ use transports::signal::Signal;
 #[derive(Default)]
 struct Line {
     signal: Signal,
-    /// As many bytes as the handler has put into its queue.
+    /// The number of bytes that the handler has queued.
     received: AtomicUsize,
 }
 
@@ -50,7 +50,7 @@ fn nobody_sleeps_while_a_byte_waits() {
 struct Flash {
     begins: Signal,
     is_done: Signal,
-    /// Belongs to the main loop, except between the two signals. Loom fails when two touch it at once.
+    /// Owned by the main loop, except between the two signals. Loom fails on concurrent access.
     buffer: UnsafeCell<()>,
 }
 

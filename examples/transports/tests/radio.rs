@@ -34,13 +34,13 @@ fn read(register: u8, values: &[u8]) -> Vec<Bytes> {
     ]
 }
 
-/// Standby, DIO0 tells what is received, receive.
+/// The writes that start receiving: standby mode, DIO0 mapped to reception, receive mode.
 fn listens(band: u8) -> Vec<Bytes> {
     let receive = write(0x01, 0x85 | band);
     [write(0x01, 0x81 | band), write(0x40, 0x00), receive].concat()
 }
 
-/// How a chip is set up for [`SETTINGS`], once it is asleep in LoRa mode.
+/// The register writes for [`SETTINGS`], once the chip is asleep in LoRa mode.
 const COMMON: [(u8, u8); 13] = [
     (0x06, 0xd9), // 868.1 MHz in steps of 61.035 Hz: 14,222,950
     (0x07, 0x06),
@@ -58,7 +58,7 @@ const COMMON: [(u8, u8); 13] = [
 ];
 const NARROW: &[(u8, u8)] = &[(0x2f, 0x40), (0x30, 0x00), (0x31, 0x43)];
 
-/// The same with some of these values changed and others behind them.
+/// The start sequence, with `changes` overriding those values and `behind` appended.
 fn starts(band: u8, changes: &[(u8, u8)], behind: &[(u8, u8)]) -> Vec<Bytes> {
     let value = |(register, usual)| {
         let change = changes.iter().find(|(changed, _)| *changed == register);
@@ -78,14 +78,14 @@ fn starts(band: u8, changes: &[(u8, u8)], behind: &[(u8, u8)]) -> Vec<Bytes> {
     .concat()
 }
 
-/// A radio that has started, on a bus that expects this.
+/// A started radio, on a bus that expects these transfers.
 fn radio(expected: &[Bytes]) -> (Radio<Bus<u8>>, Bus<u8>) {
     let bus = Bus::new(&[starts(0, &[], NARROW), expected.to_vec()].concat());
     let radio = Radio::start(bus.clone(), SETTINGS).expect("it is the right chip");
     (radio, bus)
 }
 
-/// What the registers 0x10 to 0x1c say of a frame.
+/// A read of the registers 0x10 to 0x1c, which describe a received frame.
 fn heard(start: u8, len: u8, snr: i8, rssi: u8, hop: u8) -> Vec<Bytes> {
     let [snr] = snr.to_be_bytes();
     let values = [start, 0, 0, len, 0, 1, 0, 1, 0x30, snr, rssi, 99, hop];
@@ -261,13 +261,13 @@ fn length_that_makes_no_sense_is_an_error() {
 
 #[test]
 fn channel_is_busy_while_a_frame_is_heard_or_found() {
-    // The modem's status shows a preamble, its end, a header; the others are always there.
+    // The modem status shows a preamble, its end or a header. The bits 0x14 are set in each case.
     for status in [0x01, 0x02, 0x08] {
         let (mut radio, mut bus) = radio(&read(0x18, &[status | 0x14]));
         assert_eq!(radio.is_channel_busy(&mut NoopDelay), Ok(true));
         bus.done();
     }
-    // Nothing; a preamble; a frame that ended just before.
+    // The cases: a free channel, a preamble, and a frame that has just ended.
     for (flags, is_busy) in [(0x04, false), (0x05, true), (0x54, true)] {
         let expected = [
             read(0x18, &[0x14]),

@@ -1,4 +1,4 @@
-//! The table of the README, computed.
+//! Recomputes the table in the README.
 
 use clocks::Duration;
 use transports::airtime::{Modulation, SpreadingFactor};

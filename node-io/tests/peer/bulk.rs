@@ -1,4 +1,4 @@
-//! Pieces, receipts and urgent frames, without sockets.
+//! Chunked frames, receipts and urgent frames, without sockets.
 
 use std::time::Instant;
 
@@ -18,7 +18,8 @@ fn long_frame() -> Vec<u8> {
     (0..LONG).map(|it| (it % 251) as u8).collect()
 }
 
-/// The greeting of commit 14c6d6c0, which lacks the last byte, and what follows it.
+/// Converts to the handshake of commit 14c6d6c0, which lacks the last byte. Keeps the data after
+/// it.
 pub(super) fn without_features(bytes: &[u8]) -> Vec<u8> {
     let len = u32::from_le_bytes(bytes[12..16].try_into().unwrap()) - 1;
     let (greeting, rest) = bytes[16..].split_at(len as usize);
@@ -27,7 +28,7 @@ pub(super) fn without_features(bytes: &[u8]) -> Vec<u8> {
 }
 
 impl Pair {
-    /// Passes the dialer's output once, and the answer to it.
+    /// Delivers the dialer's output once, and then the response.
     fn step(&mut self) -> [Option<Contact>; 2] {
         pass(self.now, &mut self.dialer, &mut self.acceptor);
         while let Some(arrived) = self.acceptor.poll_frames(self.now) {

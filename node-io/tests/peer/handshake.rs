@@ -165,7 +165,7 @@ fn a_second_process_stops_only_after_the_first_has_answered() {
     let second = start(identity(1, 1), settings(1), first.history());
     let is_deferred = || Pair::connect(&second, &peer).dialer.closed() == Some(&Closed::Deferred);
     assert!(is_deferred());
-    // Frames that were on their way prove nothing.
+    // Frames that were already in flight prove nothing.
     assert!(link.carries(b"a") && is_deferred());
     link.tick();
     assert!(!is_deferred());

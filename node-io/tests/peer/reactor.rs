@@ -1,4 +1,4 @@
-//! The TCP transport that its caller drives, and the pings that it leaves out.
+//! The TCP transport that its caller drives, and when it omits pings.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -13,7 +13,7 @@ use node_io::{ClusterId, NodeId};
 
 use super::{Pair, id, identity, node, settings, start};
 
-/// A poll that should return early would keep its test waiting for this long.
+/// A poll timeout so long that a test hangs if the poll fails to return early.
 const FOREVER: Duration = Duration::from_secs(3600);
 const STEP: Duration = Duration::from_millis(1);
 
@@ -48,7 +48,7 @@ struct Node {
 }
 
 impl Node {
-    /// No tick falls into a test, so only the events of sockets make progress.
+    /// No tick occurs during a test, so only socket events make progress.
     fn new(number: u64) -> Self {
         let mut settings = settings(number);
         settings.timeout = 100 * FOREVER;
@@ -126,7 +126,7 @@ fn a_frame_of_64_mib_passes_the_bound_of_the_queue_and_later_ones_do_not() {
     first.reactor.send(id(2), &large);
     assert!(first.reactor.is_busy(id(2)));
     first.reactor.send(id(2), b"dropped");
-    // The flush makes room, and the next poll has to say so.
+    // The flush makes room, and the next poll must report that.
     first.reactor.flush();
     first.poll(FOREVER);
     assert!(!first.reactor.is_busy(id(2)));

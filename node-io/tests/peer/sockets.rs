@@ -85,7 +85,8 @@ fn over_udp(peers: Peers, book: &Book) -> Running {
 }
 
 impl Running {
-    /// By name, so that it is resolved, and `::1` is passed over where the name has it.
+    /// Lists the node by host name, which tests name resolution and skipping `::1` if the name has
+    /// it.
     fn listed(self, book: &Book) -> Self {
         let name = format!("localhost:{}", self.address.port());
         book.lock()
@@ -228,7 +229,7 @@ fn flood(address: SocketAddr) -> Vec<TcpStream> {
     open
 }
 
-/// No handshake times out while a test runs, so only the bound can end one.
+/// A node whose handshakes never time out during a test, so only the connection limit can end one.
 fn patient(node: u64) -> Peers {
     let mut settings = settings(node);
     settings.timeout = Duration::from_secs(600);
@@ -378,7 +379,7 @@ fn an_earlier_release_gets_its_own_datagrams_until_all_members_are_upgraded() {
         old.send_to(from_old, first.address).unwrap();
         first.inbox.try_recv() == Ok((id(2), b"old".to_vec()))
     });
-    // The address that it sends from counts, whichever of its name's was dialled.
+    // The source address identifies the peer, whichever of its name's addresses was dialled.
     let other = UdpSocket::bind("127.0.0.1:0").unwrap();
     other.set_nonblocking(true).unwrap();
     eventually(|| {
@@ -447,7 +448,7 @@ fn two_nodes_that_refused_each_other_redialled_without_a_pause() {
         first.send(9, b"a");
         second.send(8, b"a");
         eventually(|| first.peers.refusals() + second.peers.refusals() >= 4);
-        // Some round trips, in which a needless dial would have been refused.
+        // Allow some round trips, in which an unnecessary dial would have been refused.
         let third = over(node(1, 3), &book);
         (0..5).for_each(|round| third.reaches(&first, &[round]));
         assert_eq!((first.peers.refusals(), second.peers.refusals()), (2, 2));

@@ -1,6 +1,6 @@
 //! What the runner and its handles share: the state, the calls in flight, events and wakers.
 //!
-//! All of it is zero at first, so that a `static` with it takes no flash. Nothing is borrowed across
+//! It is zero-initialised, so a `static` that holds it takes no flash. Nothing is borrowed across
 //! an `await`, except the bytes of a command while the node holds it.
 
 use core::cell::{Cell, Ref, RefCell};
@@ -16,11 +16,11 @@ use super::{CallError, Event, StateMachine};
 
 /// The most calls in flight at a time. Others wait for their turn.
 pub(super) const CALLS: usize = 2;
-/// If more tasks wait, they wake each other in turns.
+/// The number of waker slots. If more tasks wait, they keep waking each other.
 const WAITING_TASKS: usize = 8;
 const EVENTS: usize = 4;
 
-/// An `Option` whose `None` is zero for every `T`.
+/// An `Option` whose `None` is represented by zero for every `T`.
 #[derive(Clone, Copy)]
 #[repr(u8)]
 pub(super) enum Maybe<T> {
@@ -41,7 +41,7 @@ pub(super) struct Shared<S> {
     pub(super) state: RefCell<Maybe<S>>,
     pub(super) status: Cell<Maybe<Status>>,
     pub(super) is_voter: Cell<bool>,
-    /// A read or a command has succeeded in this start.
+    /// Whether a read or a command has succeeded since the node started.
     pub(super) is_current: Cell<bool>,
     pub(super) is_group_updated: Cell<bool>,
     /// The version to which the bootloader can revert.
@@ -52,12 +52,13 @@ pub(super) struct Shared<S> {
     pub(super) snapshot_bytes_max: Cell<usize>,
     /// The first command that could not be applied, or zero.
     pub(super) skipped: Cell<LogIndex>,
-    /// The last `run` has returned an error.
+    /// Whether the last `run` has returned an error.
     pub(super) has_failed: Cell<bool>,
-    /// The number of the latest call, and that of the oldest which waits for a slot, or zero.
+    /// The ticket of the latest call, and that of the oldest call waiting for a slot (zero if
+    /// none).
     pub(super) latest_ticket: Cell<u64>,
     pub(super) first_ticket: Cell<u64>,
-    /// A call or the storage has something for the node.
+    /// Whether a call or the storage has work for the node.
     has_work: Cell<bool>,
     events: RefCell<Deque<Event, EVENTS>>,
     runner: Cell<Option<Waker>>,
@@ -91,7 +92,7 @@ impl<S: StateMachine> Shared<S> {
         Some(self.skipped.get()).filter(|index| *index != LogIndex::ZERO)
     }
 
-    /// Publishes the wear of the flash, and reports more bad pages than were known.
+    /// Publishes the wear of the flash, and reports an event if the number of bad pages has grown.
     pub(super) fn note_wear(&self, wear: Option<Wear>) {
         let Some(wear) = wear else { return };
         let known = self.wear.replace(Maybe::Some(wear)).into_option();
@@ -119,7 +120,7 @@ impl<S: StateMachine> Shared<S> {
     #[inline(never)]
     pub(super) fn register_caller(&self, waker: &Waker) {
         for slot in &self.callers {
-            // A clone need not pass `will_wake`, so an empty slot ends the search by itself.
+            // A cloned waker may fail `will_wake`, so the search must stop at the first empty slot.
             let Some(known) = slot.take() else {
                 return slot.set(Some(waker.clone()));
             };
@@ -139,7 +140,7 @@ impl<S: StateMachine> Shared<S> {
         wakers.for_each(Waker::wake);
     }
 
-    /// Logs an event and queues it, in place of the oldest if the queue is full.
+    /// Logs an event and queues it. If the queue is full, the oldest event is dropped.
     #[inline(never)]
     pub(super) fn report(&self, event: Event) {
         // A program for a host has no global logger for defmt.
@@ -169,9 +170,9 @@ pub(super) enum Stage {
     Queued,
     /// It had no effect, and is submitted again after a pause.
     Refused,
-    /// The node has it.
+    /// The node is processing it.
     Submitted,
-    /// The node has it, and its caller has gone.
+    /// The node is processing it, but the caller has dropped its future.
     Abandoned,
     /// It has its result, or a read may look at the state.
     Done,
@@ -183,7 +184,7 @@ pub(super) enum Kind {
     Command,
     #[cfg(feature = "reads")]
     Read,
-    /// The runner serves it, so it is never [`Stage::Submitted`].
+    /// The runner handles it instead of the node, so it is never [`Stage::Submitted`].
     Membership(Request),
 }
 
@@ -215,7 +216,7 @@ impl<A, const FRAME: usize> Call<A, [u8; FRAME]> {
 }
 
 impl<A> Call<A> {
-    /// The node has given the call back.
+    /// Records the outcome that the node has reported for the call.
     pub(super) fn settle(&self, stage: Stage, result: Maybe<Result<A, CallError>>) {
         if self.stage.get() == Stage::Abandoned {
             return self.stage.set(Stage::Free);
@@ -224,7 +225,8 @@ impl<A> Call<A> {
         self.result.set(result);
     }
 
-    /// The node is gone. Its successor starts from an older state, so a read has to ask again.
+    /// Handles a stop of the node. It restarts from an older state, so a read must be submitted
+    /// again.
     pub(super) fn interrupt(&self) {
         match (self.stage.get(), self.kind.get().is_read()) {
             (Stage::Free | Stage::Queued, _) | (Stage::Done, false) => {}

@@ -14,7 +14,7 @@ use crate::{Failure, Notice};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum CallError {
-    /// The call may have taken effect, or may still. Repeat it only if that does no harm.
+    /// The command may have taken effect, or may still do so. Retry only if it is idempotent.
     Unknown,
     /// The command does not fit a message or the log. Shorten it, or raise `FRAME` and `WINDOW` on
     /// all nodes.
@@ -58,18 +58,18 @@ impl core::error::Error for CallError {}
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub enum Error<D, L> {
-    /// The storage has failed or was refused. An error of a flash driver is returned only after
-    /// it has lasted for about 32 election timeouts. If the fault was a passing one, run again.
+    /// The storage has failed or was refused. An error of a flash driver is returned only after it
+    /// has lasted for about 32 election timeouts. If the fault was transient, run again.
     Storage(D),
-    /// The journal is another program's, such as that of `replication-driver`. Choose another
-    /// range, or call [`forget`](super::Runner::forget) if its content is not needed. That of a
+    /// The journal belongs to another program, such as `replication-driver`. Choose another range,
+    /// or call [`forget`](super::Runner::forget) if its content is not needed. The journal of a
     /// `Node` or a `device` needs [`migrate`](super::Runner::migrate).
     ForeignJournal,
-    /// A peer remembers more of this node than its storage holds: that is an older copy, or two
-    /// nodes have this id. The storage is marked, so every start ends so until
-    /// [`forget`](super::Runner::forget) is called.
+    /// A peer remembers a later state of this node than its storage holds: the storage is an older
+    /// copy, or two nodes have this id. The storage is marked, so every start returns this error
+    /// until [`forget`](super::Runner::forget) is called.
     RolledBack,
-    /// The link has failed for good, or does not fit the settings. [`links::Error::StartReused`] means
+    /// The link has failed permanently, or does not fit the settings. [`links::Error::StartReused`]
     /// that two running nodes have this id. Either of them may be the one that stops.
     Link(links::Error<L>),
     /// The node has stopped or did not start.
@@ -139,7 +139,8 @@ impl<D: fmt::Display, L: fmt::Debug> fmt::Display for Error<D, L> {
                 "the link carries {bytes_max} bytes, which is less than FRAME; lower FRAME on all \
                  nodes, or put `Fragmented` on top of the link"
             ),
-            // The runner chooses the start numbers, so the link's advice is not for its users.
+            // The runner chooses the start numbers, so the link's advice does not apply to its
+            // users.
             Self::Link(links::Error::StartReused { .. }) => {
                 f.write_str("another running node has this id; give each node its own id")
             }
@@ -193,7 +194,7 @@ pub enum Event {
         /// The sender that the frame claims.
         from: NodeId,
     },
-    /// This node knows no group yet, and has not heard this seed. The first start of a group needs
+    /// This node knows no group yet, and has not heard from this seed. Bootstrapping a group needs
     /// every seed. It is reported at most once in 20 election timeouts for each seed.
     WaitingForSeed {
         /// The seed.

@@ -1,4 +1,4 @@
-//! The calls of the application.
+//! The application's interface to a running node.
 
 use core::future::poll_fn;
 use core::task::Poll;
@@ -33,7 +33,7 @@ impl<S: StateMachine> Clone for Handle<'_, S> {
 
 impl<S: StateMachine> Copy for Handle<'_, S> {}
 
-/// Gives a slot back when its caller has finished or gone.
+/// Releases a call slot when its caller has finished or was cancelled.
 struct Claim<'a, S: StateMachine> {
     shared: &'a Shared<S>,
     call: &'a Call<S::Answer>,
@@ -212,7 +212,7 @@ impl<'a, S: StateMachine> Handle<'a, S> {
         self.until(move || self.claim(&ticket))
     }
 
-    /// The runner sees the call only after the caller's next `await`, when it is filled in.
+    /// The runner sees the slot only at the caller's next `await`, by which time it is filled in.
     #[inline(never)]
     fn claim(&self, ticket: &Ticket<'a, S>) -> Option<Claim<'a, S>> {
         if (1..ticket.1).contains(&self.shared.first_ticket.get()) {
@@ -246,7 +246,8 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     }
 }
 
-/// A committed command that cannot be read would stop every member, so it is read back first.
+/// Encodes a command, and checks that it decodes: an unreadable committed command would stop every
+/// member.
 fn write_command<S: StateMachine>(
     call: &Call<S::Answer>,
     command: &S::Command,

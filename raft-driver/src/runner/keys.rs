@@ -1,11 +1,11 @@
 //! Key rotation: a link that still uses the old key, and a storage that remembers its retirement.
 //!
-//! [`Rotation`] has the protocol. Both parts wrap what the runner was given, so firmware without
-//! [`Runner::with_old_key`] links none of this.
+//! [`Rotation`] implements the protocol. The link and the storage here wrap those that the runner
+//! was given, so firmware that does not call [`Runner::with_old_key`] links none of this.
 //!
 //! Once the old key is retired, every rewrite begins with a mark: a [`StartRecord`] whose number is
-//! a fingerprint of the new key. The real one follows and overrides it, so all other firmware skips
-//! the mark, and so does the next rotation.
+//! a fingerprint of the new key. The real start record follows and overrides it, so all other
+//! firmware ignores the mark, and so does the next rotation.
 
 use flashlog::Wear;
 use links::sealed::Rotation;
@@ -26,14 +26,15 @@ pub(super) enum OldKey {
     /// The mark is stored, or there is no old key.
     Retired,
     InUse,
-    /// It is refused already, and the node has yet to be asked for a rewrite.
+    /// The old key is already refused, but the rewrite that stores the mark is not requested yet.
     Refused,
     Storing,
 }
 
 impl<S: StateMachine> Handle<'_, S> {
-    /// Stops using and accepting [the old key](Runner::with_old_key), for good. Every node that
-    /// hears this one follows. A node that lacks the new key is shut out until it gets it.
+    /// Permanently stops using and accepting [the old key](Runner::with_old_key). Every node that
+    /// hears from this one does the same. A node that lacks the new key is excluded until it gets
+    /// it.
     pub fn retire_old_key(&self) {
         retire(self.shared);
     }
@@ -53,7 +54,8 @@ fn retire<S: StateMachine>(shared: &Shared<S>) {
     }
 }
 
-/// Has the mark stored once it is due, and wakes a quiescent group so that all members hear of it.
+/// Requests the rewrite that stores the mark, if it is due. Also wakes a quiescent group, so that
+/// all members learn of the retirement.
 pub(super) fn request_mark<S, const MEMBERS: usize>(
     shared: &Shared<S>,
     raft: &mut Raft<'_, MEMBERS>,
@@ -104,7 +106,7 @@ impl<
     > {
         let (shared, node, key) = (self.handle.shared, self.settings.node, self.settings.key);
         let rotation = Rotation::new(node, key, old_key);
-        // The end of an authentication tag tells nothing about the key.
+        // The last bytes of an authentication tag reveal nothing about the key.
         let [.., a, b, c, d] = rotation.notice(node).unwrap_or_default();
         let mark = StartRecord {
             number: u32::from_le_bytes([a, b, c, d]),
@@ -158,7 +160,7 @@ impl<L: Link, S: StateMachine, const FRAME: usize> Link for Rotating<'_, L, S, F
             copy.iter_mut()
                 .zip(frame)
                 .for_each(|(to, from)| *to = *from);
-            // Sent as it is, it would retire the old key.
+            // Sending the frame under the new key would make the receiver retire the old one.
             if !rotation.translate_outgoing(to, copy) {
                 return Err(links::Error::NotConnected);
             }
@@ -181,8 +183,8 @@ impl<L: Link, S: StateMachine, const FRAME: usize> Link for Rotating<'_, L, S, F
                 retire(self.shared);
             }
         } else if !is_in_use {
-            // The sender may be a member that was away. A thief can claim any id, so a failure
-            // to send is not reported.
+            // The sender may be a member that was offline. An attacker with the old key can claim
+            // any id, so a failure to send is not reported.
             if let Some(notice) = rotation.notice(from) {
                 let _ = self.inner.send(from, &notice).await;
             }
@@ -193,7 +195,7 @@ impl<L: Link, S: StateMachine, const FRAME: usize> Link for Rotating<'_, L, S, F
     }
 }
 
-/// A storage, or its open journal.
+/// Wraps a storage, or its open journal, to read and write the mark.
 struct Marked<'a, D, S> {
     inner: D,
     shared: &'a Shared<S>,

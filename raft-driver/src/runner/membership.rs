@@ -1,7 +1,7 @@
 //! Removes a member and transfers leadership, for a handle at any member.
 //!
-//! Both are repeated until this node sees the result, so no node has to remember them. A follower
-//! asks the leader for a removal with a message that the node's own formats leave free:
+//! Both requests are retried until this node sees the result, so no other node has to remember
+//! them. A follower asks the leader for a removal with a message type that the node does not use:
 //!
 //! ```text
 //! 9  group 8  node 8  incarnation 4      little endian
@@ -35,7 +35,8 @@ pub(super) enum Goal {
 pub(super) struct Request {
     goal: Goal,
     attempts: u8,
-    /// This node removes itself. A follower then gets an event instead of the new configuration.
+    /// Whether this node is removing itself. A follower then gets an event instead of the new
+    /// configuration.
     pub(super) is_leaving: bool,
 }
 
@@ -82,7 +83,7 @@ impl Request {
         expiry
     }
 
-    /// What Raft refuses now is tried again in the next attempt.
+    /// Makes one attempt. If Raft refuses, the next attempt tries again.
     pub(super) fn attempt<const MEMBERS: usize>(
         &mut self,
         raft: Option<&mut Raft<'_, MEMBERS>>,
@@ -127,9 +128,9 @@ pub(super) fn handle<const MEMBERS: usize>(
     }
 }
 
-/// Refuses a request for admission that could take the group past the `MEMBERS` of a voter which
-/// this leader has not heard. Every voter holds `assumed` members, and `held`: as many as the group
-/// had when this leader was elected or last worked on an admission.
+/// Refuses an admission that could grow the group beyond the `MEMBERS` of a voter whose capacity
+/// this leader has not learned. Every voter is taken to have room for `assumed` members, and for
+/// `held`: the size of the group when this leader was elected or last worked on an admission.
 #[inline(never)]
 pub(super) fn check_growth<const MEMBERS: usize>(
     raft: &Raft<'_, MEMBERS>,
@@ -160,7 +161,7 @@ pub(super) fn incarnation<const N: usize>(raft: &Raft<'_, N>, node: NodeId) -> O
     Some(seat.identity.incarnation)
 }
 
-/// Another voter than `except`. At the leader it is the one that has answered last.
+/// A voter other than `except`. The leader picks the one that responded most recently.
 #[inline(never)]
 fn best_voter<const N: usize>(raft: &Raft<'_, N>, except: NodeId) -> Option<NodeId> {
     let voters = raft.members().filter(|it| it.standing != Standing::Learner);

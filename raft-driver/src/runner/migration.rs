@@ -28,7 +28,8 @@ use crate::flash::{RECORD, SNAPSHOT as SNAPSHOT_TAG};
 use crate::state::fnv1a;
 use crate::{Failure, Stored};
 
-/// The header of a full record. Its numbers and options in `docs/WIRE.md` are also postcard's.
+/// The header of a full record. Postcard encodes these numbers and options as `docs/WIRE.md`
+/// specifies.
 #[derive(Serialize, Deserialize)]
 struct Header {
     version: u8,
@@ -120,7 +121,7 @@ impl<
     }
 }
 
-/// Writes the runner's snapshot for an old one of this size. An empty one is the default state.
+/// Converts an old snapshot of this size to the runner's format. An empty one is the default state.
 #[inline(never)]
 fn convert_state<S: StateMachine>(
     size: u64,
@@ -139,8 +140,8 @@ fn convert_state<S: StateMachine>(
 /// Writes an old command's new bytes to the front of a buffer, and returns their length.
 type Convert<'c> = &'c mut dyn FnMut(&[u8], &mut [u8]) -> Option<usize>;
 
-/// Writes the full record of a replayed log. Not inlined, so that the Raft node is on the stack
-/// only meanwhile.
+/// Writes the full record of a replayed log. Not inlined, so that the Raft node takes stack only
+/// during this call.
 #[inline(never)]
 fn convert_log<D, L, const MEMBERS: usize>(
     node: NodeId,
@@ -190,7 +191,7 @@ fn convert_log<D, L, const MEMBERS: usize>(
     let header = postcard::to_slice(&header, &mut scratch).map_err(|_| damaged())?;
     append(record, header).ok_or_else(too_long)?;
     let len = record.as_slice().len();
-    // The buffer must hold it with its tag at the next start.
+    // The record and its tag must fit the buffer at the next start.
     let whole = record.room.get_mut(..=len).and_then(<[u8]>::split_last_mut);
     whole.ok_or_else(too_long)?.1.rotate_right(header.len());
     Ok(())

@@ -1,7 +1,7 @@
-//! The loop between the node, its link, its timer and its callers.
+//! The event loop that connects the node to its link, its timer and its callers.
 //!
-//! A turn takes at most one message and sends at most one frame of the Raft node. So neither
-//! direction starves the other, and what waits for a slow link gathers in fuller frames.
+//! Each turn receives at most one message and sends at most one Raft frame. So neither direction
+//! starves the other, and entries that wait for a slow link are batched into fuller frames.
 
 use core::convert::Infallible;
 use core::future::poll_fn;
@@ -25,11 +25,11 @@ use super::{keys, membership, superseded};
 use crate::node::earlier;
 use crate::{Failure, Outcome, Output, Place, Why};
 
-/// In election timeouts: how long an outnumbered node waits before it takes a higher start number.
-/// Meanwhile a peer can prove that its storage is an older copy, or tell the other board that it was
-/// superseded.
+/// How many election timeouts a node waits before it raises its start number, when a peer remembers
+/// a higher one from another board with its id. Meanwhile a peer can prove that this node's storage
+/// is an older copy, or tell the other board that it was superseded.
 const OUTNUMBERED_WAIT: u64 = 4;
-/// In election timeouts: how often a quiescent leader tries a member that lacks entries.
+/// How many election timeouts a quiescent leader waits between retries to a lagging member.
 const REMINDER_PAUSE: u64 = 120;
 
 type Caller<'a, S> = Client<'a, <S as StateMachine>::Answer>;
@@ -44,12 +44,13 @@ pub(super) type Node<'n, 'a, S, const FRAME: usize, const MEMBERS: usize> = crat
     FRAME,
 >;
 
-/// Four client slots for each member. The node gives half of them to commands in the log, of which
-/// every member has two in flight. With a constant length, dividing them links no panic.
+/// Four client slots for each member. The node uses half of them for commands in the log, of which
+/// each member has up to two in flight. The length is constant so that splitting the slots links no
+/// panic code.
 pub(super) struct Places<'n, C, const MEMBERS: usize>(&'n mut [[Place<C>; 4]; MEMBERS]);
 
 impl<'n, C, const MEMBERS: usize> Places<'n, C, MEMBERS> {
-    /// Not inlined, so that they are on the stack only meanwhile.
+    /// Not inlined, so that the slots take stack only during this call.
     #[inline(never)]
     pub(super) fn new_in(slot: &'n mut Option<[[Place<C>; 4]; MEMBERS]>) -> Self {
         Self(slot.insert(core::array::from_fn(|_| Default::default())))
@@ -62,8 +63,8 @@ impl<C, const MEMBERS: usize> AsMut<[Place<C>]> for Places<'_, C, MEMBERS> {
     }
 }
 
-/// The messages of one turn, each after its receiver and length. One that does not fit is lost, and
-/// the node repeats it.
+/// The outgoing messages of one turn, each prefixed with its receiver and length. A message that
+/// does not fit is dropped, and the node retransmits it.
 pub(super) struct Outbox<'a> {
     room: &'a mut [u8],
     len: usize,
@@ -88,7 +89,7 @@ impl<'a> Outbox<'a> {
         Some(())
     }
 
-    /// Half of it holds the longest frame, which sealing has not enlarged yet.
+    /// Whether the longest frame still fits. Before sealing, it takes at most half of the buffer.
     fn has_room_for_frame(&self) -> bool {
         self.len <= self.room.len() / 2
     }
@@ -117,9 +118,9 @@ pub(super) struct Network<'n, 'a, S: StateMachine, T, const FRAME: usize, const 
     /// The pause before a refused call is submitted again, and its end.
     pub(super) retry_interval: Duration,
     pub(super) retry_at: Option<Instant>,
-    /// An election timeout after the first leader of this start was known.
+    /// One election timeout after this node first learned of a leader since its start.
     pub(super) doubt_until: Option<Instant>,
-    /// When this quiescent leader next tries the members that lack entries.
+    /// When this quiescent leader next retries its lagging members.
     pub(super) remind_at: Option<Instant>,
 }
 
@@ -140,8 +141,8 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 membership::handle(raft, now, bytes);
             }
         }
-        // A superseded incarnation hears the leader but accepts none of its entries. It is told
-        // within a round trip, and must not forward commands meanwhile.
+        // A superseded incarnation hears the leader but accepts none of its entries. It learns that
+        // it is superseded within a round trip, and must not forward commands until then.
         let is_in_doubt = node.raft().is_some_and(|raft| {
             let end = now.saturating_add(self.election_timeout);
             raft.leader().is_some()
@@ -174,7 +175,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
                 }
             }
         }
-        // Only a read tells when the state is current, so the runner makes one that has no caller.
+        // It takes a read to learn that the state is current, so the runner issues one itself.
         let needs_read = cfg!(feature = "reads")
             && !handle.shared.is_current.get()
             && node.raft().is_some_and(|raft| raft.leader().is_some());
@@ -188,9 +189,10 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             call.stage.set(Stage::Abandoned);
             node.read(now, client, &mut sink(handle, timer, outbox));
         }
-        // The group's stickiness period is the least election timeout of every member, so a leader
-        // raises it only if it caps its heartbeat interval. A period of zero is always refused: a
-        // leader that may make a change is told the shortest one that is no such cap.
+        // The group's stickiness period is a lower bound on every member's election timeout, so a
+        // leader raises it only if it caps the leader's heartbeat interval. Asking for zero is a
+        // probe that always fails: if the leader may make a change, the error gives the shortest
+        // period that would not cap the heartbeats.
         if let Some(raft) = node.raft_mut()
             && raft.stickiness() != self.election_timeout
             && let Err(StickinessTooShort { needed }) = raft.change_stickiness(Duration::ZERO)
@@ -248,8 +250,8 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         }
     }
 
-    /// Tells the link which incarnation has sent a message, and the sender if it was superseded.
-    /// Returns whether this node was.
+    /// Tells the link which incarnation has sent a message, and notifies the sender if it is
+    /// superseded. Returns whether this node is superseded.
     #[inline(never)]
     fn compare_incarnations<L: Link>(
         &mut self,

@@ -1,4 +1,4 @@
-//! Timers that fit a link.
+//! Timer presets for each kind of link.
 //!
 //! Heartbeats are all that an idle group sends, so a preset chooses their interval from the share
 //! of the link that they may take. The election timeout follows from how many may be lost in a row,

@@ -1,8 +1,8 @@
 //! Shortens the heartbeats and acknowledgements of an idle group from 40 and 36 bytes to 7.
 //!
-//! While nothing happens, such an *idle frame* differs from the one before it only in its round. A
-//! node keeps each peer's latest one. Once it has received the same one three times, it sends an
-//! *offer* with its hash, and the peer then sends only that hash and the end of the round:
+//! In an idle group, each such *idle frame* differs from the previous one only in its round. A node
+//! caches the latest one from each peer. Once it has received the same one three times, it sends an
+//! *offer* with its hash, and the peer then sends only that hash and the low bits of the round:
 //!
 //! ```text
 //! 13  hash 4             an offer; the hash 0 withdraws it
@@ -78,7 +78,7 @@ pub(super) struct Peer {
     heard: Idle,
     /// How often in a row `heard` has arrived again in full, modulo 256.
     repeats: u8,
-    /// The hash of the frame of this node that the peer holds, or zero.
+    /// The hash of this node's frame that the peer has cached, or zero.
     offered: u32,
 }
 
@@ -91,14 +91,15 @@ impl Peer {
     };
 }
 
-/// Peers fill the table from its front, and stay for this start as they do in the sealed link.
+/// Finds or adds a peer. The table fills from the front, and as in the sealed link, entries stay
+/// until the next start.
 #[inline(never)]
 fn find(peers: &mut [Peer], node: NodeId) -> Option<&mut Peer> {
     let id = low_half(node.value());
     (peers.iter_mut()).find_map(|peer| (*peer.id.get_or_insert(id) == id).then_some(peer))
 }
 
-/// The message as it is to be sent.
+/// Returns the short form of a message if the peer has offered it, or else the message itself.
 #[inline(never)]
 pub(super) fn shorten<'m>(
     peers: &mut [Peer],
@@ -118,7 +119,8 @@ pub(super) fn shorten<'m>(
     message
 }
 
-/// The message for the node, given the `len` bytes that have arrived in `inbox`.
+/// Returns the message for the node, expanding the `len` bytes in `inbox` if they are a short
+/// frame.
 #[inline(never)]
 pub(super) fn restore<'m>(
     peers: &mut [Peer],
@@ -154,7 +156,8 @@ pub(super) fn restore<'m>(
                 let is_repeat = idle.hash == peer.heard.hash;
                 peer.repeats = peer.repeats.wrapping_add(1) * u8::from(is_repeat);
                 peer.heard = idle;
-                // An offer may be lost, but a peer that ignores them gets only 7 in 256 rounds.
+                // Offers may be lost, so repeat them with backoff. A peer that ignores them gets
+                // only 7 in 256 rounds.
                 if peer.repeats > 1 && peer.repeats.is_power_of_two() {
                     offer(idle.hash);
                 }

@@ -10,13 +10,13 @@ use crate::Failure;
 use crate::admission::Founders;
 use crate::flash::{RECORD, SNAPSHOT};
 
-/// Sorts the records of the journal.
+/// Dispatches the journal's records by their tag.
 pub(super) struct Replay<'a, 'n, const MEMBERS: usize> {
     pub(super) recovered: Recovered<&'a mut [u8], MEMBERS>,
     pub(super) founders: Founders<MEMBERS>,
     snapshot: &'n mut Bytes,
     pub(super) start: StartRecord,
-    /// There is no record of the Raft node.
+    /// Whether the journal has no record of the Raft node.
     pub(super) is_blank: bool,
     pub(super) error: Option<Refusal>,
 }
@@ -48,7 +48,7 @@ impl<'a, 'n, const MEMBERS: usize> Replay<'a, 'n, MEMBERS> {
         })
     }
 
-    /// Not inlined, so that the size report can tell it from serving.
+    /// Not inlined, so that the size report can list it separately from the event loop.
     #[inline(never)]
     pub(super) fn take(&mut self, record: &[u8]) {
         if self.error.is_some() {

@@ -9,8 +9,8 @@ use raft_core::error::ChangeError;
 use super::calls::Shared;
 use super::{Event, StateMachine};
 
-/// In election timeouts: the pause between two events of a kind, and the wait for the seeds or
-/// for an admission before the first.
+/// In election timeouts: the minimum interval between two events of a kind, and how long a wait for
+/// the seeds or for an admission lasts before it is first reported.
 const PAUSE: u64 = 20;
 const GRACE: u64 = 4;
 
@@ -18,11 +18,11 @@ pub(super) struct Reports<'a, S> {
     shared: &'a Shared<S>,
     pause: Duration,
     link_error: Option<Discriminant<links::Error<()>>>,
-    /// From when on the next event of each kind may be reported.
+    /// The earliest time at which the next event of each kind may be reported.
     unauthentic_from: Instant,
     waiting_from: Instant,
     refused: Option<(NodeId, Instant)>,
-    /// When the newcomer in `refused` has asked last.
+    /// When the newcomer in `refused` last asked to join.
     asked: Instant,
 }
 
@@ -39,7 +39,7 @@ impl<'a, S: StateMachine> Reports<'a, S> {
         }
     }
 
-    /// Reports an error that costs one message, and returns any other.
+    /// Reports an error that only loses one message as an event. Returns any other error.
     #[inline(never)]
     pub(super) fn tolerate<E>(
         &mut self,
@@ -63,7 +63,8 @@ impl<'a, S: StateMachine> Reports<'a, S> {
         Ok(())
     }
 
-    /// Reports a refusal that lasts. Every newcomer has to wait for the change before its own.
+    /// Reports a refusal only if it persists, since a newcomer normally has to wait for the
+    /// previous membership change.
     #[inline(never)]
     pub(super) fn note_admission(
         &mut self,
@@ -75,7 +76,7 @@ impl<'a, S: StateMachine> Reports<'a, S> {
             self.refused.take_if(|it| it.0 == node);
             return;
         };
-        // One newcomer is watched at a time. It gives way to another once it has stopped asking.
+        // Only one newcomer is tracked at a time. Another replaces it once it has stopped asking.
         let grace = self.pause.saturating_div(PAUSE / GRACE);
         let is_gone = now >= self.asked.saturating_add(grace);
         self.refused.take_if(|it| it.0 != node && is_gone);
@@ -91,7 +92,7 @@ impl<'a, S: StateMachine> Reports<'a, S> {
         }
     }
 
-    /// The node knows no group yet, and has not heard these seeds.
+    /// Reports the seeds that a node without a group has not heard from.
     #[inline(never)]
     pub(super) fn wait_for(&mut self, seeds: impl Iterator<Item = NodeId>, now: Instant) {
         if now >= self.waiting_from {

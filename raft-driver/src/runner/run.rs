@@ -1,6 +1,6 @@
 //! One start of a node: replay the journal, build the node, store the start number, and serve.
 //!
-//! All that a start has made lives in the future of [`Runner::run`]. So dropping that future is the
+//! All the state of a start lives in the future of [`Runner::run`]. So dropping that future is the
 //! same as a power cut, and needs no other recovery.
 
 use core::cell::{Cell, RefCell};
@@ -22,15 +22,17 @@ use super::{Buffers, Error, Event, Handle, Settings, StateMachine, Storage, opaq
 use crate::node::record_bytes_max;
 use crate::{Failure, Stored};
 
-/// What the tag and a journal add to a record at most, or the whole record of the start number.
+/// An upper bound on what the tag and the journal add to a record, and on the size of the start
+/// record.
 pub(super) const OVERHEAD_BYTES_MAX: usize = 128;
-/// In election timeouts. Two running boards with one id end each other's starts sooner.
+/// After this many election timeouts a start counts as stable. Two running boards with one id force
+/// each other to restart sooner than that.
 const STABLE_START: u64 = 20;
 /// How often in a row a start is repeated after an error of the flash driver. The pauses double
 /// from a quarter of an election timeout, and add up to about 32.
 const RETRIES_MAX: u8 = 7;
 
-/// Runs a node. [`new`](super::new) makes it.
+/// Runs a node. Create it with [`new`](super::new).
 pub struct Runner<
     'a,
     S: StateMachine,
@@ -103,7 +105,7 @@ where
                     self.starts.is_rolled_back = is_older_copy;
                 }
                 Error::Node(Failure::Amnesia) => self.starts.is_rolled_back = true,
-                // Without the mark, each reset would take the start numbers from the replacement.
+                // Without the mark, each reset would raise the start number past the replacement's.
                 Error::Superseded => (self.starts.is_rolled_back, is_superseded) = (true, true),
                 Error::Storage(ref error) if D::is_transient(error) && retries < RETRIES_MAX => {
                     shared.report(Event::FlashFailed);
@@ -142,7 +144,7 @@ where
         Ok(())
     }
 
-    /// It comes before the journal is opened, which would fix the range.
+    /// Call this before the journal is opened, because opening it fixes the range permanently.
     pub(super) fn check_sizes(&self) -> Result<(), Error<D::Error, L::DriverError>> {
         let bytes_max = self.link.message_bytes_max();
         if bytes_max < FRAME {
@@ -297,8 +299,8 @@ fn ready_if(is_ready: bool) -> Poll<()> {
     }
 }
 
-/// Seals the link in `slot`, and starts the handshakes. Not inlined, so that the sealed link is on
-/// the stack only meanwhile.
+/// Seals the link in `slot`, and starts the handshakes. Not inlined, so that the sealed link takes
+/// stack only during this call.
 #[inline(never)]
 fn seal<'s, L: Link, const MEMBERS: usize, const FRAME: usize>(
     slot: &'s mut Option<Sealed<L, MEMBERS, FRAME>>,

@@ -21,7 +21,7 @@ use crate::flash::{RECORD, SNAPSHOT};
 use crate::state::fnv1a;
 use crate::{Disk, Part, Stored};
 
-/// A buffer with a length. Unlike a `heapless::Vec`, it lends its whole capacity as a slice.
+/// A buffer with a length. Unlike a `heapless::Vec`, it exposes its whole capacity as a slice.
 pub(super) struct Bytes<B: ?Sized = [u8]> {
     len: usize,
     pub(super) room: B,
@@ -58,7 +58,7 @@ impl Bytes {
     }
 }
 
-/// The name of a snapshot with these bytes.
+/// The descriptor of a snapshot with these bytes: its last entry, size and checksum.
 fn name(last: EntryId, bytes: &[u8]) -> Snapshot {
     Snapshot {
         last,
@@ -88,7 +88,8 @@ impl Staged<'_> {
         !matches!(self.job.get(), Job::Finished(_))
     }
 
-    /// Stores what is due. The node touches neither buffer until it has seen the result.
+    /// Stores the staged record, if any. The node touches neither buffer until it has seen the
+    /// result.
     #[expect(
         clippy::await_holding_refcell_ref,
         reason = "the borrows protect the write"
@@ -119,14 +120,14 @@ impl Staged<'_> {
     }
 }
 
-/// The node's side.
+/// The blocking disk that the node writes to.
 pub(super) struct Staging<'a, S> {
     shared: &'a Shared<S>,
     staged: &'a Staged<'a>,
-    /// The name of the bytes in `staged.named`.
+    /// The descriptor of the snapshot in `staged.named`.
     named: Snapshot,
     fresh: &'a mut Bytes,
-    /// The name of the bytes in `fresh`, if they are complete and this firmware can read them.
+    /// The descriptor of the snapshot in `fresh`, if it is complete and this firmware can read it.
     fresh_name: Option<Snapshot>,
 }
 
@@ -149,7 +150,7 @@ impl<'a, S: StateMachine> Staging<'a, S> {
         })
     }
 
-    /// Lends the bytes of a snapshot that is here.
+    /// Calls `look` with the bytes of this snapshot, if one of the buffers holds it.
     fn with<R>(&self, of: &Snapshot, look: impl FnOnce(&[u8]) -> Option<R>) -> Option<R> {
         let named = self.staged.named.try_borrow().ok()?;
         look(match of {
@@ -173,7 +174,7 @@ impl<'a, S: StateMachine> Staging<'a, S> {
             let end = record.len;
             record.put(end, part)?;
         }
-        // The buffer must hold it with its tag at the next start.
+        // The record and its tag must fit the buffer at the next start.
         (record.len < record.room.len()).then_some(())?;
         let Some(of) = rewrite else {
             return Some(Job::Append);
@@ -187,7 +188,8 @@ impl<'a, S: StateMachine> Staging<'a, S> {
         Some(Job::Rewrite)
     }
 
-    /// An unreadable snapshot gets no name, so the node fails to read it back, and refuses it.
+    /// An unreadable snapshot gets no descriptor, so the node fails to read it back, and refuses
+    /// it.
     fn complete(&mut self, of: Snapshot) {
         self.fresh_name = is_readable::<S>(self.fresh.as_slice()).then_some(of);
     }
@@ -220,17 +222,17 @@ impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
     fn save(&mut self, _: &Lent<'a, S>, last: EntryId) -> Result<Stored<Snapshot>, ()> {
         self.fresh_name = None;
         let state = self.shared.state.try_borrow();
-        // A state that lacks a command must never replace the log that has it.
+        // A state that has skipped a command must never replace the log that holds the command.
         let (Ok(Maybe::Some(state)), None) = (state.as_deref(), self.shared.skipped()) else {
             return Ok(Stored::Full);
         };
         match self.fresh.encode(&(S::VERSION, state)) {
             Ok(()) => {}
             Err(postcard::Error::SerializeBufferFull) => return Ok(Stored::Full),
-            // This name has no bytes, so reading it back fails.
+            // No buffer matches this descriptor, so reading the snapshot back fails.
             Err(_) => return Ok(Stored::Done(name(last, &[S::VERSION]))),
         }
-        // A node that has stored the new format keeps to it.
+        // Once a node has stored the new format, it never returns to the old one.
         if S::VERSION > 0
             && !self.shared.is_group_updated.get()
             && self.with(&self.named, |bytes| bytes.first().copied()) != Some(S::VERSION)
@@ -253,7 +255,7 @@ impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
         if part.is_last() {
             self.complete(part.of);
         }
-        // The record that names it makes it durable, and nothing rests on it before.
+        // It becomes durable with the record that names it, and nothing depends on it until then.
         Ok(Stored::Done(()))
     }
 

@@ -42,14 +42,15 @@ impl StartRecord {
     }
 }
 
-/// What a runner knows of its starts, whatever happens to its storage.
+/// The state about start numbers that a runner keeps in RAM, so it survives changes to the storage.
 pub(super) struct Starts {
     entropy: u64,
-    /// From the last peer that has objected.
+    /// The lowest acceptable start number, from the last peer that has objected.
     pub(super) start_min: NonZeroU32,
-    /// That peer remembers another board with this id, which says nothing about this storage.
+    /// Whether that peer objected because of another board with this id, which implies no rollback
+    /// here.
     pub(super) is_outnumbered: bool,
-    /// A peer has proved it, and the mark may not be stored yet.
+    /// Whether a peer has proved a rollback. The mark may not be stored yet.
     pub(super) is_rolled_back: bool,
 }
 

@@ -26,9 +26,9 @@ use crate::{Sink, Source, State};
 /// must keep their effect: upgrading before or after one must give the same state. Let only new
 /// commands change a new field, or the members' states will differ.
 pub trait StateMachine: Default + Serialize + DeserializeOwned {
-    /// What changes the state.
+    /// The commands that change the state.
     type Command: Serialize + DeserializeOwned;
-    /// What the caller of a command gets.
+    /// The result of applying a command.
     type Answer;
     /// The format of the state. A node refuses a snapshot of a later version, and stays behind until
     /// it is updated.
@@ -103,7 +103,7 @@ fn decode_snapshot<S: StateMachine>(snapshot: &[u8]) -> Option<S> {
     }
 }
 
-/// Not inlined, so that the state is on the stack only meanwhile.
+/// Not inlined, so that the decoded state takes stack only during this call.
 #[inline(never)]
 pub(super) fn is_readable<S: StateMachine>(snapshot: &[u8]) -> bool {
     decode_snapshot::<S>(snapshot).is_some()
@@ -118,10 +118,10 @@ pub(super) fn install<S: StateMachine>(shared: &Shared<S>, snapshot: &[u8]) -> O
     Some(())
 }
 
-/// What the node holds in place of the state, which the handles share.
+/// The node's view of the state, which it shares with the handles.
 ///
-/// Postcard needs a snapshot in one slice, so [`Staging`](super::staging::Staging) encodes and checks
-/// snapshots, and `load` only learns whether it gives them out.
+/// Postcard needs a snapshot in one slice, so [`Staging`](super::staging::Staging) encodes and
+/// validates snapshots. `load` only checks that `Staging` provides the snapshot.
 pub(super) struct Lent<'a, S: StateMachine>(pub(super) Option<&'a Shared<S>>);
 
 impl<S: StateMachine> Default for Lent<'_, S> {
@@ -131,7 +131,7 @@ impl<S: StateMachine> Default for Lent<'_, S> {
 }
 
 impl<S: StateMachine> State for Lent<'_, S> {
-    /// `None` from the first command on that could not be applied.
+    /// `None` for the first command that could not be applied, and for all later ones.
     type Answer = Option<S::Answer>;
 
     fn apply(&mut self, entry: &Entry<'_>) -> Self::Answer {

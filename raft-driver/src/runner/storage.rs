@@ -12,7 +12,7 @@ use crate::Stored;
 
 /// Storage for a runner: [`AsyncFlash`], [`BlockingFlash`], or `InDirectory` with `std`.
 pub trait Storage: Open<<Self as Storage>::Error> {
-    /// Why it has failed.
+    /// The error type of the storage.
     type Error: fmt::Debug + fmt::Display;
 }
 
@@ -31,7 +31,8 @@ mod sealed {
         /// Whether it has to remember the retirement of an old key.
         const HAS_OLD_KEY: bool = false;
 
-        /// The length of a range with this many bytes free, if this storage is smaller.
+        /// If this storage has less than this many bytes free, returns the range length that it
+        /// would need.
         fn larger_range_needed(&self, _free: usize) -> Option<usize> {
             None
         }
@@ -120,7 +121,7 @@ impl<F: AsyncNorFlash> Records<OpenError<F::Error>> for AsyncJournal<F> {
 }
 
 /// Like [`AsyncFlash`], for a blocking driver. It takes less code, and stores the same bytes. The
-/// executor stands still while the driver erases a page.
+/// executor is blocked while the driver erases a page.
 pub struct BlockingFlash<F>(pub F, pub Range<u32>);
 
 opaque!([F] BlockingFlash<F>, "BlockingFlash");

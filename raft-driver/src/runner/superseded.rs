@@ -1,9 +1,10 @@
 //! Tells an old incarnation that another board has taken its id.
 //!
-//! Links address ids, so a board that returns after a spare has replaced it gets the frames that
-//! are meant for the spare. Raft ignores its replies, so it would follow the leader for ever without
-//! receiving an entry. A member therefore answers each frame of another incarnation than the one
-//! in its committed configuration with that one, and with its commit index:
+//! Links address nodes by id, so a board that returns after a spare has replaced it gets the frames
+//! that are meant for the spare. Raft ignores its replies, so it would follow the leader for ever
+//! without receiving an entry. So when a frame's incarnation differs from the one in a member's
+//! committed configuration, the member replies with the configured incarnation and its commit
+//! index:
 //!
 //! ```text
 //! 10  group 8  incarnation 4  commit 8      little endian
@@ -20,8 +21,8 @@ use super::network::Outbox;
 
 const SUPERSEDED: u8 = 10;
 
-/// Answers a message if it is a frame of an incarnation that is not the member with its id. Returns
-/// the incarnation that has sent it.
+/// Replies to a frame whose sender is not the incarnation that the configuration has for its id.
+/// Returns the sender's incarnation.
 #[inline(never)]
 pub(super) fn answer<const MEMBERS: usize>(
     raft: &Raft<'_, MEMBERS>,

@@ -1,14 +1,14 @@
-//! Tells when all members run this firmware's [`StateMachine::VERSION`].
+//! Detects when all members run this firmware's [`StateMachine::VERSION`].
 //!
-//! A node tells each member its version, with growing pauses, until that member has repeated it:
+//! A node sends its version to each member, with exponential backoff, until that member echoes it:
 //!
 //! ```text
 //! 12  version 1  the receiver's version as heard 1  whether this is an answer 1
 //! ```
 //!
-//! What a member has said holds only for that start of its link, because it may come back with
-//! older firmware. Firmware with version 0 and commit 14c6d6c0 neither send nor answer the message.
-//! Raft's capability handshake would not do: followers do not repeat it, and it cannot change when
+//! A member's version is valid only until its link restarts, because it may come back with older
+//! firmware. Firmware with version 0 and commit 14c6d6c0 neither send nor answer the message.
+//! Raft's capability handshake is not enough: followers do not repeat it, and it cannot change when
 //! an update is confirmed.
 
 use clocks::{Duration, Instant};
@@ -50,7 +50,7 @@ struct Heard {
     node: NodeId,
     start: u32,
     version: u8,
-    /// The version of this node that it has repeated.
+    /// This node's version, as the member has echoed it.
     repeated: Option<u8>,
 }
 
@@ -63,7 +63,7 @@ pub(super) struct Versions<const MEMBERS: usize> {
 }
 
 impl<const MEMBERS: usize> Versions<MEMBERS> {
-    /// Takes the message of a turn, sends what is due, and publishes the result.
+    /// Handles this turn's message, sends the announcements that are due, and publishes the result.
     #[inline(never)]
     pub(super) fn turn<S: StateMachine>(
         &mut self,
@@ -81,12 +81,12 @@ impl<const MEMBERS: usize> Versions<MEMBERS> {
         self.heard.retain(|it| {
             incarnation(raft, it.node).is_some() && sessions.peer_start(it.node) == it.start
         });
-        // A sender that is not yet known as a member gets no answer, so that it tells again.
+        // A sender that is not yet known as a member gets no answer, so that it retries.
         if let Some((from, &[VERSION, version, repeated, is_answer, ..])) = message
             && incarnation(raft, from).is_some()
             && let Some(heard) = self.entry(from, sessions.peer_start(from))
         {
-            // Within a start both only rise, and messages may be reordered.
+            // Messages may be reordered, but both versions only rise until the sender restarts.
             heard.version = heard.version.max(version);
             heard.repeated = heard.repeated.max(Some(repeated));
             if is_answer == 0 {

@@ -4,14 +4,14 @@ use embedded_storage::nor_flash::{
     ErrorType, NorFlash, NorFlashError, NorFlashErrorKind, ReadNorFlash,
 };
 
-/// A flash, and how many operations it has left.
+/// A flash, and the number of operations left until its power fails.
 #[derive(Debug)]
 pub(super) struct Fused<F> {
     flash: F,
     left: Option<u32>,
 }
 
-/// The flash does nothing any more, or never did what it was asked for.
+/// The power has failed, or the underlying flash returned an error.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Blown;
 
@@ -26,12 +26,13 @@ impl<F> Fused<F> {
         Fused { flash, left: None }
     }
 
-    /// Power fails in the operation after this many others.
+    /// Schedules a power failure after this many operations.
     pub(super) fn blow_after(&mut self, operations: u32) {
         self.left = Some(operations);
     }
 
-    /// Whether power fails in this operation. After that there is no other.
+    /// Counts an operation, and returns whether the power fails during it. Later ones return an
+    /// error.
     fn blows(&mut self) -> Result<bool, Blown> {
         let Some(left) = &mut self.left else {
             return Ok(false);
@@ -66,7 +67,7 @@ impl<F: NorFlash> NorFlash for Fused<F> {
     const WRITE_SIZE: usize = F::WRITE_SIZE;
     const ERASE_SIZE: usize = F::ERASE_SIZE;
 
-    /// The operation that power fails in is done by half.
+    /// If the power fails during this write, only its first half is programmed.
     fn write(&mut self, offset: u32, bytes: &[u8]) -> Result<(), Blown> {
         let is_last = self.blows()?;
         let half = bytes.len() / 2 / F::WRITE_SIZE * F::WRITE_SIZE;
@@ -79,7 +80,7 @@ impl<F: NorFlash> NorFlash for Fused<F> {
         written.ok().filter(|()| !is_last).ok_or(Blown)
     }
 
-    /// Pages count one by one.
+    /// Each page counts as one operation.
     fn erase(&mut self, from: u32, to: u32) -> Result<(), Blown> {
         for page in (from..to).step_by(F::ERASE_SIZE) {
             let is_last = self.blows()?;

@@ -10,7 +10,7 @@ use crate::State;
 
 const VALUE_BYTES: usize = size_of::<u32>();
 
-/// What every member's meter read last.
+/// The latest reading of each member's meter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -26,7 +26,7 @@ impl Readings {
         self.0.get(usize::from(address).checked_sub(1)?).copied()
     }
 
-    /// The command that says what a meter reads now.
+    /// Encodes the command that reports a meter's current reading.
     pub(super) fn command(address: u8, value: u32) -> [u8; 1 + VALUE_BYTES] {
         let [a, b, c, d] = value.to_le_bytes();
         [address, a, b, c, d]

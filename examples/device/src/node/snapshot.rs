@@ -28,7 +28,7 @@ where
             return false;
         };
         let mut snapshot = Vec::<u8, BYTES>::new();
-        // As long as it can be.
+        // Give `save` the buffer's whole capacity.
         let _ = snapshot.resize(BYTES, 0);
         let len = self.state.save(last, &mut snapshot);
         snapshot.truncate(len);
@@ -40,8 +40,8 @@ where
         compacted.is_ok()
     }
 
-    /// Takes a piece of the leader's snapshot. It stays in memory until the log that follows it is stored with it: whatever power cut comes
-    /// before, the old log is still there.
+    /// Handles a chunk of the leader's snapshot. The snapshot stays in memory until it is stored
+    /// together with the log that follows it, so an earlier power cut leaves the old log intact.
     pub(super) fn take_piece(
         &mut self,
         now: Instant,
@@ -63,7 +63,7 @@ where
         }
         let receipt = piece.into_receipt();
         if is_last && load::<S>(&name, &self.incoming).is_none() {
-            // One of the pieces is damaged, and nobody knows which.
+            // A chunk is corrupt, and the checksum cannot tell which one.
             self.raft.handle_store_failed(now, receipt)?;
             return Ok(());
         }
@@ -75,13 +75,13 @@ where
     }
 }
 
-/// The state in a snapshot, if that is the one with this name.
+/// Decodes a snapshot, if its size and checksum match `name`.
 pub(super) fn load<S: State>(name: &Snapshot, bytes: &[u8]) -> Option<S> {
     let is_it = bytes.len() as u64 == name.size && checksum(bytes) == name.checksum;
     is_it.then(|| S::load(bytes)).flatten()
 }
 
-/// All members have to use the same.
+/// The checksum of a snapshot. All members must use the same function.
 #[expect(
     clippy::cast_possible_truncation,
     reason = "the checksum is the low half"

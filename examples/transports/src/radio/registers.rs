@@ -1,6 +1,6 @@
 //! The registers of the chip that the driver uses, and what their bits mean.
 
-/// Their addresses.
+/// Register addresses.
 pub(super) mod register {
     pub(crate) const FIFO: u8 = 0x00;
     pub(crate) const OP_MODE: u8 = 0x01;
@@ -10,7 +10,7 @@ pub(super) mod register {
     pub(crate) const FIFO_POINTER: u8 = 0x0d;
     pub(crate) const FIFO_TX_BASE: u8 = 0x0e;
     pub(crate) const FIFO_RX_BASE: u8 = 0x0f;
-    /// The first of those that tell of the latest frame.
+    /// The first of the registers that describe the last received frame.
     pub(crate) const FIFO_RX_CURRENT: u8 = 0x10;
     pub(crate) const IRQ_FLAGS: u8 = 0x12;
     pub(crate) const MODEM_STATUS: u8 = 0x18;
@@ -27,7 +27,7 @@ pub(super) mod register {
     pub(crate) const WRITE: u8 = 0x80;
 }
 
-/// What the chip does, as the low bits of its operating mode.
+/// The low bits of the operating mode register.
 #[derive(Clone, Copy)]
 pub(super) enum Mode {
     Sleep = 0,
@@ -37,7 +37,7 @@ pub(super) enum Mode {
     DetectActivity = 7,
 }
 
-/// What the chip tells of by an interrupt.
+/// Interrupt flags.
 pub(super) mod flag {
     pub(crate) const RECEIVED: u8 = 0x40;
     pub(crate) const DAMAGED: u8 = 0x20;
@@ -50,11 +50,11 @@ pub(super) mod flag {
 pub(super) const LORA: u8 = 0x80;
 /// In the operating mode: a band below 525 MHz.
 pub(super) const LOW_BAND: u8 = 0x08;
-/// In the modem's status: a preamble, the end of one, or a header was heard, and the frame is not over.
+/// In the modem status: a preamble, its end or a header was detected, so a frame is being received.
 pub(super) const IS_HEARING: u8 = 0b1011;
-/// The pin DIO0 tells that a frame was heard.
+/// Maps the pin DIO0 to the interrupt for a received frame.
 pub(super) const TELL_RECEIVED: u8 = 0x00;
-/// The pin DIO0 tells that a frame was sent.
+/// Maps the pin DIO0 to the interrupt for a finished transmission.
 pub(super) const TELL_SENT: u8 = 0x40;
-/// What all chips of this family have in the place of their version.
+/// The value of the version register on all chips of this family.
 pub(super) const VERSION: u8 = 0x12;

@@ -18,7 +18,7 @@ struct Flight {
     is_spoiled: bool,
 }
 
-/// What a frame was for.
+/// The purpose of a frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
     Entries,
@@ -27,7 +27,7 @@ pub(crate) enum Kind {
     Other,
 }
 
-/// A frame that is over.
+/// A finished transmission.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sent {
     pub(crate) from: usize,
@@ -41,7 +41,7 @@ pub(crate) struct Air {
     pub(crate) hosts: Vec<Host>,
     pub(crate) sent: Vec<Sent>,
     flights: Vec<Flight>,
-    /// Draws which frames are lost, one of five.
+    /// If set, drops one frame in five at random.
     pub(crate) losses: Option<TestRng>,
 }
 
@@ -68,7 +68,7 @@ impl Air {
         air
     }
 
-    /// The application of a host wants something from its machine.
+    /// Makes an application's call on a host's Raft node.
     pub(crate) fn ask<T>(
         &mut self,
         host: usize,
@@ -95,7 +95,7 @@ impl Air {
         self.now = end;
     }
 
-    /// Lets time pass until something is so; it must be within a day.
+    /// Runs until the condition holds, which must happen within a day.
     pub(crate) fn run_until(&mut self, is_so: impl Fn(&Air) -> bool) {
         let end = self.now.saturating_add(Duration::from_secs(86_400));
         while !is_so(self) {
@@ -117,7 +117,7 @@ impl Air {
         self.forget();
     }
 
-    /// The next thing that happens before `end`, if there is one.
+    /// Processes the next event before `end`, if there is one.
     fn step(&mut self, end: Instant) -> bool {
         let landing = self.flights.iter().map(|flight| flight.end).min();
         let alive = self.hosts.iter().filter(|host| host.is_alive);
@@ -139,7 +139,7 @@ impl Air {
         true
     }
 
-    /// The first frame that is over reaches whom it reaches.
+    /// Ends the transmission that finishes first, and delivers it to the radios that heard it.
     fn land(&mut self) {
         let is_over = |flight: &Flight| flight.end <= self.now;
         let place = self.flights.iter().position(is_over).expect("one is over");
@@ -196,7 +196,7 @@ fn kind(frame: &[u8]) -> Kind {
     let message = match wire::decode_frame(&frame[HEADER_BYTES..]) {
         Ok(Frame::One(message)) => message,
         Ok(Frame::Many(broadcast)) => broadcast.message,
-        // A greeting.
+        // A capability handshake.
         Err(_) => return Kind::Other,
     };
     match message.body {

@@ -16,9 +16,9 @@ const DETECT_ACTIVITY: u8 = 0x87;
 pub(crate) struct Chip {
     registers: Rc<RefCell<[u8; 128]>>,
     buffer: Rc<RefCell<[u8; 256]>>,
-    /// Whether it has heard the frame that is on the air from its beginning.
+    /// Whether it has been receiving since the current frame began.
     is_hearing: Rc<Cell<bool>>,
-    /// How many symbols of the latest frame on the air are over.
+    /// How many symbols of the latest frame on the air have been transmitted.
     pub(crate) symbols: Rc<Cell<Option<u64>>>,
 }
 
@@ -34,7 +34,8 @@ impl Chip {
         }
     }
 
-    /// Two symbols are too few for anybody, and a preamble has twelve.
+    /// Whether the chip detects the current frame. That takes two symbols, and a preamble has
+    /// twelve.
     fn notices(&self, symbols_max: u64) -> bool {
         let symbols = self.symbols.get();
         symbols.is_some_and(|symbols| (2..=symbols_max).contains(&symbols))
@@ -44,18 +45,18 @@ impl Chip {
         self.registers.borrow()[0x01]
     }
 
-    /// The frame that it began to send.
+    /// The frame that it is transmitting.
     pub(crate) fn sending(&self) -> Option<Vec<u8>> {
         let len = usize::from(self.registers.borrow()[0x22]);
         (self.mode() == TRANSMIT).then(|| self.buffer.borrow()[..len].to_vec())
     }
 
-    /// Somebody else begins to send.
+    /// Another radio starts to transmit.
     pub(crate) fn begin_to_hear(&self) {
         self.is_hearing.set(self.mode() == RECEIVE);
     }
 
-    /// A frame on the air ended; says whether the chip tells its driver.
+    /// Handles the end of another radio's frame. Returns whether the chip raises an interrupt.
     pub(crate) fn hear(&self, frame: &[u8], is_spoiled: bool) -> bool {
         if !self.is_hearing.take() {
             return false;
@@ -69,7 +70,7 @@ impl Chip {
         true
     }
 
-    /// Its own frame ended.
+    /// Ends its own transmission.
     pub(crate) fn end_sending(&self) {
         let mut registers = self.registers.borrow_mut();
         registers[0x01] = STANDBY;

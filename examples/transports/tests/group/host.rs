@@ -25,7 +25,7 @@ const SETTINGS: Settings = Settings {
     modulation: MODULATION,
 };
 
-/// What made a driver run.
+/// What woke the driver.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Waker {
     Radio,
@@ -39,7 +39,7 @@ pub(crate) struct Host {
     pub(crate) is_alive: bool,
     pub(crate) applied: Vec<Vec<u8>>,
     pub(crate) wakes: Vec<Waker>,
-    /// The latest, and that which is on its way.
+    /// The latest snapshot, and the one that is being received.
     pub(crate) snapshot: Vec<u8>,
     radio: Radio<Chip>,
     station: Station<FRAME_BYTES>,
@@ -77,7 +77,7 @@ impl Host {
         self.station.poll_timeout(&self.raft)
     }
 
-    /// Does everything that the node wants; says whether it began to send.
+    /// Does the node's pending work, and returns whether it started a transmission.
     pub(crate) fn serve(&mut self, now: Instant, waker: Waker) -> bool {
         self.wakes.push(waker);
         let Host {

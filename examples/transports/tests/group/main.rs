@@ -108,7 +108,7 @@ fn idle_group_sends_nothing_for_a_day_and_replaces_its_leader_when_it_is_used() 
     );
     assert_eq!((air.sent.len(), wakes), (0, 0));
 
-    // Somebody uses it.
+    // A command arrives.
     propose(&mut air, 1, HEARTBEAT.saturating_mul(2));
     assert!(air.hosts.iter().all(|host| host.applied == [[0; 16]]));
     air.fall_silent();
@@ -137,14 +137,15 @@ fn follower_wakes_for_frames_and_its_own_deadlines_only() {
     air.forget();
     propose(&mut air, 12, Duration::from_secs(300));
     let frames = air.sent.len();
-    // It looks after its leader once in an election timeout, which began with the latest heartbeat.
+    // A follower wakes to check on its leader once per election timeout, counted from the last
+    // heartbeat.
     let pause = ELECTION_TIMEOUT_MIN.saturating_sub(HEARTBEAT);
     let looks_max = usize::try_from(3_600 * 1_000 / pause.as_millis()).expect("few");
     for (slot, follower) in air.hosts[1..].iter().enumerate() {
         let count = |waker| follower.wakes.iter().filter(|wake| **wake == waker).count();
         let [radio, deadlines] = [Waker::Radio, Waker::Deadline].map(count);
         assert_eq!(follower.wakes.len(), radio + deadlines);
-        // The first slot begins with the end of the frame, for any other it sleeps once more.
+        // The first slot starts when the frame ends. A later slot takes one more wake-up.
         let is_slot = |sent: &&Sent| sent.from == slot + 1 && slot > 0;
         let slots = air.sent.iter().filter(is_slot).count();
         let looks = deadlines - slots;

@@ -1,4 +1,4 @@
-//! The files of TLS: as people save them, damaged, and renewed.
+//! TLS certificate and key files: in common formats, damaged, and renewed.
 
 use std::fs;
 use std::time::{Duration, SystemTime};
@@ -100,7 +100,7 @@ fn debug_does_not_show_the_key() {
     let peers = secured(1, Security::Tls(tls.clone()));
     let shown = format!("{:?}", (&tls, tls.for_clients(), tls.for_nodes(), peers));
     assert_hidden(&shown, key.lines().nth(1).unwrap().as_bytes());
-    // In PKCS #8, the secret number of a P-256 key is here. The rest is public.
+    // These bytes of a P-256 key in PKCS #8 are its private scalar. The rest is public.
     assert_hidden(
         &shown,
         &KeyPair::from_pem(&key).unwrap().serialized_der()[36..68],
