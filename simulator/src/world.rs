@@ -55,7 +55,7 @@ pub use options::{Differing, Options, Share};
 /// A run has a few thousand steps. Reaching this limit indicates a message loop.
 const STEPS_MAX: u64 = 1_000_000;
 
-/// After how many borrows memory rots, if that is what is broken.
+/// The number of borrows after which memory is corrupted, if that fault is injected.
 pub(crate) const ROT_AFTER: u32 = 400;
 
 /// A simulated Raft cluster, as plain data in reusable buffers. [`reset`](World::reset) starts it
@@ -93,11 +93,11 @@ pub struct World {
     pub(crate) acker: Option<usize>,
     /// An earlier image of a host, for the seeded fault that goes back to it.
     pub(crate) image: Option<(usize, Box<Host>)>,
-    /// After how many borrows memory rots, if that is what is broken.
+    /// The number of borrows after which memory is corrupted, if that fault is injected.
     pub(crate) rots_after: u32,
     /// Holds the frames until a line delivers them, when a scenario is replayed.
     pub(crate) pool: Option<Box<Pool>>,
-    /// The commands that were applied and by whom, if somebody collects them.
+    /// The applied commands with their hosts, if they are being collected.
     pub(crate) applied: Option<Vec<(usize, EntryId)>>,
     /// The host that lies, if one does.
     pub(crate) traitor: Option<Traitor>,
@@ -170,7 +170,7 @@ impl World {
         world
     }
 
-    /// A world without room for anything.
+    /// A cluster without preallocated buffers.
     pub(crate) fn hollow() -> Self {
         let random = |stream| Random::new(0, stream);
         World {
@@ -416,7 +416,7 @@ impl World {
         self.group
     }
 
-    /// Judges something that only the world can see.
+    /// Records a check that only the simulation can make.
     pub(crate) fn judge(
         &mut self,
         oracle: Oracle,
@@ -437,7 +437,7 @@ impl World {
         self.oracles.observe(host, &self.hosts, &mut self.stats)
     }
 
-    /// The hosts on which a machine believes to lead.
+    /// The hosts whose nodes consider themselves leader.
     pub(crate) fn leaders(&self) -> impl DoubleEndedIterator<Item = usize> {
         let hosts = self.hosts.iter().enumerate();
         hosts

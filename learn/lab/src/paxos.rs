@@ -51,14 +51,14 @@ pub(crate) struct Arguments {
     output: PathBuf,
 }
 
-/// The latency where it is not what changes, and how long it takes to store something, in microseconds.
+/// The default latency and the duration of a write, in microseconds.
 const LATENCY: u64 = 10_000;
 const WRITE: u64 = 10_000;
 
-/// The shortest wait of a proposer that was cut short.
+/// The minimum backoff of a preempted proposer.
 const ELECTION_TIMEOUT: u64 = 5_000;
 
-/// How long one looks on, in microseconds.
+/// The time limit of a duel, in microseconds.
 const LIMIT: u64 = 10_000_000;
 
 /// Runs it.
@@ -284,7 +284,8 @@ const fn around(leader: usize) -> Links {
     Links::Star((leader + 1) % 5)
 }
 
-/// Links are cut, and leaders are found in two ways. Says how many each way made where two nodes lose each other.
+/// Compares two election methods under cut links. Returns each one's number of leaders when two
+/// nodes lose their link.
 fn cut(arguments: &Arguments) -> Result<[u64; 2]> {
     say(format_args!(
         "\nLinks are cut for {} s. Which leader do the nodes elect by timeouts alone, and which \

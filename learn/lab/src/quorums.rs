@@ -163,8 +163,8 @@ fn compare(setting: &Setting) -> Result<[Tally; 6]> {
     Ok(tallies)
 }
 
-/// What the checker says of the choices, and what it costs to make it content. Says how many histories with majorities are not
-/// linearizable.
+/// Prints the checker's verdict on each choice, and the cost of linearizability. Returns the number
+/// of histories with majority quorums that are not linearizable.
 fn check(setting: &Setting) -> Result<u64> {
     say(format_args!(
         "\n{} short histories (one write, two reads by each client) without a partition",
@@ -208,7 +208,7 @@ fn percent(part: usize, whole: usize) -> String {
     crate::summary::percent(part as u64, whole as u64)
 }
 
-/// The median, and what 99 of 100 do not exceed.
+/// The median and the 99th percentile.
 fn times(times: &[u64]) -> String {
     if times.is_empty() {
         return "-".into();
@@ -217,7 +217,7 @@ fn times(times: &[u64]) -> String {
     format!("{}, {}", ms(times.median()), ms(times.percentile(99)))
 }
 
-/// How soon after a write is acknowledged everybody reads it.
+/// Plots how soon after its acknowledgement a write is visible to all reads.
 fn draw(arguments: &Arguments, setting: &Setting) -> Result<()> {
     // Those that overlap miss nothing; one of them is shown beside the others.
     let [_, _, majorities, one, writes, reads] = choices(setting.nodes);

@@ -22,7 +22,7 @@ pub(crate) struct Event {
 }
 
 impl Play {
-    /// When a message arrived, if somebody was there to read it.
+    /// When a message arrived, if its receiver was running.
     fn arrived(&self, flight: &Flight) -> Option<u64> {
         let at = flight.arrives.filter(|at| *at <= self.now)?;
         let lane = &self.lanes[flight.to];
@@ -31,8 +31,8 @@ impl Play {
         (look.role != Role::Off).then_some(at)
     }
 
-    /// Per node, up to when what happened there can have had a part in what `node` is at `time`; and from when on it can
-    /// bear a trace of that.
+    /// The causal cone of `node` at `time`: per node, the latest moment in its past and the
+    /// earliest in its future.
     pub(crate) fn cone(&self, node: usize, time: u64) -> [Vec<Option<u64>>; 2] {
         let flights = self.flights.iter();
         let mut arrived: Vec<_> = flights

@@ -7,9 +7,9 @@ pub(crate) enum Role {
     #[default]
     Off,
     Follows,
-    /// It asks whether it could win an election.
+    /// A pre-candidate.
     Asks,
-    /// It stands for election.
+    /// A candidate.
     Stands,
     Leads,
 }
@@ -54,7 +54,7 @@ pub(crate) struct Flight {
     pub(crate) is_refusal: bool,
 }
 
-/// Where an entry stands, and in whose term it came there.
+/// The index and term of an entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Place {
     pub(crate) index: u64,
@@ -65,7 +65,7 @@ pub(crate) struct Place {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Answer {
     Waits,
-    /// Nobody can answer it.
+    /// The read has failed.
     Failed,
     /// From a state that has everything up to this entry.
     UpTo(u64),
@@ -78,9 +78,9 @@ pub(crate) struct Broken {
     pub(crate) what: String,
 }
 
-/// Nodes and what lies between them. Time is ticks of 100 microseconds since the group was well.
+/// A cluster and its network. Time is in ticks of 100 microseconds since it first became healthy.
 ///
-/// What a kind of group cannot do says `Ok(false)` or nothing, and the page does not offer it.
+/// An unsupported operation returns `Ok(false)` or `None`, and the page does not offer it.
 pub(crate) trait Group {
     /// When the next thing happens.
     fn next(&self) -> Option<u64>;
@@ -116,7 +116,7 @@ pub(crate) trait Group {
     fn is_member(&self, _node: usize) -> bool {
         true
     }
-    /// Whether what was proposed is there for good; nothing as long as nobody knows.
+    /// Whether the proposal is committed or lost; `None` while it is undecided.
     fn fate(&self, place: Place) -> Option<bool>;
     /// How many disks have this entry.
     fn copies(&self, _place: Place) -> usize {
@@ -132,20 +132,20 @@ pub(crate) trait Group {
     /// What `from` sends reaches `to`, or does not.
     fn join(&mut self, from: usize, to: usize, is_joined: bool);
     fn reaches(&self, from: usize, to: usize) -> bool;
-    /// A node stands still until then.
+    /// Pauses a node until this time.
     fn pause(&mut self, node: usize, until: u64);
     fn is_paused(&self, node: usize) -> bool;
-    /// The leader hands over to this node.
+    /// Transfers leadership to this node.
     fn hand_over(&mut self, to: usize) -> Result<bool, Broken>;
     fn step_clock(&mut self, _node: usize, _micros: i64) {}
     fn compact(&mut self, _node: usize) -> Result<bool, Broken> {
         Ok(false)
     }
-    /// The leader removes a node, or lets it in.
+    /// Removes a node from the cluster, or adds it.
     fn change(&mut self, _node: usize, _is_member: bool) -> Result<bool, Broken> {
         Ok(false)
     }
-    /// Breaks a promise, by its number in [`BROKEN`](crate::action::BROKEN).
+    /// Injects the fault with this number in [`BROKEN`](crate::action::BROKEN).
     fn sabotage(&mut self, _number: usize) {}
     /// How often rules were checked.
     fn judged(&self) -> u64;

@@ -11,9 +11,9 @@ use crate::version;
 const ENTRIES: usize = 24;
 const WISHES: usize = 12;
 const NEWS: usize = 8;
-/// How long a message is seen that meets a cut.
+/// How long a message on a cut link stays visible.
 const DIES: u64 = 60;
-/// Nothing is on its way for longer than a node stands still.
+/// No message is in flight for longer than a node can be paused.
 const FLIGHT_MAX: u64 = 6_000;
 
 /// Writes into a string, which does not fail.
@@ -176,7 +176,7 @@ pub(crate) fn past(play: &Play, from: u64, to: u64, out: &mut String) {
     out.push('}');
 }
 
-/// A moment of a node: what it can know of, what can know of it, and the latest event with its stamps.
+/// A node at one moment: its causal past and future, and its latest event with its timestamps.
 pub(crate) fn point(play: &Play, node: usize, time: u64, out: &mut String) {
     out.push_str("{\"cone\":");
     list(out, play.cone(node, time), |out, times| {

@@ -31,7 +31,7 @@ enum Due {
     Wake(usize),
     Arrive(usize, usize, Vec<u8>),
     Stored(usize, Ticket, Vec<u8>),
-    /// A copy of somebody's state, which contains everything before the slot.
+    /// Another node's state, which contains everything before the slot.
     Copy(usize, Slot, State),
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct PaxosGroup {
     cut: [[bool; NODES_MAX]; NODES_MAX],
     flights: Vec<Flight>,
     labels: Vec<String>,
-    /// What anybody knows to be chosen.
+    /// The values that any node knows to be chosen.
     chosen: BTreeMap<u64, Entry<u32>>,
     reads: Vec<(usize, ReadTicket)>,
     judged: u64,
@@ -173,7 +173,7 @@ impl PaxosGroup {
         judged
     }
 
-    /// Hands decisions to the state of a node. Everybody has to be told the same.
+    /// Applies decisions to a node's state, and checks that all nodes agree on them.
     fn apply(&mut self, at: usize, machine: &mut Machine, term: u32) -> Result<(), Broken> {
         let mut judged = Ok(());
         while let Some(chosen) = machine.poll_chosen() {
@@ -242,7 +242,7 @@ impl PaxosGroup {
         self.serve(at)
     }
 
-    /// A node begins, or begins again with what its disk holds.
+    /// Starts a node, or restarts it from its disk.
     fn begin(&mut self, at: usize) {
         let count = self.nodes.len();
         let node = &mut self.nodes[at];

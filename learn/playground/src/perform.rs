@@ -129,7 +129,7 @@ impl Play {
     fn pause(&mut self, node: usize) -> String {
         let (now, until) = (self.now, self.now + PAUSE);
         self.group.pause(node, until);
-        // What is on its way is read when the node goes on.
+        // Messages in flight are delivered when the node resumes.
         for flight in self.flights.iter_mut().chain(&mut self.arrows) {
             let is_late = |at: &u64| flight.to == node && (now + 1..until).contains(at);
             if flight.arrives.as_ref().is_some_and(is_late) {
@@ -140,7 +140,7 @@ impl Play {
         format!("Node {node} is paused for half a second and does not know it.")
     }
 
-    /// Each of one side and each of the other hear each other, or do not.
+    /// Connects or cuts all links between two sets of nodes.
     fn join(&mut self, one: u8, other: u8, is_joined: bool) {
         for a in (0..self.story.nodes).filter(|node| one >> node & 1 == 1) {
             for b in (0..self.story.nodes).filter(|node| other >> node & 1 == 1) {

@@ -18,12 +18,12 @@ const STEADY: u64 = 2_000;
 /// Some event is certain to occur within this many ticks.
 const QUIET_MAX: u64 = 5_000;
 
-/// What became of something that a client wanted.
+/// The outcome of a client request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Fate {
-    /// Nobody took it.
+    /// No node accepted it.
     Refused,
-    /// A write that somebody took, and of which nothing is decided.
+    /// An accepted write that is still undecided.
     Waits(Place),
     /// The write was committed, after the given number of ticks.
     Committed(Place, u64),
@@ -35,7 +35,7 @@ pub(crate) enum Fate {
     Saw(String, u64),
 }
 
-/// Something that a client wanted.
+/// A client request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Wish {
     /// What is written; of a read, nothing.
@@ -43,7 +43,7 @@ pub(crate) struct Wish {
     pub(crate) at: u64,
     pub(crate) node: Option<usize>,
     pub(crate) fate: Fate,
-    /// Whether it was said that most disks have it and that this does not count.
+    /// Whether the visitor was told that it is on a majority of disks but not committed.
     pub(crate) is_remarked: bool,
 }
 
@@ -61,7 +61,7 @@ pub struct Play {
     pub(crate) flights: Vec<Flight>,
     /// Those that are worth an arrow in the history.
     pub(crate) arrows: Vec<Flight>,
-    /// Per node, since when it is what.
+    /// Each node's changes of role, with their times.
     pub(crate) lanes: Vec<Vec<(u64, Look)>>,
     /// The members of the group, one bit each.
     pub(crate) members: u8,

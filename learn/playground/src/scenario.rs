@@ -31,7 +31,7 @@ impl Kind {
         ("t", Kind::Told),
         ("p", Kind::Paxos),
         ("n", Kind::Narrow),
-        // Every text begins with nothing, so it stands last.
+        // The empty prefix matches every link, so it comes last.
         ("", Kind::Raft),
     ];
 }

@@ -105,7 +105,7 @@ impl Situation {
     }
 }
 
-/// Lets time pass until this is so; nothing, if it is not so within some ticks.
+/// Runs until the condition holds. Returns `None` if that takes more than `within` ticks.
 fn until(play: &mut Play, within: u64, is_so: impl Fn(&Play) -> bool) -> Option<()> {
     let end = play.now + within;
     while !is_so(play) {
@@ -132,7 +132,7 @@ fn another_leads(play: &mut Play, old: usize) -> Option<usize> {
     other(play)
 }
 
-/// Where the latest write stands, as long as nothing is decided.
+/// The position of the latest write, while it is undecided.
 fn place(play: &Play) -> Option<Place> {
     match play.wishes.last()?.fate {
         Fate::Waits(place) => Some(place),

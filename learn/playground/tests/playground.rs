@@ -232,7 +232,8 @@ fn a_play_ends_after_ten_minutes() {
     assert!(tell(&mut play, "to 18446744073709551615").starts_with("{\"now\":6000000,"));
 }
 
-/// The gate `playground` tells which versions the browser found, and they have to be those that are found here.
+/// The CI step `playground` passes the versions that the browser computed, which must match the
+/// native ones.
 #[test]
 #[ignore = "the gate asks it"]
 fn the_browser_tells_the_same_histories() {

@@ -6,8 +6,8 @@
 use super::words::words;
 use crate::world::host::Machine;
 
-/// Frames to one receiver beside those with entries: a question, an answer of each kind, a
-/// heartbeat, a snapshot chunk.
+/// Frames to one receiver other than those with entries: a request, a response of each kind, a
+/// heartbeat and a snapshot chunk.
 const BESIDE: u64 = 6;
 /// Receivers that are no members.
 const STRANGERS: u64 = 3;

@@ -10,10 +10,10 @@ use super::view::View;
 use super::words::words;
 use crate::world::swarm::HOSTS_MAX;
 
-/// What a machine was given in a step, as far as it may raise the commit.
+/// The input of a step, as far as it may advance the commit index.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) enum Cause {
-    /// Nothing of a leader: only counting copies can raise it.
+    /// No leader's message: only counting replicas can advance it.
     #[default]
     None,
     /// The leader says that entries up to here are committed, and the message covers them.
@@ -50,7 +50,7 @@ pub(super) fn bound_of_hollow(hollow: &Hollow<'_>) -> LogIndex {
     hollow.commit.min(hollow.prev.index.plus(count))
 }
 
-/// A machine raised its commit to an entry of this term.
+/// Checks a node that advanced its commit index to an entry of this term.
 pub(super) fn check(
     host: usize,
     before: &View,

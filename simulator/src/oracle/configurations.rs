@@ -7,7 +7,7 @@ use super::view::Members;
 use crate::world::reuse::copies_in_place;
 use crate::world::swarm::HOSTS_MAX;
 
-/// Which members each configuration entry names, and where the entries stand.
+/// The members of each configuration entry, and the logs that contain it.
 #[derive(Debug, Default)]
 pub(super) struct Configurations {
     /// Index and term name an entry, and so the members that it holds.
@@ -36,7 +36,7 @@ impl Configurations {
         found.map(|(_, members)| members)
     }
 
-    /// A host says that this entry means these members; the first who says so is believed.
+    /// Records the members of an entry. The first host to report them is trusted.
     pub(super) fn learn(&mut self, id: EntryId, members: Members) {
         self.known.push((id, members));
     }

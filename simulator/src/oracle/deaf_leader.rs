@@ -19,24 +19,24 @@ const ROUNDS: usize = 32;
 /// A round of a term.
 type Name = (Term, Round);
 
-/// Remembers who was in reach of whom when.
+/// Tracks when each leader last reached each member.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct DeafLeader {
     heard: [[Instant; HOSTS_MAX]; HOSTS_MAX],
-    /// When each leader first spoke of its latest rounds.
+    /// When each leader began its latest heartbeat rounds.
     rounds: [[(Name, Instant); ROUNDS]; HOSTS_MAX],
     /// The term and configuration in which each host was last seen as leader, and since when.
     leadership: [(Term, LogIndex, Instant); HOSTS_MAX],
 }
 
 impl DeafLeader {
-    /// The host begins to look at its clock again.
+    /// Restarts the host's timeout.
     pub(super) fn on_start(&mut self, host: usize) {
         self.leadership[host] = Default::default();
         self.heard[host] = Default::default();
     }
 
-    /// A leader speaks of a round.
+    /// A leader sent a message of this heartbeat round.
     pub(super) fn on_round(&mut self, host: usize, name: Name, now: Instant) {
         let place = &mut self.rounds[host][place(name)];
         if place.0 != name {
@@ -113,11 +113,11 @@ mod tests {
         oracle.on_round(0, name, at(450));
         oracle.on_round(0, name, at(500));
         assert!(woken(&mut oracle, 501).is_some_and(|found| found.is_err()));
-        // It counts from its opening.
+        // A response counts from the start of its round.
         oracle.on_answer(0, 2, name);
         assert_eq!(woken(&mut oracle, 850), Some(Ok(())));
         assert!(woken(&mut oracle, 851).is_some_and(|found| found.is_err()));
-        // Nobody asked this.
+        // No such round was started.
         oracle.on_answer(0, 1, (Term::new(8), name.1));
         assert!(woken(&mut oracle, 851).is_some_and(|found| found.is_err()));
     }

@@ -182,8 +182,8 @@ impl Oracles {
         self.court.judge(Oracle::Reconfiguration, found)
     }
 
-    /// Whether two logs that end with the same entry may differ before it: where somebody lies, so
-    /// where nobody looks after that.
+    /// Whether two logs with the same last entry may differ before it. That needs a Byzantine host,
+    /// so it is the case when Log Matching is not checked.
     fn may_differ_inside(&self) -> bool {
         !self.court.bench().has(Oracle::LogMatching)
     }
@@ -285,7 +285,8 @@ impl Oracles {
         let term = shadow.view.hard.term;
         let found = self.ledger.extend(raft, &shadow.log, commit, term);
         self.court.judge(Oracle::StateMachineSafety, found)?;
-        // The ledger ends where the machine has no entries to show: behind a liar's snapshot.
+        // The ledger stops short if the node lacks the entries, as after a Byzantine host's
+        // snapshot.
         let written = self.ledger.last();
         stats.add_many(Count::Commit, written.since(known));
         let mut index = known;
@@ -317,8 +318,8 @@ impl Oracles {
     }
 }
 
-/// The last entry that a machine's log and the remembered one share; both begin at the same place.
-/// An entry's term says enough of what is before it.
+/// The last entry that a node's log shares with the remembered one, which has the same base.
+/// Comparing terms is enough, by Log Matching.
 fn common_by_term(raft: &Machine, log: &Chain) -> LogIndex {
     let mut common = raft.last().index.min(log.last().index);
     while common > raft.base().index
@@ -329,7 +330,7 @@ fn common_by_term(raft: &Machine, log: &Chain) -> LogIndex {
     common
 }
 
-/// The same, where a term says nothing.
+/// The same by content, for when terms cannot be trusted.
 fn common_by_content(raft: &Machine, log: &Chain) -> LogIndex {
     let mut common = log.base().index;
     let mut hash = log.link(common).map_or(0, |link| link.hash);

@@ -340,7 +340,7 @@ impl Oracles {
     }
 }
 
-/// Makes the log of a machine that just started; what stands before it is on the disk.
+/// Builds the hash chain of a node that has just started. The prefix before its log is on disk.
 pub(crate) fn rebuild(log: &mut Chain, raft: &Machine, stored: &Chain) {
     let base = raft.base();
     let hash = stored.link(base.index).map_or(0, |link| link.hash);

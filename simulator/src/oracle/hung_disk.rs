@@ -9,14 +9,14 @@ use clocks::{Duration, Instant};
 use super::words::words;
 use crate::world::swarm::HOSTS_MAX;
 
-/// Remembers since when the disk of each leader was seen to write the same.
+/// Tracks since when each leader's current write has been in flight.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct HungDisk {
     since: [Option<Instant>; HOSTS_MAX],
 }
 
 impl HungDisk {
-    /// The disk is done with something, or the host is another one.
+    /// The disk completed an operation, or the host's node was replaced.
     pub(super) fn on_done(&mut self, host: usize) {
         self.since[host] = None;
     }

@@ -25,14 +25,13 @@ pub(super) struct Committed {
     pub(super) answer: Option<Answer>,
 }
 
-/// The one history that all must agree on; without its beginning, once nobody can ask for that
-/// any more.
+/// The committed log, on which all nodes must agree. Its prefix is discarded once no node needs it.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// What is forgotten: everything up to here.
+    /// The last discarded index.
     start: LogIndex,
     entries: VecDeque<Committed>,
-    /// The application that all others must agree with.
+    /// The reference state machine.
     app: App,
     /// The entries that hold configurations.
     configurations: Vec<EntryId>,
@@ -45,7 +44,7 @@ copies_in_place!(Ledger {
     configurations
 });
 
-/// Entries for which there is room before the history begins.
+/// The preallocated number of entries.
 const ENTRIES: usize = 1 << 14;
 
 impl Ledger {
@@ -67,7 +66,7 @@ impl Ledger {
         self.entries.len()
     }
 
-    /// Forgets what stands before `floor`, the lowest index at which any log begins.
+    /// Discards the entries before `floor`, the lowest base of any log.
     pub(super) fn forget_before(&mut self, floor: LogIndex) {
         let count = floor.since(self.start).saturating_sub(1);
         let count = count.min(self.entries.len().saturating_sub(1) as u64);

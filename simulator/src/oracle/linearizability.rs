@@ -18,7 +18,7 @@ const OPERATIONS_MAX: usize = 2_000;
 /// Steps that it may take for each register.
 const STEPS_MAX: u64 = 20_000;
 
-/// The client of this command, who asked when `floor` was answered, was told this.
+/// Checks a command's result. `floor` is the highest index answered before it was invoked.
 pub(super) fn check(
     command: Command,
     floor: LogIndex,

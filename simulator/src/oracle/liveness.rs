@@ -27,12 +27,13 @@ use crate::world::host::{Host, Machine};
 
 /// The time allowed for recovery after faults stop, in maximum election timeouts.
 const RECOVERY_TIMEOUTS: u64 = 50;
-/// How long it must stay well, in the same; what is taken in the first third is applied in it.
+/// How long the cluster must stay healthy, in the same unit. Proposals from the first third of that
+/// time must be applied within it.
 const STRETCH: u64 = 3;
 /// The number of terms after the fault phase whose first proposal is remembered.
 const TERMS: usize = 64;
 
-/// The parts of being well, in their order, and who judges each.
+/// The oracles for the conditions of a healthy cluster, in order.
 pub(super) const PARTS: [Oracle; 4] = [
     Oracle::Liveness,
     Oracle::JointLeft,
@@ -40,10 +41,10 @@ pub(super) const PARTS: [Oracle; 4] = [
     Oracle::CatchUp,
 ];
 
-/// What a group lacks to be well.
+/// The condition that an unhealthy cluster fails.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Unwell {
-    /// Nobody leads who has committed anything in its term.
+    /// No leader has committed an entry of its term.
     NoLeader,
     /// The leader does not finish its change of members.
     Joint(NodeId),
@@ -55,16 +56,16 @@ pub(super) enum Unwell {
     NoCommit(NodeId, LogIndex),
     /// A member is behind.
     Behind {
-        /// Who.
+        /// The lagging member.
         member: NodeId,
         /// What it has delivered, and its term.
         delivered: EntryId,
-        /// Who leads.
+        /// The leader.
         leader: NodeId,
         /// What it should have delivered.
         wanted: LogIndex,
     },
-    /// This host led this term when all was well, and does no more.
+    /// This host led this term when the cluster was healthy, and has since been deposed.
     Deposed(usize, Term),
 }
 
@@ -81,7 +82,7 @@ impl Unwell {
     }
 }
 
-/// A stretch in which the group should stay well.
+/// A period in which the cluster must stay healthy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Stretch {
     since: Moment,

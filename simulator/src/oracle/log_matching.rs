@@ -10,14 +10,13 @@ use super::words::words;
 use crate::world::chain::Link;
 use crate::world::reuse::copies_in_place;
 
-/// An entry that stands so far behind all others that were seen is a liar's: it has no place of its
-/// own.
+/// An entry this far beyond all others comes from a Byzantine host, and gets no slot of its own.
 const GAP_MAX: usize = 1 << 14;
 
 /// For each index and term, the hash of the log up to there.
 #[derive(Debug, Default)]
 pub(super) struct LogMatching {
-    /// Forgotten is everything up to here.
+    /// The last discarded index.
     start: LogIndex,
     /// The first that was seen at each index.
     first: VecDeque<Option<Link>>,
@@ -34,9 +33,9 @@ copies_in_place!(LogMatching {
     bases
 });
 
-/// Entries for which there is room before the history begins.
+/// The preallocated number of entries.
 const ENTRIES: usize = 1 << 14;
-/// Snapshots for which there is.
+/// The preallocated number of snapshots.
 const BASES: usize = 1 << 12;
 
 impl LogMatching {
@@ -56,7 +55,7 @@ impl LogMatching {
             + size_of_val(&self.bases[..])
     }
 
-    /// Forgets what stands before `floor`, the lowest index at which any log begins.
+    /// Discards the entries before `floor`, the lowest base of any log.
     pub(super) fn forget_before(&mut self, floor: LogIndex) {
         let count = floor.since(self.start).saturating_sub(1);
         let count = count.min(self.first.len() as u64);

@@ -14,14 +14,14 @@ use crate::world::chain::Chain;
 use crate::world::host::{Host, node};
 use crate::world::swarm::HOSTS_MAX;
 
-/// Remembers what each leader counted for each member.
+/// Tracks each leader's match index for each member.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MatchIndex {
     counted: [[(Term, LogIndex); HOSTS_MAX]; HOSTS_MAX],
 }
 
 impl MatchIndex {
-    /// Looks at what `leader` counts for `member`. Returns whether there was anything to look at.
+    /// Checks the match index of `leader` for `member`. Returns whether there was one to check.
     pub(super) fn on_counted(
         &mut self,
         leader: usize,
@@ -57,8 +57,8 @@ impl MatchIndex {
         }
     }
 
-    /// The host has other members in force: whom it does not know it does not count, and whom it
-    /// meets again it counts from the beginning.
+    /// The leader's configuration changed. It has no match index for a non-member, and that of a
+    /// member which is added again starts over.
     pub(super) fn on_members(&mut self, leader: usize, members: &Members) {
         for (counted, identity) in self.counted[leader].iter_mut().zip(members.identities) {
             if identity.is_none() {

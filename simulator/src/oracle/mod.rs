@@ -100,7 +100,7 @@ copies_in_place!(Shadow {
 #[derive(Debug)]
 pub struct Oracles {
     court: Court,
-    /// Hosts that are witnesses, in all lives: operators wanted them so.
+    /// The hosts that were added as witnesses, a role that they keep in all incarnations.
     witnesses: u64,
     shadows: [Shadow; HOSTS_MAX],
     ledger: Ledger,
@@ -240,7 +240,7 @@ impl Oracles {
         self.ledger.last()
     }
 
-    /// Forgets the part of history that stands before every log, on disk or in memory.
+    /// Discards the history before the base of every log, on disk or in memory.
     fn forget(&mut self, hosts: &[Host]) {
         if self.ledger.len() < self.forget_at {
             return;

@@ -15,10 +15,10 @@ use crate::world::swarm::FRAME_BYTES_MAX;
 
 /// One message in this many is checked.
 const EVERY: u32 = 256;
-/// The same while the clock is behind what it has shown: a machine takes it to stand still.
+/// The same while the clock is set back, which a node treats as a paused clock.
 const EVERY_BACK: u32 = 16;
 
-/// Says when it is time.
+/// Selects the messages to check.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Purity {
     count: u32,
@@ -81,7 +81,7 @@ pub(super) fn check(
     }
 }
 
-/// Drains both, the one as messages, the other as the frames that say the same.
+/// Drains the node as messages and its copy as frames, and compares them.
 #[allow(deprecated)]
 fn sends_the_same(raft: &mut Machine, twin: &mut Machine, now: Instant) -> bool {
     let mut frame = [0; FRAME_BYTES_MAX];
@@ -101,7 +101,7 @@ fn sends_the_same(raft: &mut Machine, twin: &mut Machine, now: Instant) -> bool 
             },
             _ => None,
         };
-        // The copy leaves a gap for the piece of the snapshot: so much of it is left out here.
+        // The copy leaves a gap for the snapshot chunk, so those bytes are not compared.
         let gap = wanted.map_or(0, |(_, len)| len as usize);
         let (mut bytes, blank) = ([0; FRAME_BYTES_MAX], [0; FRAME_BYTES_MAX]);
         let data = blank.get(..gap).unwrap_or_default();

@@ -12,7 +12,7 @@ use super::view::Members;
 use super::words::words;
 use crate::world::host::Host;
 
-/// Remembers who holds everything.
+/// Tracks the voters whose disks hold all committed entries.
 #[derive(Clone, Debug, Default)]
 pub(super) struct QuorumLog {
     members: Option<Members>,
@@ -91,9 +91,9 @@ mod tests {
                 .is_ok()
         };
         assert!(check(0b111, None, 0b011) && !check(0b111, None, 0b001));
-        // Of four voters two are enough: no three are without one of them.
+        // Two of four voters are enough: every three include one of them.
         assert!(check(0b1111, None, 0b0011) && !check(0b1111, None, 0b0001));
-        // In a joint configuration one majority is enough: nobody is elected without it.
+        // In a joint configuration one majority is enough, since every election needs both.
         assert!(check(0b111, Some(0b11000), 0b00011));
         assert!(!check(0b111, Some(0b11100), 0b10001));
     }

@@ -151,8 +151,8 @@ pub(super) fn check_overlap(hosts: &[Host], shadows: &[Shadow]) -> Result<(), St
     Ok(())
 }
 
-/// Whether every quorum of one configuration meets every quorum of the other: no set and the rest
-/// are quorums of both.
+/// Whether every quorum of one configuration intersects every quorum of the other: no quorum of one
+/// has a complement that is a quorum of the other.
 fn overlap(one: &Members, other: &Members, hosts: usize) -> bool {
     let mut sets = 0..1_u64 << hosts;
     !sets.any(|set| one.has_quorum(set) && other.has_quorum(!set))
@@ -188,7 +188,7 @@ mod tests {
             &members(0b11000, None),
             5
         ));
-        // Two voters more at once: three of the five meet no two of the three.
+        // Adding two voters at once: three of the five can be disjoint from two of the three.
         assert!(!overlap(
             &members(0b11111, None),
             &members(0b00111, None),

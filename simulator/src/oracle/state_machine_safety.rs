@@ -45,7 +45,7 @@ pub(super) fn check_applied(
             "host {host} applies entry {index} after entry {applied}"
         ));
     }
-    // Only what the ledger holds can have been skipped, however far apart a liar puts the two.
+    // Only ledger entries can have been skipped, however large a gap a Byzantine host creates.
     let mut between = applied.max(ledger.start()).next();
     while between < index && between <= ledger.last() {
         if ledger.at(between).is_some_and(|entry| entry.is_command) {
@@ -73,8 +73,7 @@ mod tests {
 
     use super::*;
 
-    /// A traitor's snapshot may end anywhere, and what is between belongs to nobody: a walk from
-    /// index to index would not end.
+    /// A Byzantine host's snapshot may end at any index, so a walk over the gap would not end.
     #[test]
     fn far_index_ends_the_comparison_at_once() {
         let far = LogIndex::new(u64::MAX / 2);

@@ -26,19 +26,19 @@ struct Wait {
     heard: Option<Instant>,
     /// Since when it may wait for its election timeout.
     since: Option<Instant>,
-    /// It was told to stand by its operator.
+    /// Its operator told it to campaign.
     is_told: bool,
-    /// It was told to stand by its leader just now.
+    /// Its leader has just told it to campaign.
     is_ordered: bool,
-    /// Attempts for which it owes a refusal, by who asks.
+    /// Per requester, the pre-vote attempt that it must refuse.
     refuses: [Option<u32>; HOSTS_MAX],
 }
 
-/// Remembers who waits for what.
+/// Tracks each host's election and stickiness timers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Patience {
     waits: [Wait; HOSTS_MAX],
-    /// The latest terms whose leaders told each host to stand.
+    /// The latest terms whose leaders told each host to campaign.
     orders: [[Term; ORDERS]; HOSTS_MAX],
 }
 
@@ -46,8 +46,8 @@ pub(super) struct Patience {
 const ORDERS: usize = 8;
 
 impl Patience {
-    /// A host came up. What it has stored tells whether it was there before, its configuration
-    /// how long to wait.
+    /// A host started. Its stored state shows whether this is a restart, and its configuration
+    /// gives the timeouts.
     pub(super) fn on_start(
         &mut self,
         host: usize,
@@ -70,12 +70,12 @@ impl Patience {
         }
     }
 
-    /// A host was told to stand for election.
+    /// A host was told to campaign.
     pub(super) fn on_campaign(&mut self, host: usize) {
         self.waits[host].is_told = true;
     }
 
-    /// A leader tells a host to stand.
+    /// A leader sends `TimeoutNow` to a host.
     pub(super) fn on_order(&mut self, host: usize, term: Term) {
         let orders = &mut self.orders[host];
         if !orders.contains(&term) {
@@ -84,7 +84,7 @@ impl Patience {
         }
     }
 
-    /// A candidate says that it was told to stand.
+    /// A candidate claims a leadership transfer.
     pub(super) fn on_successor(&self, host: usize, term: Term) -> Result<(), String> {
         let before = Term::new(term.value().saturating_sub(1));
         if self.orders[host].contains(&before) {
@@ -96,7 +96,7 @@ impl Patience {
         ))
     }
 
-    /// Whether the host was told to stand by its leader, with the message it was given last.
+    /// Whether the host's latest message was its leader's `TimeoutNow`.
     pub(super) fn is_ordered(&self, host: usize) -> bool {
         self.waits[host].is_ordered
     }
@@ -117,7 +117,7 @@ impl Patience {
         match &message.body {
             Body::Append(_) | Body::Hollow(_) | Body::Chunk(_) => {
                 let is_followed = raft.term() == message.term && raft.leader() == Some(node(from));
-                // Who knows no group does not know how long to wait either.
+                // A node that is in no group does not know the election timeout yet.
                 if is_followed && raft.role() == Role::Follower && is_member {
                     (wait.heard, wait.since) = (Some(told), Some(told));
                 }
@@ -195,7 +195,8 @@ impl Patience {
             return None;
         }
         if is_told {
-            // An operator is obeyed, unless a leader was heard: its own vote is not its alone.
+            // A forced campaign is allowed unless a leader was just heard: a node's vote for itself
+            // is subject to stickiness too.
             let is_early = wait.is_sticky(host.told, host.waits.election_min);
             let (told, heard) = (host.told, wait.heard);
             return is_early.then(|| Err(words_of_haste(number, told, heard)));

@@ -13,7 +13,7 @@ pub(super) struct Members {
     pub(super) incoming: u64,
     /// Hosts that count in the old majority, while both are needed.
     pub(super) outgoing: Option<u64>,
-    /// Which life of each host is meant.
+    /// Each member's incarnation.
     pub(super) identities: [Option<Identity>; HOSTS_MAX],
 }
 
@@ -21,7 +21,7 @@ impl Members {
     /// Asks a machine.
     pub(super) fn of(raft: &Machine) -> Self {
         let (mut incoming, mut outgoing) = (0, 0);
-        // Worked out from the seats: whether a machine knows that both majorities count is judged.
+        // Derived from the members' roles, because the node's own joint flag is under test.
         let mut is_joint = false;
         let mut identities = [None; HOSTS_MAX];
         for seat in raft.members() {
@@ -95,7 +95,7 @@ impl View {
         }
     }
 
-    /// Whether a machine says this of itself, asked without making a copy of what it says.
+    /// Whether this view still matches the node. It compares without copying.
     #[inline]
     pub(super) fn is_of(&self, raft: &Machine) -> bool {
         let View {

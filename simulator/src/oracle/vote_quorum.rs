@@ -15,7 +15,7 @@ use crate::world::swarm::HOSTS_MAX;
 #[derive(Clone, Debug, Default)]
 pub(super) struct VoteQuorum {
     given: [(Term, u64); HOSTS_MAX],
-    /// The latest attempt of each that it spoke of, and who gave it a pre-vote for that.
+    /// Each host's latest pre-vote attempt, and the hosts that granted it.
     attempts: [(u32, u64); HOSTS_MAX],
 }
 

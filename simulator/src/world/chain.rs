@@ -37,7 +37,7 @@ const ODD: [u64; 3] = [
 #[inline]
 pub fn hash_bytes(bytes: &[u8]) -> u64 {
     let (chunks, rest) = bytes.as_chunks::<8>();
-    // Not mixed with the first bytes, of which one flipped bit could make up for it.
+    // Kept apart from the first bytes, where one flipped bit could cancel a change of length.
     let len = (bytes.len() as u64).wrapping_mul(ODD[0]);
     let mut hash = ODD[0];
     let (pairs, single) = chunks.as_chunks::<2>();
@@ -173,8 +173,8 @@ impl Chain {
 mod tests {
     use super::*;
 
-    /// Found by simulation: a damaged frame passed for whole, because the length stood where a
-    /// flipped bit of the first byte could make up for zeros that were cut off.
+    /// Found by simulation: a damaged frame passed its checksum, because a flipped bit in the first
+    /// byte cancelled the change of length from truncated zeros.
     #[test]
     fn zeros_cut_off_and_one_bit_flipped_is_another_text() {
         let mut frame = [0; 36];

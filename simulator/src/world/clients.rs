@@ -75,7 +75,7 @@ pub struct Clients {
     waiting: [VecDeque<(EntryId, u64)>; HOSTS_MAX],
     /// The reads that each host has begun and will answer.
     reading: [VecDeque<Reading>; HOSTS_MAX],
-    /// The last entry of which anybody had an answer.
+    /// The highest index for which any client has a response.
     answered: LogIndex,
 }
 
@@ -86,7 +86,7 @@ copies_in_place!(Clients {
     answered
 });
 
-/// Commands for which there is room before the history begins.
+/// The preallocated number of commands.
 const COMMANDS: usize = 1 << 15;
 
 impl Clients {
@@ -157,7 +157,7 @@ impl Clients {
     /// The host took the command of this number as this entry.
     pub fn on_proposed(&mut self, host: usize, number: u64, id: EntryId) {
         let waiting = &mut self.waiting[host];
-        // What stood here when the host led before is gone: its outcome is not known.
+        // Entries from the host's earlier leadership were overwritten, so their outcome is unknown.
         while waiting
             .back()
             .is_some_and(|(other, _)| other.index >= id.index)
@@ -192,7 +192,7 @@ impl Clients {
             }
             self.waiting[host].pop_front();
             if waiting != id {
-                // Another entry stands in its place, or the machine's own does.
+                // Another command, or an internal entry, was committed at its index.
                 self.end(number, Outcome::Failed);
                 continue;
             }
@@ -276,10 +276,10 @@ mod tests {
         let now = Moment::from_micros(9);
         let answer = |number| Some(Answer { number, value: 3 });
         assert_eq!(clients.on_applied(0, id(3, 1), now, None), None);
-        // The second is applied; in the place of the first stood the machine's own entry.
+        // The second is applied; an internal entry replaced the first.
         assert_eq!(clients.on_applied(0, id(5, 2), now, answer(2)), Some(2));
         assert_eq!(clients.asked(1).unwrap().outcome, Outcome::Failed);
-        // Another leader's entry stands in the place of the third.
+        // Another leader's entry replaced the third.
         assert_eq!(clients.on_applied(0, id(7, 3), now, answer(9)), None);
         assert_eq!(clients.asked(3).unwrap().outcome, Outcome::Failed);
         let number = clients.ask(now);

@@ -58,7 +58,7 @@ copies_in_place!(Part {
     receipt
 });
 
-/// Something that a disk is told to do; what belongs to it stands first on the shelf of its kind.
+/// A queued disk operation. Its data is the first item in the list for its kind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Operation {
     /// Store a record.
@@ -95,7 +95,7 @@ pub struct Disk {
     snapshots: Shelf<StoredSnapshot>,
     incoming: StoredSnapshot,
     is_receiving: bool,
-    /// How much of which snapshot was stored since the start, given up since or not.
+    /// The bytes stored of each snapshot since the start, including abandoned ones.
     received: Vec<(LogIndex, u64)>,
     /// The application's own state, if it stored it.
     checkpoint: Option<App>,
@@ -123,7 +123,7 @@ copies_in_place!(Disk {
     idle_from
 });
 
-/// Operations of one kind, and snapshots, for which a disk has room before it is used.
+/// The preallocated number of snapshots, and of operations of each kind.
 const QUEUED: usize = 16;
 /// The same for the bytes of a snapshot.
 const SNAPSHOT_BYTES: usize = 2048;
@@ -457,7 +457,7 @@ fn store_prefix(
     }
     debug_assert!(counts || is_torn);
     if is_torn && journal.is_empty() {
-        // Nothing came before it, and it is no beginning: there is nothing to come back with.
+        // A torn first record leaves nothing to restart from.
         return;
     }
     journal.push(&record.bytes[..stored], is_torn);

@@ -167,8 +167,8 @@ impl World {
         if gain == 0 || (gain < self.swarm.compact_after && !is_needed) {
             return Ok(false);
         }
-        // A snapshot that is being sent starts over when a later one takes its place. Thirty
-        // election timeouts are what the longest takes over the slowest links to the slowest disks.
+        // A snapshot transfer restarts when a newer snapshot replaces it. The longest transfer,
+        // over the slowest links and disks, takes thirty election timeouts.
         let is_sending = self.now < host.sent_piece.plus(self.swarm.part(100))
             && self.now < host.compacted.plus(self.swarm.part(3000));
         if is_sending {
@@ -272,7 +272,7 @@ impl World {
         Ok(())
     }
 
-    /// Sees to it that the machine is woken in time.
+    /// Schedules the node's next wake-up.
     pub(crate) fn arm(&mut self, number: usize) {
         let host = &mut self.hosts[number];
         let deadline = host.raft.as_ref().and_then(|raft| raft.poll_timeout());
@@ -281,7 +281,7 @@ impl World {
             return;
         }
         if !host.clock.is_running() && deadline > host.clock.show(self.now) {
-            // It looks again when its clock goes on.
+            // The timer is set again when the clock resumes.
             return;
         }
         host.armed_for = Some(deadline);

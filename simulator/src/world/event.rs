@@ -42,11 +42,11 @@ impl World {
     pub(super) fn deliver(&mut self, id: FrameId) -> Result<(), Violation> {
         let mut bytes = core::mem::take(&mut self.arrived);
         let arrival = self.network.take(id, &mut bytes);
-        // Oracles judge by what was sent, whatever a seeded fault makes of it.
+        // Oracles check the frame as it was sent, before an injected fault alters it.
         let sent = (self.sabotage != Sabotage::None).then(|| bytes.clone());
         let result = match arrival {
             Some(arrival) if !arrival.is_whole && self.sabotage != Sabotage::TrustsFrames => {
-                // The driver's checksum tells. Decoding it would do no harm either.
+                // The driver's checksum rejects it. Decoding it must be harmless anyway.
                 let _ = wire::decode(&bytes);
                 Ok(())
             }
@@ -133,8 +133,7 @@ impl World {
         Ok(piece.unwrap_or_default())
     }
 
-    /// A host that had too much for its links sends the rest. Where there is none, nothing
-    /// happened.
+    /// A host's links are free again, so it sends what backpressure had held back, if anything.
     pub(crate) fn links_free(&mut self, host: usize) -> Result<(), Violation> {
         let decision = || Decision::Free(host as u8);
         self.trace.decide(self.now, host, decision);
@@ -292,7 +291,7 @@ impl World {
         }
         let now = self.now;
         if !self.hosts[host].has_past() {
-            // Nothing it ever said rests on anything: it starts over.
+            // None of its messages depended on stored state, so it starts over.
             return self.begin_anew(host);
         }
         if self.sabotage == Sabotage::LosesRecord {
@@ -310,7 +309,7 @@ impl World {
         self.came_up(host, restored.map_err(|error| error.to_string()))
     }
 
-    /// An injected fault: what a host came back with is all that it ever stored.
+    /// An injected fault: treats the state that a host restarted with as all that it ever stored.
     fn accept_loss(&mut self, host: usize) {
         let Host { raft, disk, .. } = &mut self.hosts[host];
         if let Some(raft) = raft {

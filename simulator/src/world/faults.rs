@@ -229,8 +229,8 @@ impl World {
         self.queue.push(self.now.plus(time), Due::Relieve(host));
     }
 
-    /// A clock runs at another rate than before, within what all clocks keep to; mostly as fast or
-    /// as slow as they may, because two such clocks are what a lease must allow for.
+    /// Changes a clock's rate within the drift bound. It usually picks an extreme, which is the
+    /// worst case for leases.
     fn drift(&mut self) {
         self.stats.add(Count::ClockDrift);
         let host = self.any_host();
@@ -256,7 +256,7 @@ impl World {
     pub(crate) fn relieve(&mut self, host: usize) {
         self.stats.add(Count::Event);
         if self.is_calm {
-            // All that could be mended is.
+            // All faults that can be healed already are.
             return;
         }
         self.network.join(host);
@@ -271,7 +271,7 @@ impl World {
         self.hosts[host].clock.stop(self.now);
     }
 
-    /// A clock that stood still goes on, from there or as if it had not.
+    /// Resumes a stopped clock, either from where it stopped or by catching up.
     pub(crate) fn start_clock_of(&mut self, host: usize, catches_up: bool) {
         let decision = || Decision::StartClock(host as u8, catches_up);
         self.trace.decide(self.now, host, decision);

@@ -13,7 +13,7 @@ use crate::world::reuse::{Shelf, copies_in_place};
 use crate::world::stats::{Count, Stats};
 use crate::world::swarm::{FRAME_BYTES_MAX, HOSTS_MAX, Swarm};
 
-/// Frames for which a world has room before it runs: more than are ever on their way at once.
+/// The preallocated number of frames, which exceeds the most ever in flight.
 const FRAMES: usize = 1024;
 
 /// The id of a frame in flight.
@@ -41,9 +41,9 @@ pub struct Frame {
     pub to: usize,
     /// A message, encoded.
     pub bytes: Vec<u8>,
-    /// What the driver of the sender computed of the bytes, if they were damaged since.
+    /// The sender's checksum of the bytes, if they have been damaged since.
     sum: Option<u64>,
-    /// Which generation of the network carries it; the network says.
+    /// The network's generation when it was sent.
     generation: u32,
     /// Its place among all frames, if they have names.
     name: u32,
@@ -376,7 +376,7 @@ impl Network {
         self.free.push(id.0);
         let frame = &mut self.slab[id.0 as usize];
         core::mem::swap(&mut frame.bytes, bytes);
-        // What is not on its way any more need not be copied with the world.
+        // Clear delivered frames, so that copying the cluster does not copy them.
         frame.bytes.clear();
         (frame.generation == self.generation).then(|| Arrival {
             from: frame.from,

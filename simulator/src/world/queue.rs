@@ -84,7 +84,7 @@ impl Due {
     }
 }
 
-/// Time in microseconds above, a running number of 24 bits below; and what is due.
+/// A key (microseconds, then a 24-bit sequence number) and the packed event.
 type Entry = (u64, u32);
 
 const NUMBER_BITS: u32 = 24;
@@ -92,7 +92,7 @@ const NUMBER_BITS: u32 = 24;
 /// The event queue. It spans 12 days, and orders up to 16 million events at the same instant.
 #[derive(Debug, Default)]
 pub struct Queue {
-    /// What is due first stands last.
+    /// Sorted with the next event last.
     entries: Vec<Entry>,
     scheduled: u32,
 }
@@ -116,7 +116,7 @@ impl Queue {
     fn insert(&mut self, at: Moment, due: u32) {
         self.scheduled = self.scheduled.wrapping_add(1);
         let number = u64::from(self.scheduled & ((1 << NUMBER_BITS) - 1));
-        // What is later never comes.
+        // Later times are never reached, so they are clamped.
         let micros = at.as_micros().min(u64::MAX >> NUMBER_BITS);
         let entry = (micros << NUMBER_BITS | number, due);
         let place = self.entries.partition_point(|other| other.0 > entry.0);

@@ -34,13 +34,13 @@ impl fmt::Display for Quiet {
 }
 
 impl Swarm {
-    /// Some groups may be quiet, in a few of them not everybody; in some not everybody stands as
-    /// soon as the others.
+    /// Enables quiescence in some clusters, in a few of them not on all hosts. In some clusters,
+    /// certain hosts wait longer before they campaign.
     pub(super) fn with_quiet_and_lags(mut self, random: &mut Random) -> Self {
         if random.chance(300) {
             self.quiet.after = Some(random.duration(self.part(220), self.part(500)));
             self.quiet.is_roused = true;
-            // Where something breaks in every timeout nobody comes to rest.
+            // With a fault in every election timeout, no cluster would ever quiesce.
             let rarer = random.pick(&[1, 3, 8]);
             self.fault_interval = self.fault_interval.saturating_mul(rarer);
             if random.chance(200) {
@@ -66,7 +66,8 @@ impl Swarm {
 }
 
 impl World {
-    /// How long nobody wants anything now: where groups may be quiet, long enough now and then.
+    /// The next pause between client requests. With quiescence enabled, it is sometimes long
+    /// enough.
     pub(crate) fn lull(&mut self) -> Duration {
         let Some(after) = self.swarm.quiet.after else {
             return Duration::ZERO;
@@ -77,7 +78,7 @@ impl World {
         self.work_random.duration(after, after.saturating_mul(5))
     }
 
-    /// Somebody who waited in vain tells a host to wake its group.
+    /// A client that has waited in vain tells a host to wake its cluster.
     pub(crate) fn rouse_somewhere(&mut self) -> Result<(), Violation> {
         if self.swarm.quiet.after.is_none() || !self.work_random.chance(150) {
             return Ok(());

@@ -99,7 +99,7 @@ impl World {
         while let Some(outcome) = raft.poll_read() {
             let clients = &mut self.oracles.clients;
             let Some(asked) = clients.on_read(number, outcome.ticket()) else {
-                // Memory that was put back asks again for what was answered.
+                // A host rolled back to a memory image may complete the same read again.
                 if self.sabotage == Sabotage::None {
                     let what = words!("host {} ends a read that no client waits for", number + 1);
                     self.judge(Oracle::Invariants, Err(what))?;
@@ -147,7 +147,7 @@ impl World {
                 false => Count::ReadElsewhere,
             });
             let value = host.app.registers[Command::new(asked).register];
-            // The state knows of commands only; the machine's own entries count too.
+            // The application sees only commands, but internal entries count too.
             clients.answer(asked, raft.delivered(), false, value, self.now);
             self.oracles.on_answered(asked)?;
         }
@@ -162,7 +162,7 @@ impl World {
         Ok(())
     }
 
-    /// A host has looked at its clock: what has waited for longer than any read does was forgotten.
+    /// After a host wakes, checks that no read has been pending for longer than its timeout.
     pub(crate) fn look_at_reads(&mut self, number: usize) -> Result<(), Violation> {
         let host = &self.hosts[number];
         let patience = host.waits.election_max.saturating_mul(2);
@@ -177,7 +177,7 @@ impl World {
         self.judge(Oracle::Invariants, Err(what))
     }
 
-    /// Now and then a leader is told to hand over to somebody.
+    /// Occasionally asks a leader to transfer leadership.
     pub(crate) fn transfer_somewhere(&mut self) -> Result<(), Violation> {
         let to = self.work_random.index(self.hosts.len());
         match self.leader() {

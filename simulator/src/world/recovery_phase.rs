@@ -31,7 +31,7 @@ impl World {
             .push(self.now.plus(self.swarm.part(1)), Due::Look);
     }
 
-    /// Looks whether the group is well, or does nothing where it can do nothing.
+    /// Checks that the cluster recovers or, once all hosts are isolated, that it makes no progress.
     pub(crate) fn look(&mut self) -> Result<(), Violation> {
         let soon = self.swarm.part(10);
         self.queue.push(self.now.plus(soon), Due::Look);
@@ -64,7 +64,7 @@ impl World {
         Ok(())
     }
 
-    /// Cuts every link, if this history ends so; else it ends now.
+    /// Isolates all hosts if this run ends with that phase, and otherwise ends the run.
     fn fall_apart(&mut self) {
         if !self.swarm.falls_apart || !NoMajority::applies(&self.hosts) {
             return self.end();
@@ -86,7 +86,7 @@ impl World {
         if !self.swarm.has_frozen_minority {
             return;
         }
-        // A configuration that only a frame remembers could need other hosts than these.
+        // A configuration that exists only in a frame in flight could need other hosts.
         self.network.lose_all();
         let first = self.fault_random.index(self.hosts.len());
         for step in 0..self.hosts.len() {
@@ -108,7 +108,7 @@ impl World {
         }
     }
 
-    /// From now on a host stays unwell.
+    /// Leaves a host faulty for the rest of the run.
     pub(crate) fn freeze_host(&mut self, number: usize, illness: Illness) {
         self.stats.add(Count::FrozenMinority);
         let decision = || Decision::Freeze(number as u8, illness);

@@ -59,7 +59,7 @@ impl World {
         self.lend(number, local, ready)
     }
 
-    // Out of line: most polls have nothing to say, and must not prepare what a frame needs.
+    // Not inlined: most polls send nothing, and should not pay for preparing a frame.
     #[inline(never)]
     pub(crate) fn transmit_one(
         &mut self,

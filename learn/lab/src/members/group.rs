@@ -31,7 +31,7 @@ impl Member {
 
 impl Node for Member {
     fn hear(&mut self, now: Instant, _: usize, frame: &[u8], sent: &mut Sent) {
-        // All speak the same, and there is room for all.
+        // All members use the same format and have room for all, so this cannot fail.
         let _ = self.swim.handle_frame(now, frame);
         self.drain(sent);
     }
@@ -61,7 +61,7 @@ fn seconds(world: &mut World<Member>, others: usize) -> Result<u32> {
     anyhow::bail!("after ten minutes not all members know {others} others")
 }
 
-/// Who was taken for dead so far, and forgets it.
+/// Takes the members that have been declared dead since the last call.
 fn failures(world: &mut World<Member>) -> Vec<u16> {
     let members = world.nodes.iter_mut().flatten();
     members

@@ -37,7 +37,7 @@ impl Conditions {
     }
 }
 
-/// Says when a sender that was not heard is taken for dead.
+/// A failure detector.
 #[derive(Clone, Debug)]
 pub(super) enum Detector {
     /// A timer that starts with each heartbeat.
@@ -101,12 +101,12 @@ impl Detector {
     }
 }
 
-/// What a detector comes to.
+/// A detector's measured results.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Figures {
     /// Milliseconds from a crash until it is noticed, on average.
     pub(super) noticed: f64,
-    /// How often in an hour the sender is taken for dead, and is not.
+    /// False positives per hour.
     pub(super) mistakes: f64,
 }
 

@@ -14,12 +14,12 @@ use super::agenda::Agenda;
 /// How often the longest wait doubles at most.
 const DOUBLINGS_MAX: u32 = 6;
 
-/// How long a proposer leaves the others alone after it was cut short.
+/// The backoff of a preempted proposer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Wait {
-    /// Always as long.
+    /// A constant time.
     Fixed,
-    /// A random time, the longer the more often it was cut short.
+    /// A random time that grows with each preemption.
     Growing,
 }
 
@@ -45,7 +45,7 @@ pub(super) enum News {
     Promises(Ballot),
     Proposes(Ballot, u8),
     Accepts(Ballot),
-    /// An attempt came too late, because of another one; its owner waits so long.
+    /// The first ballot was preempted by the second, and its proposer backs off for this time.
     Refused(Ballot, Ballot, u64),
     /// A proposer knows the value.
     Learns(usize, u8),
@@ -151,7 +151,8 @@ impl Duel {
         self.ask(at, ballot, &Message::Prepare { ballot });
     }
 
-    /// Asks once more: who promised somebody else before the first promise was durable has never answered.
+    /// Resends the request. An acceptor that promised a higher ballot before the first promise was
+    /// durable has never answered.
     fn remind(&mut self, at: usize, ballot: Ballot) {
         let message = match &self.contestants[at].phase {
             Phase::Preparing(preparation) if preparation.ballot() == ballot => {
@@ -189,7 +190,7 @@ impl Duel {
         self.answer(at);
     }
 
-    /// Lets an acceptor store what it has to, and say what it can.
+    /// Runs an acceptor's pending writes and responses.
     fn answer(&mut self, at: usize) {
         if let Some(write) = self.acceptors[at].poll_persist() {
             let ticket = write.into_ticket();
@@ -250,7 +251,7 @@ impl Duel {
         }
     }
 
-    /// Somebody has promised a later attempt.
+    /// An acceptor has promised a higher ballot.
     fn refused(&mut self, at: usize, promised: Ballot) {
         let contestant = &mut self.contestants[at];
         contestant.proposer.observe(promised);

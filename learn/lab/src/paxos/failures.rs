@@ -121,12 +121,12 @@ impl Election for Electorate {
     }
 }
 
-/// Cuts links, of which `links` says what is left when it knows the leader. Says when, in the next `span` microseconds,
-/// somebody became leader.
+/// Cuts links, leaving those that `links` returns for the leader. Returns the times of the
+/// elections in the next `span` microseconds.
 ///
 /// # Errors
 ///
-/// Nobody leads on a whole network.
+/// No leader is elected before the cut.
 pub(super) fn changes<E: Election>(
     setting: Setting,
     seed: u64,

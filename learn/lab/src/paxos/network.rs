@@ -10,7 +10,7 @@ pub(crate) enum Links {
     All,
     /// These two do not reach each other.
     Without(usize, usize),
-    /// Everybody reaches this node, and nobody else.
+    /// All nodes reach this one, but not each other.
     Star(usize),
 }
 
@@ -64,7 +64,7 @@ impl<M, T> Network<M, T> {
         self.agenda.next()
     }
 
-    /// The next event before `end`. There is none: then it is `end`.
+    /// The next event before `end`. If there is none, time advances to `end`.
     pub(crate) fn next_before(&mut self, end: u64) -> Option<Event<M, T>> {
         self.agenda.next_before(end)
     }

@@ -21,7 +21,7 @@ struct Node {
     acceptor: Acceptor<u8>,
     proposer: Proposer,
     phase: Phase,
-    /// When it stands for election, or asks again if it leads.
+    /// When it campaigns or, as leader, repeats its prepare.
     alarm: u64,
 }
 
@@ -73,7 +73,7 @@ impl Electorate {
         matches!(self.nodes[at].phase, Phase::Leading(_))
     }
 
-    /// The timer has rung: a leader asks for its promises again, anybody else stands for election.
+    /// The timer fired: a leader repeats its prepare, and any other node campaigns.
     fn wake(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         if let Phase::Leading(permit) = &node.phase {
@@ -108,7 +108,7 @@ impl Electorate {
         self.network.wake(at, alarm);
     }
 
-    /// Lets the acceptor of a node store what it has to, and say what it can.
+    /// Runs an acceptor's pending writes and responses.
     fn answer(&mut self, at: usize) {
         if let Some(write) = self.nodes[at].acceptor.poll_persist() {
             let ticket = write.into_ticket();
@@ -165,7 +165,7 @@ impl Electorate {
         }
     }
 
-    /// Somebody leads, or wants to, with this ballot.
+    /// Yields to a leader or candidate with this ballot.
     fn give_way(&mut self, at: usize, ballot: Ballot) {
         let node = &mut self.nodes[at];
         node.proposer.observe(ballot);

@@ -16,7 +16,7 @@ const STARTS: [u64; 2] = [0, 28_000];
 /// A seed with which each of them is cut short once.
 const SEED: u64 = 3;
 
-/// How long one watches two who do not come to an end, and of how much of it one wants to hear.
+/// How long an endless duel runs, and how much of it is printed.
 const LONG: u64 = 10_000_000;
 const SHORT: u64 = 110_000;
 

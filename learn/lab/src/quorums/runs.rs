@@ -7,7 +7,7 @@ use simulator::world::random::{Random, Stream};
 use super::world::{Network, Quorums, World};
 use crate::summary::seeds;
 
-/// How long clients begin something in a long history, and the mean time between two beginnings of one client, in
+/// The length of a long history, and the mean interval between one client's operations, in
 /// microseconds.
 const SPAN: u64 = 1_000_000;
 const PAUSE: u64 = 10_000;
@@ -30,7 +30,8 @@ pub(super) struct Setting {
     pub(super) seeds: u64,
     /// The first of them.
     pub(super) seed: u64,
-    /// The longest way between a client and a node, in microseconds; the shortest takes a tenth.
+    /// The highest latency between a client and a node, in microseconds. The lowest is a tenth of
+    /// it.
     pub(super) latency: u64,
     /// Message loss, per thousand.
     pub(super) loss: u64,

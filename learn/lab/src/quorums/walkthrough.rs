@@ -9,7 +9,7 @@ use crate::summary::ms;
 
 const PEOPLE: [&str; 3] = ["Will", "Ada", "Bob"];
 
-/// How long a message takes from each of them to each node, in microseconds: everybody is near others.
+/// The latency from each client to each node, in microseconds. Each client is near different nodes.
 const WAYS: [[u64; 3]; 3] = [
     [1_000, 18_000, 20_000],
     [1_000, 2_000, 15_000],
@@ -96,7 +96,7 @@ fn play(quorums: Quorums) -> (Vec<String>, Vec<Operation>) {
     (lines, world.history())
 }
 
-/// What is worth telling of an event: what somebody or some node did not know before it.
+/// Describes an event if it gave a client or a node new information.
 fn describe(
     event: Event,
     world: &World,

@@ -21,7 +21,7 @@ pub(super) const REQUEST_TIMEOUT: u64 = 4 * RESEND;
 pub(super) struct Quorums {
     pub(super) write: usize,
     pub(super) read: usize,
-    /// Whether readers write what they have read, as if it were theirs, before they rely on it.
+    /// Whether readers write back what they have read before they return it.
     pub(super) write_back: bool,
 }
 
@@ -169,7 +169,7 @@ impl World {
         Some(event)
     }
 
-    /// Lets everything happen, and says what the clients know of it.
+    /// Runs to the end, and returns the clients' history.
     pub(super) fn finish(mut self) -> Vec<Operation> {
         while self.step().is_some() {}
         self.history()

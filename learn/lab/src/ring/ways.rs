@@ -15,7 +15,7 @@ use hashring::{Basis, Key, Placement, basis};
 pub(super) enum Event {
     /// One more comes.
     Join,
-    /// The last one goes: who numbers its nodes can choose which.
+    /// The last node leaves, which is the best case for schemes that number their nodes.
     Leave,
     /// One in the middle goes.
     Fail,

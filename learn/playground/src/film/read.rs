@@ -10,9 +10,9 @@ use simulator::world::happening::{Facts, What};
 use super::{Change, Shown};
 use crate::group::{Broken, Flight, Look, Role};
 
-/// So long is one thing that took no time, in ticks.
+/// The playback time of an instantaneous event, in ticks.
 const AT_ONCE: u64 = 80;
-/// Nobody waits for longer.
+/// The longest pause in the playback.
 const WAIT_MAX: u64 = 2_500;
 const MICROS: u64 = 100;
 const LINKS: [u8; 7] = [u8::MAX; 7];

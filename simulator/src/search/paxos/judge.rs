@@ -39,7 +39,7 @@ laws! {
 /// The first member asks one for promises, the others ask all.
 const RULES_DIFFER: Fault = Fault::Own("rules-differ");
 
-/// Promises do not tell what was accepted: the ballot comes first, and what follows goes.
+/// Promises omit the accepted value: the packet is cut after the ballot.
 pub(super) const HIDES_VOTES: Fault = Fault::Bends("hides-votes", |packet| {
     if let [kind @ (3 | 9), ..] = packet.as_mut_slice() {
         *kind = 2;
@@ -65,7 +65,7 @@ const VOTES_EARLY: Fault = Fault::Bends("votes-early", |packet| {
     true
 });
 
-/// What a member says, or its disk.
+/// An observation of a member's messages or disk.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Fact {
     /// Its disk has this promise, or none.
@@ -99,13 +99,13 @@ pub(super) enum End {
     Stopped,
 }
 
-/// What the judge remembers.
+/// The history variables.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(super) struct Past {
     slots: [Votes; SLOTS],
     /// The latest place that each member has promised, counted from 1.
     promised: [u8; NODES],
-    /// What everybody had been told when the request of each member began.
+    /// What clients had been told when each member's request began.
     known: [Known; NODES],
     latest: Known,
     /// Changes that are said never to have happened, a bit for each digit.
@@ -170,7 +170,7 @@ impl Judge<Node> for Past {
     }
 }
 
-/// Whether the later list goes on from the earlier one.
+/// Whether the later list extends the earlier one.
 pub(super) fn goes_on(earlier: Value, mut later: Value) -> bool {
     while later > earlier {
         later /= BASE;
@@ -213,7 +213,7 @@ impl Past {
         let is_twice = digits(list).any(|digit| count(digit) > 1);
         court.must(ONCE, !is_twice, words);
         if end == End::Deleted {
-            // What was there when somebody began to delete it must not be there for those who begin
+            // Changes that existed when the deletion began must be invisible to requests that begin
             // now.
             digits(known.list).for_each(|digit| self.latest.deleted |= 1 << digit);
             return;

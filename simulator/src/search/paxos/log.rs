@@ -15,8 +15,8 @@ use super::node::{JOURNAL, KEPT, Want};
 use super::votes::Value;
 use super::worlds::World;
 
-/// Members live now, and their elections later: only the application makes somebody a leader. A
-/// longer distance would make them correct their clocks.
+/// The fixed current time. Election timeouts lie after it, so only the application starts an
+/// election. A larger gap would make members correct their clocks.
 const NOW: Instant = Instant::ZERO;
 const LATER: Instant = NOW.saturating_add(Latest::FAR);
 
@@ -81,7 +81,7 @@ impl Follower {
         }
     }
 
-    /// What makes no sense changes nothing.
+    /// Delivers a packet. An invalid one is ignored.
     pub(super) fn hear(&mut self, from: Member, packet: &[u8]) {
         let _ = self
             .multi
@@ -156,7 +156,7 @@ const ACCEPT: u8 = 3;
 const ACCEPTED: u8 = 4;
 
 impl Journal {
-    /// None if it cannot be read: a vote that is not promised cannot.
+    /// Returns `None` if the journal is invalid, as with a vote that has no promise.
     pub(super) fn read(disk: &Disk) -> Option<Self> {
         let mut journal = Journal {
             log: Recovered::blank(),
@@ -180,7 +180,7 @@ impl Journal {
         Some(journal)
     }
 
-    /// What follows from it, and from what its member sends.
+    /// Derives the facts from the journal and from the member's messages.
     pub(super) fn testify(&self, sent: &[(usize, Vec<u8>)], facts: &mut Vec<Fact>) {
         let mut stored = vec![Fact::Promised(self.promised)];
         for (slot, vote) in self.votes.iter().enumerate() {
@@ -204,7 +204,7 @@ impl Journal {
             };
             stored.extend((!is_stored).then_some(Fact::Breaks(SENT_IS_STORED)));
         }
-        // It comes before what is known by it.
+        // Stored facts precede the knowledge that follows from them.
         facts.splice(0..0, stored);
     }
 

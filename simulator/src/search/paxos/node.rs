@@ -26,7 +26,7 @@ pub(super) const KEPT: u8 = 2;
 pub(super) enum Want {
     /// This value or command, or the change of a register, however often it takes.
     Change,
-    /// The change of a register, unless somebody else is faster.
+    /// One attempt to change a register, which gives up if it is preempted.
     ChangeOnce,
     /// The value of a register.
     Read,
@@ -34,7 +34,7 @@ pub(super) enum Want {
     Stop,
     /// That a register has no value.
     Delete,
-    /// To keep nothing of a register, as soon as nobody needs it.
+    /// To discard a register's state once no member needs it.
     Forget,
     /// To lead the log.
     Lead,
@@ -48,7 +48,7 @@ pub(super) struct Node {
     machine: Machine,
     /// The ticket of the write in flight.
     ticket: Option<Ticket>,
-    /// Somebody wants something here: the others repeat nothing.
+    /// Only members with a request have timers; the others retry nothing.
     has_timers: bool,
     /// The latest round that it has begun to store.
     round: u64,
@@ -71,7 +71,7 @@ pub(super) fn bytes<T: Canonical>(value: &T) -> Vec<u8> {
     bytes.map(<[u8]>::to_vec).unwrap_or_default()
 }
 
-/// What a disk holds of an acceptor, if it can be read: a vote that is not promised cannot.
+/// An acceptor's stored state, unless it is invalid, as with a vote that has no promise.
 fn memory<V: Canonical>(disk: &Disk) -> Option<Memory<V>> {
     let record = disk.records(MEMORY).next_back();
     record.map_or(Some(Memory::BLANK), |record| {
@@ -275,7 +275,7 @@ impl Process for Node {
 const VOTED_ROUND: usize = 15;
 
 impl Machine {
-    /// What makes no sense changes nothing.
+    /// Delivers a packet. An invalid one is ignored.
     fn hear(&mut self, now: Instant, from: Member, packet: &[u8]) {
         match self {
             Machine::Synod(synod, has_begun) => {
@@ -371,7 +371,7 @@ fn testify<V: Canonical + Copy + PartialEq>(
         };
         stored.extend((!is_stored).then_some(Fact::Breaks(SENT_IS_STORED)));
     }
-    // It comes before what is known by it.
+    // Stored facts precede the knowledge that follows from them.
     facts.splice(0..0, stored);
     Some(())
 }

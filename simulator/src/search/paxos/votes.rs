@@ -15,7 +15,7 @@ const PLACES: usize = ROUNDS * NODES;
 /// A value as a number that is not 0.
 pub(super) type Value = u16;
 
-/// By what a choice is judged.
+/// The quorums and the consistency rule that a decision is checked against.
 #[derive(Clone, Copy)]
 pub(super) struct Rule<'a> {
     /// How many must promise, and how many must accept.
@@ -26,7 +26,7 @@ pub(super) struct Rule<'a> {
     pub(super) promised: &'a [u8; NODES],
 }
 
-/// The past of one choice.
+/// The history of one consensus instance.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(super) struct Votes {
     proposed: [Value; PLACES],
@@ -36,7 +36,7 @@ pub(super) struct Votes {
 }
 
 impl Votes {
-    /// Somebody asks others to accept a value.
+    /// A member proposes a value.
     pub(super) fn propose(
         &mut self,
         rule: Rule<'_>,
@@ -106,7 +106,7 @@ impl Votes {
         self.vote(rule, who, ballot, court);
     }
 
-    /// Somebody takes this value for chosen.
+    /// A member learns that this value is chosen.
     pub(super) fn know(&mut self, rule: Rule<'_>, value: Value, court: &mut Court) {
         let known = std::mem::replace(&mut self.known, value);
         let is_accord = (rule.accord)(known, value) || (rule.accord)(value, known);
@@ -125,7 +125,7 @@ impl Votes {
     }
 }
 
-/// Where a ballot stands among all of them, from 0.
+/// The rank of a ballot among all ballots, from 0.
 pub(super) fn place(ballot: Ballot) -> usize {
     (ballot.round() as usize - 1) * NODES + ballot.member().index()
 }

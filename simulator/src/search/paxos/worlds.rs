@@ -25,9 +25,9 @@ pub struct World {
     pub purpose: &'static str,
     /// How many must promise, and how many must accept.
     pub(super) quorums: (usize, usize),
-    /// Of each member, one after the other. Who wants nothing has no timer.
+    /// Each member's requests, in order. A member without requests has no timer.
     pub(super) wishes: [&'static [Want]; NODES],
-    /// Whether timers end. Without them nothing is sent twice.
+    /// Whether timers fire. Without them nothing is resent.
     has_timers: bool,
     /// The last round that may be promised.
     pub(super) rounds: u64,
@@ -41,9 +41,9 @@ pub struct World {
 
 use Want::{Change, ChangeOnce, Delete, Forget, Lead, Read, Stop};
 
-/// One that may want something else after a crash, and nobody else.
+/// A single proposer, which may propose another value after a crash.
 const ONE: [&[Want]; NODES] = [&[Change, Change], &[], &[]];
-/// Two that get into each other's way.
+/// Two competing proposers.
 const TWO: [&[Want]; NODES] = [&[Change], &[Change], &[]];
 
 const WORLD: World = World {

@@ -8,7 +8,7 @@ use super::profile::{Profile, Reduction};
 use super::step::Input;
 use crate::search::space::{Space, Step};
 
-/// A world, explored without reductions, with a look at what they would make of it.
+/// A state space explored without reductions, beside its reduced form.
 struct Both {
     space: RaftSpace,
     reduction: Reduction,
@@ -59,7 +59,7 @@ impl Both {
         (kept, print)
     }
 
-    /// The fingerprint of all but the frames, unless frames are in a hurry.
+    /// The fingerprint of everything but the frames, unless urgent frames are in flight.
     fn situation(&mut self, state: &State) -> Option<u64> {
         let phase = self.space.phase(state);
         let frames = state.frames.iter().filter(|frame| **frame != NONE);

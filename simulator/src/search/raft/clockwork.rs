@@ -24,7 +24,7 @@ use super::step::{Acting, Input};
 use crate::model;
 use crate::search::space::{Space, Step};
 
-/// What a slow and a fast clock show of a unit of time.
+/// How far a slow and a fast clock advance in one unit of time.
 const SLOW: Duration = Duration::from_millis(800);
 const FAST: Duration = Duration::from_millis(1200);
 
@@ -43,11 +43,11 @@ pub(super) const PACE: Pace = Pace {
     drift: Some(200_000),
 };
 
-/// A node that means nobody.
+/// An id that belongs to no node.
 const NOBODY: NodeId = NodeId::new(99);
 
 impl RaftSpace {
-    /// Gives each clock its rate: in all ways. Says whether that is what has to happen.
+    /// Adds a step for every assignment of clock rates. Returns whether that must happen next.
     pub(super) fn wind(&mut self, state: &State, steps: &mut Vec<Step<State, Action>>) -> bool {
         let past = self.pasts.get(state.past);
         if !self.nodes.profile.has_clocks() || past.fast.is_some() {
@@ -66,7 +66,7 @@ impl RaftSpace {
         true
     }
 
-    /// A unit of time passes for everybody.
+    /// One unit of time passes on all clocks.
     pub(super) fn tick(&mut self, state: &State, steps: &mut Vec<Step<State, Action>>) {
         let past = self.pasts.get(state.past);
         let (counts, units_max) = (past.counts, self.nodes.profile.units);
@@ -159,7 +159,7 @@ impl Acting<'_> {
     }
 }
 
-/// Which clocks are fast, when the nodes are called otherwise.
+/// The set of fast clocks under a permutation of the nodes.
 pub(super) fn renamed(fast: Option<u8>, renaming: &[u8; NODES_MAX]) -> u64 {
     let Some(fast) = fast else { return 0 };
     let places = renaming.iter().enumerate();

@@ -79,7 +79,7 @@ impl Coverage {
     }
 
     fn explore(&mut self, limits: &Limits) -> Report {
-        // All forms count, also of states that become one because nobody can tell them apart.
+        // Count all states, including those that the reductions would merge.
         let whole = Profile {
             reduction: Reduction::None,
             ..self.profile
@@ -186,8 +186,8 @@ impl Coverage {
         for step in 0..STEPS_MAX {
             let world = &mut wanderer.world;
             if self.grain == Grain::Situations && random.chance(100) {
-                // A driver may look at its clock whenever it wants; a machine notices then that it
-                // need not stick to its leader any more.
+                // A driver may wake its node at any time, and the node then notices that leader
+                // stickiness has expired.
                 let host = random.index(MEMBERS);
                 if world.hosts[host].paused_until <= world.now {
                     world.wake_now(host)?;
@@ -220,8 +220,8 @@ impl Coverage {
         Ok(u64::from(STEPS_MAX))
     }
 
-    /// Marks the form of the world, and says which it is and whether it is a new one of the
-    /// profile's; nothing if it is beyond the bounds.
+    /// Marks the current abstract state. Returns its fingerprint and whether it is a newly visited
+    /// state of the profile, or `None` if it is out of bounds.
     fn look(&mut self, wanderer: &Wanderer) -> Option<(u64, bool)> {
         let beginning = &wanderer.beginning;
         let world = &wanderer.world;

@@ -13,11 +13,11 @@ use super::prefix::Prefixes;
 /// What a journal holds, replayed: what `restore` begins with.
 pub(super) type Content = Recovered<Vec<u8>, { super::names::NODES_MAX }>;
 
-/// What is known of a content once and for all.
+/// Cached facts about one disk content.
 pub(super) struct Disk {
     pub(super) content: Content,
     pub(super) term: u32,
-    /// The place of the candidate that has the vote of that term, and one, or zero.
+    /// One plus the index of the candidate voted for in that term, or zero.
     pub(super) vote: u8,
     pub(super) log: Log,
     /// Term and vote.
@@ -71,7 +71,7 @@ impl Disks {
         self.prints[row * self.renamings.len() + renaming]
     }
 
-    /// The number of a content, if a machine can come back from it.
+    /// The id of a content, if a node can be restored from it.
     pub(super) fn intern(
         &mut self,
         place: usize,

@@ -10,18 +10,18 @@ use std::collections::VecDeque;
 use super::group::{Entering, RaftSpace};
 use super::step::Input;
 
-/// The places of those that are left behind, as bits.
+/// The bit set of the nodes that stay with the old leader.
 const LEFT_BEHIND: u8 = 0b11;
 
 impl RaftSpace {
-    /// Lets the group come to that moment.
+    /// Drives the cluster to that state.
     pub(super) fn divide(&mut self) {
         self.elect(0, u8::MAX);
         self.elect(2, !LEFT_BEHIND);
     }
 
-    /// The node at a place waits until it stands, and leads; only frames among `connected` places
-    /// arrive.
+    /// Makes the node at this index time out and win an election. Only frames among the `connected`
+    /// nodes arrive.
     fn elect(&mut self, place: usize, connected: u8) {
         let mut frames = VecDeque::from(self.happen(place, Input::Wait));
         while let Some(id) = frames.pop_front() {

@@ -129,7 +129,7 @@ impl Acting<'_> {
         any
     }
 
-    /// Takes what is committed. What stands before the log comes as a snapshot, and first.
+    /// Applies committed entries, after the snapshot if the log begins later.
     fn apply(&mut self) {
         let machine = &mut self.local.machine;
         let (before, base) = (machine.delivered(), machine.base().index);

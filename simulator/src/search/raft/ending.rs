@@ -12,7 +12,7 @@ impl RaftSpace {
         self.pasts.get(state.past).phase
     }
 
-    /// The ways in which the ending can begin now.
+    /// Adds the steps with which the liveness phase can begin now.
     pub(super) fn end(&mut self, state: &State, steps: &mut Vec<Step<State, Action>>) {
         if self.phase(state) != Phase::Storm {
             return;
@@ -77,7 +77,7 @@ impl RaftSpace {
         if leader == follower || !is_led || !is_latest || !is_old {
             return false;
         }
-        // Waiting makes a difference only to who still sticks to a leader.
+        // Waiting matters only to a node whose leader stickiness has not expired.
         let calm = self.nodes.step(id, Input::Calm);
         !self.nodes.outcome(calm).is_idle
     }
@@ -92,7 +92,7 @@ impl RaftSpace {
         }
     }
 
-    /// What a majority that is well must not notice.
+    /// The invariant that is violated if the healthy majority was disrupted.
     pub(super) fn disturbance(&self, after: &State) -> Option<&'static str> {
         let Phase::Majority { leader, follower } = self.phase(after) else {
             return None;

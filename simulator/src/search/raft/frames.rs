@@ -6,7 +6,7 @@ use raft_core::{Body, wire};
 
 use super::names::{Lens, Renaming, name, print_of};
 
-/// What is known of a frame once and for all.
+/// Cached facts about one frame.
 #[derive(Clone, Debug)]
 pub(super) struct Frame {
     pub(super) from: u8,
@@ -120,7 +120,7 @@ impl Frames {
         &self.all[id as usize]
     }
 
-    /// Whose pre-vote attempt a frame speaks of, and which.
+    /// The node and the number of the pre-vote attempt that a frame refers to.
     #[inline]
     pub(super) fn attempt(&self, id: u32) -> Option<(u8, u32)> {
         self.attempts[id as usize]

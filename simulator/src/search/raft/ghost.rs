@@ -26,31 +26,30 @@ pub(super) enum Counter {
 
 pub(super) const COUNTERS: usize = 9;
 
-/// How far the ending of a profile has come.
+/// The phase of a profile's liveness check.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(super) enum Phase {
-    /// Anything goes.
+    /// Any fault may occur.
     #[default]
     Storm,
-    /// Everything is well.
+    /// Faults have stopped.
     Calm,
-    /// This leader and this follower are well.
+    /// This leader and this follower stay connected.
     Majority { leader: u8, follower: u8 },
 }
 
-/// The past.
+/// The ghost state.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(super) struct Past {
-    /// Who led each term after the first: its place and one, or zero.
+    /// The leader of each term after the first: one plus its index, or zero.
     pub(super) leaders: [u8; TERMS_MAX],
     pub(super) counts: [u8; COUNTERS],
     pub(super) phase: Phase,
-    /// Whose clocks are fast, as bits; the others are slow. Nothing as long as that is open.
+    /// The bit set of fast clocks; the others are slow. `None` until the rates are chosen.
     pub(super) fast: Option<u8>,
     /// Entry by entry, what was committed first: its prefix, and in which term.
     pub(super) committed: Vec<(u32, u32)>,
-    /// For each read of a node that has not ended, as they came: up to where everything was
-    /// committed when it began.
+    /// For each node's pending reads, in order: the highest committed index when the read began.
     pub(super) reads: [Vec<u32>; NODES_MAX],
 }
 

@@ -16,7 +16,7 @@ use crate::search::space::{Space, Step, mix};
 
 /// The maximum number of frames in flight in any profile.
 pub(super) const FRAMES_MAX: usize = 8;
-/// The most frames that are there before some get lost.
+/// The most frames in a state before the excess is dropped.
 const CROWD: usize = 16;
 pub(super) const NONE: u32 = u32::MAX;
 /// The most renamings: those of three nodes.
@@ -52,7 +52,7 @@ fn subsets(all: usize, kept: usize) -> impl Iterator<Item = u32> {
 pub struct State {
     pub(super) nodes: [u32; NODES_MAX],
     pub(super) past: u32,
-    /// Ascending, those in a hurry last; then `NONE`.
+    /// In ascending order with urgent frames last, padded with `NONE`.
     pub(super) frames: [u32; FRAMES_MAX],
 }
 
@@ -165,7 +165,7 @@ impl RaftSpace {
         let local = state.nodes[place];
         let id = self.nodes.step(local, input);
         let outcome = self.nodes.outcome(id);
-        // What changes nothing may as well be lost; in the calm nothing is.
+        // A frame without effect may as well be lost, except after faults have stopped.
         let is_frame = matches!(input, Input::Deliver(_));
         if outcome.is_idle && !(is_frame && self.phase(state) == Phase::Calm) {
             return;
@@ -204,7 +204,7 @@ impl RaftSpace {
                 len += 1;
             }
         }
-        // Those that are in a hurry come last and are not counted.
+        // Urgent frames come last and do not count towards the limit.
         let phase = self.phase(state);
         let is_urgent = |frame: u32| self.is_urgent(frame, phase);
         crowd[..len].sort_unstable_by_key(|frame| (is_urgent(*frame), *frame));
@@ -319,7 +319,7 @@ impl RaftSpace {
             || (self.nodes.profile.swift_elections && self.nodes.frames.is_electoral(frame))
     }
 
-    /// Frames that are in a hurry arrive, in any order, or are lost.
+    /// Urgent frames arrive in any order, or are lost.
     fn hurry(&mut self, state: &State, phase: Phase, steps: &mut Vec<Step<State, Action>>) {
         for (place, frame) in state.frames.into_iter().enumerate() {
             if frame == NONE || !self.is_urgent(frame, phase) {

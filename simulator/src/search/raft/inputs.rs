@@ -5,7 +5,7 @@ use super::group::{RaftSpace, State};
 use super::step::Input;
 
 impl RaftSpace {
-    /// What may happen to the node at a place without a frame, and what it costs.
+    /// A node's possible inputs other than frames, each with the counter that it consumes.
     pub(super) fn inputs(
         &self,
         state: &State,

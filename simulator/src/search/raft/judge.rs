@@ -38,7 +38,7 @@ pub(super) fn release(
     (term > disk.term || !keeps).then_some("persist-before-send")
 }
 
-/// What a node may not do to itself in one step.
+/// The invariants on a single node's step.
 pub(super) fn own(before: &Local, after: &Local, is_restart: bool) -> Option<&'static str> {
     let (old, new) = (&before.machine, &after.machine);
     if new.fault().is_some() || new.check_invariants().is_err() {
@@ -64,7 +64,7 @@ pub(super) struct Group<'a> {
 }
 
 impl Group<'_> {
-    /// The node at a place came to this state: extends the past, or says what is broken.
+    /// Checks a node's new state and updates the ghost state, or returns the violated invariant.
     pub(super) fn enter(
         &self,
         place: usize,

@@ -30,8 +30,8 @@ pub(super) fn place_of(node: NodeId) -> usize {
     (node.value() as usize).wrapping_sub(1)
 }
 
-/// All renamings of the first `equals` nodes; the others, which play another part, stay. The
-/// first one changes nothing.
+/// All permutations of the first `equals` nodes, beginning with the identity. The other nodes have
+/// different roles and keep their indices.
 pub(super) fn renamings(equals: usize) -> Vec<Renaming> {
     let mut all = vec![UNCHANGED];
     for first in 0..equals {
@@ -46,8 +46,8 @@ pub(super) fn renamings(equals: usize) -> Vec<Renaming> {
     all
 }
 
-/// Writes names as a renaming wants them, and notes the attempts that a form speaks of: what
-/// they mean depends on another node, so they are no part of the form.
+/// Writes node ids under a permutation, and collects the pre-vote attempts that a canonical form
+/// mentions. Their meaning depends on another node, so they are not part of the form.
 pub(super) struct Lens<'a> {
     renaming: &'a Renaming,
     pub(super) own_attempt: Cell<(u32, bool)>,
@@ -56,7 +56,7 @@ pub(super) struct Lens<'a> {
     is_timed: bool,
 }
 
-/// What of a node nobody can notice.
+/// The unobservable parts of a node's state, which are erased.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Without {
     pub(super) vote: bool,

@@ -78,14 +78,14 @@ pub(super) struct Local {
     pub(super) life: u64,
 }
 
-/// What is known of a node's state once and for all.
+/// Cached facts about one node state.
 #[derive(Clone, Debug)]
 pub(super) struct View {
     pub(super) term: u32,
     pub(super) is_leader: bool,
     /// It leads and has committed an entry of its term.
     pub(super) is_established: bool,
-    /// Whom it follows.
+    /// Its leader.
     pub(super) leader: Option<u8>,
     pub(super) is_asking: bool,
     pub(super) is_candidate: bool,
@@ -158,7 +158,7 @@ impl Locals {
         &self.renamings[which]
     }
 
-    /// The fingerprints under each renaming, without what nobody can notice.
+    /// The fingerprints under each permutation, without the unobservable parts.
     #[inline]
     pub(super) fn prints(&self, id: u32, without: Without) -> &[u64] {
         let width = self.renamings.len();
@@ -251,7 +251,7 @@ fn view_of(
     }
 }
 
-/// How an attempt of a node relates to the one it is at: what an answer to it still means.
+/// How a pre-vote attempt relates to the node's current one, which decides what a response means.
 #[inline]
 pub(super) fn standing_of(attempt: u32, of: &View) -> u64 {
     let (latest, is_open) = of.attempt;

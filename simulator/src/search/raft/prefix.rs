@@ -69,9 +69,8 @@ impl Prefixes {
         self.terms[prefix as usize]
     }
 
-    /// A checksum of a prefix. Where groups that are renamings of each other count once it must not
-    /// depend on names, and tells prefixes apart by their terms alone: that is enough as long as a
-    /// leader has no choice between entries.
+    /// A checksum of a prefix. Under symmetry reduction it must not depend on node ids, so it
+    /// covers only the terms. That is enough as long as a leader has no choice between entries.
     pub(super) fn sum(&self, prefix: u32) -> u32 {
         self.sums[prefix as usize]
     }

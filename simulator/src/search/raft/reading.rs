@@ -14,9 +14,9 @@ use crate::model;
 /// A read that ended in a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Ended {
-    /// Which of those that the node was asked and that did not end before.
+    /// Its position among the node's pending reads.
     place: usize,
-    /// Up to where the state reaches that it is answered from, if it is.
+    /// The last index of the state that answered it; `None` if it failed.
     index: Option<u32>,
 }
 
@@ -38,7 +38,7 @@ impl Acting<'_> {
         self.stepped(&model::Input::Nothing);
     }
 
-    /// While it hands over it takes no command: its successor would never be level.
+    /// A leader refuses proposals during a transfer, or its successor might never catch up.
     pub(super) fn propose(&mut self) {
         let is_leaving = self.local.machine.transferring_to().is_some();
         if self.local.machine.propose(&[]).is_ok() && is_leaving {

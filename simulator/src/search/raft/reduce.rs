@@ -45,16 +45,15 @@ impl RaftSpace {
         let (asks, votes) = (16 << frame.from, 1 << frame.to);
         match frame.kind {
             Kind::PreVote => asks,
-            // A request of a later term brings a vote that is free.
+            // A request from a later term finds the vote unused.
             Kind::Vote if frame.term > term_of(frame.to) => asks,
             Kind::Vote => asks | votes,
-            // An answer of a later term ends the asking, or is ignored.
+            // A response from a later term ends the campaign, or is ignored.
             Kind::PreVoteReply | Kind::VoteReply if frame.term > term_of(frame.to) => 0,
             Kind::PreVoteReply | Kind::VoteReply => 16 << frame.to,
-            // These tell nobody anything but a term; and who is told to stand does so in another
-            // term, if it follows the leader.
+            // These reveal only a term. A node that obeys `TimeoutNow` campaigns in a new term.
             Kind::Ack | Kind::ReadRequest | Kind::ReadReply | Kind::TimeoutNow => 0,
-            // Who is behind is told the term, and in the same breath whether it has the vote.
+            // The response tells a stale sender the term, and also whether it has the vote.
             Kind::Entries => {
                 let is_told = frame.term < term_of(frame.to);
                 (if is_told { votes } else { 0 })
@@ -67,7 +66,7 @@ impl RaftSpace {
         }
     }
 
-    /// What of each node nobody can notice, in a state in which these are heeded.
+    /// The unobservable parts of each node's state, given the bit sets from `heed`.
     #[inline]
     pub(super) fn unnoticed(&self, state: &State, heeded: u8) -> [Without; NODES_MAX] {
         let mut without = [Without::NOTHING; NODES_MAX];
@@ -99,7 +98,7 @@ impl RaftSpace {
         without
     }
 
-    /// Whether a frame does nothing when it arrives, now and for ever.
+    /// Whether a frame can never have an effect.
     #[inline]
     pub(super) fn is_dead(&self, state: &State, frame: u32) -> bool {
         let frames = &self.nodes.frames;
@@ -138,7 +137,7 @@ impl RaftSpace {
         self.pasts.intern(past, self.term, &self.nodes.prefixes)
     }
 
-    /// All frames that are in a hurry are lost.
+    /// Loses all urgent frames.
     pub(super) fn lose_all(
         &self,
         state: &State,

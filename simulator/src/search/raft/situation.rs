@@ -67,7 +67,7 @@ pub(super) struct FrameForm {
     kind: Kind,
 }
 
-/// How a group is seen from its beginning.
+/// A view of a cluster relative to its initial state.
 struct Distant<'a> {
     lens: Lens<'a>,
     beginning: Beginning,
@@ -132,7 +132,8 @@ impl Viewpoint<'_> {
         }
     }
 
-    /// The prints under all renamings of what has this one without: that follows from it.
+    /// The fingerprints under all permutations, cached by the unpermuted one, which determines
+    /// them.
     fn renamed(&self, plain: u64, print: impl Fn(usize) -> u64) -> Prints {
         let mut known = self.known.borrow_mut();
         *known.entry(plain).or_insert_with(|| {
@@ -242,8 +243,8 @@ impl Viewpoint<'_> {
 }
 
 impl FrameForm {
-    /// Whether it does nothing when it arrives, now and for ever, unless a node forgets what it
-    /// said: as in [`reduce`](super::reduce).
+    /// Whether the frame can never have an effect, unless a node loses state. See
+    /// [`reduce`](super::reduce).
     pub(super) fn is_dead(&self, nodes: &[&NodeForm]) -> bool {
         let Some(to) = nodes.get(self.to) else {
             return true;

@@ -194,7 +194,7 @@ impl Nodes {
         self.locals.intern(local, &self.disks, &mut self.prefixes)
     }
 
-    /// The step as it was done before, or done now.
+    /// The memoised step, computed now if it is new.
     #[inline]
     pub(super) fn step(&mut self, local: u32, input: Input) -> u32 {
         let key = u64::from(local) << 32 | u64::from(input.code());
@@ -229,7 +229,7 @@ impl Nodes {
         (ended(true), ended(false))
     }
 
-    /// A step that is remembered must be the step that would be done now.
+    /// Recomputes a memoised step, and checks that the result is the same.
     #[cold]
     fn check_again(&mut self, local: u32, input: Input, outcome: u32) {
         let again = self.act(local, input);
@@ -291,7 +291,7 @@ impl Nodes {
         }
     }
 
-    /// What a disk never does: go back in term, or change a vote.
+    /// The disk's invariants: its term never decreases, and its vote in a term never changes.
     fn disk_step(&self, before: u32, after: u32) -> Option<&'static str> {
         let disk = |local: u32| self.disks.get(self.locals.view(local).disk);
         let (before, after) = (disk(before), disk(after));
@@ -309,9 +309,9 @@ pub(super) struct Acting<'a> {
     pub(super) is_beyond: bool,
     pub(super) was_asked: bool,
     pub(super) ended: Vec<Ended>,
-    /// It stands because a leader told it to.
+    /// It campaigns because of a leadership transfer.
     pub(super) is_told: bool,
-    /// It stood before.
+    /// It was a candidate before the step.
     pub(super) was_candidate: bool,
     pub(super) reference: Reference,
 }
@@ -348,7 +348,7 @@ impl Acting<'_> {
         let now = self.local.now;
         match input {
             Input::Deliver(frame) => self.deliver(frame),
-            // Nobody notices.
+            // These inputs do not reach the node.
             Input::Lose(_) | Input::LoseAll | Input::End(..) | Input::Wind(_) => {}
             Input::Pass(is_fast) => self.pass_unit(is_fast),
             Input::Look => self.pass(now),
@@ -387,8 +387,8 @@ impl Acting<'_> {
         }
     }
 
-    /// Lets the time pass in which a leader that was just heard is not replaced, and no more: a
-    /// node that heard nothing for longer would campaign, which is another step.
+    /// Advances time just past the leader stickiness period. Any longer and the node would
+    /// campaign, which is a separate step.
     fn calm(&mut self) {
         let before = self.local.clone();
         self.pass(self.local.now.saturating_add(self.nodes.pace.election_min));
@@ -471,7 +471,7 @@ impl Acting<'_> {
         let Some(len) = writing.cuts.get(usize::from(cut)) else {
             return;
         };
-        // A few bytes more than whole entries: the start of one that counts for nothing.
+        // Keep a few bytes beyond the whole entries: a torn entry, which must be ignored.
         let torn = (*len + 3).min(writing.record.len());
         let is_whole = *len == writing.record.len();
         let record = writing.record[..torn].to_vec();

@@ -16,7 +16,7 @@ use crate::world::swarm::{NEVER, Swarm, Weights};
 
 /// Members of the groups that are compared.
 pub(super) const MEMBERS: usize = 3;
-/// Worlds that are kept to go on from, 4 MiB each.
+/// The number of clusters saved to fork from, at 4 MiB each.
 const KEPT: usize = 256;
 /// A run ends if its state is unchanged for this many steps.
 const STALE: u32 = 150;
@@ -60,7 +60,7 @@ impl Wanderer {
             write: (Duration::ZERO, Duration::ZERO),
         };
         let mut settled = Stage::settled(setting, 1)?.into_world();
-        // As in the profile, nothing stands in the logs.
+        // As in the profile, the logs are empty.
         settled.swarm.compact_after = 1;
         let is_compacted = |host: &Host| {
             let raft = host.raft.as_ref();
@@ -91,7 +91,7 @@ impl Wanderer {
         if self.is_fork { FORK_STALE } else { STALE }
     }
 
-    /// Keeps the world as it is now, in the place of another if there are many.
+    /// Saves the current cluster, replacing another if the limit is reached.
     pub(super) fn keep(&mut self, random: &mut Random) {
         if self.habit != Habit::Forks {
             return;
@@ -109,7 +109,7 @@ impl Wanderer {
         world.copy_from(&self.world);
     }
 
-    /// The settled group, restarted as in the profile, with the chance of another seed.
+    /// Restarts the settled cluster as in the profile, with another seed.
     pub(super) fn begin(&mut self, profile: &Profile, seed: u64, random: &mut Random) {
         let swarm = self.swarm(profile, seed);
         let world = &mut self.world;

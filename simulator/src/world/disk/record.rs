@@ -57,7 +57,7 @@ copies_in_place!(Record {
 });
 
 impl Record {
-    /// An empty one that can become any without asking for memory.
+    /// An empty record with enough capacity for any write.
     pub(super) fn with_room() -> Self {
         Record {
             bytes: Vec::with_capacity(2 * WINDOW_BYTES_MAX),
@@ -66,7 +66,7 @@ impl Record {
         }
     }
 
-    /// Becomes what a write says. `log` is the log of the writer, by which the hashes go on.
+    /// Fills it from a write. `log` is the writer's hash chain, which the record continues.
     pub(super) fn fill(&mut self, write: Write<'_>, log: &Chain) {
         let mut scratch = [0; RECORD_HEADER_BYTES_MAX];
         let parts = write.record(&mut scratch);
@@ -81,7 +81,7 @@ impl Record {
         self.links.clear();
         for entry in write.entries() {
             let link = match entry.kind {
-                // What it is, the others know: the log of the writer has the hash.
+                // The payload is absent, but the writer's hash chain has its hash.
                 EntryKind::Hollow => log
                     .link(entry.id.index)
                     .unwrap_or(Link::after(hash, &entry)),
@@ -100,8 +100,8 @@ impl Record {
         self.after.plus(self.links.len() as u64)
     }
 
-    /// What the disk means after the first `stored` bytes of this record were added; `None` if
-    /// that is not enough to count.
+    /// Updates the durable state for the first `stored` bytes of this record. Returns `None` if
+    /// they are too few to count.
     pub(super) fn apply(&self, durable: &mut Durable, stored: usize) -> Option<()> {
         let is_whole = stored >= self.bytes.len();
         if !is_whole && (stored < self.head_bytes || self.begins.is_some()) {
@@ -130,8 +130,8 @@ pub(super) struct Journal {
     bytes: Vec<u8>,
     /// Where each record ends, and whether it is torn.
     ends: Vec<(usize, bool)>,
-    /// The bit of a record that flipped since it was written. Every driver has a checksum that
-    /// tells; this is what it would tell.
+    /// The bit that has flipped since its record was written. It stands in for the checksum that
+    /// every real driver has.
     rotten: Option<usize>,
 }
 

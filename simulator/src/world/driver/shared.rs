@@ -51,7 +51,7 @@ impl World {
         Ok(true)
     }
 
-    /// One copy of the frame that was just encoded takes its way.
+    /// Sends one copy of the frame that was just encoded over a link.
     fn spread(&mut self, link: (usize, usize), len: usize) -> Result<(), Violation> {
         let (now, (number, to)) = (self.now, link);
         let Some(encoded) = self.frame.get(..len) else {
@@ -138,8 +138,8 @@ impl World {
     }
 }
 
-/// Whether the frame names this machine, which holds the entry before its first and has no
-/// configuration behind that.
+/// Whether the frame addresses this node, and the node has the preceding entry and no later
+/// configuration.
 fn is_meant(raft: &Machine, broadcast: &Broadcast<'_>) -> bool {
     let raft_core::Body::Append(append) = broadcast.message.body else {
         return false;

@@ -95,8 +95,7 @@ impl World {
         self.heal_later();
     }
 
-    /// The links of one host fail, for a time of their own: several hosts, clogged one after the
-    /// other, come back in another order.
+    /// Cuts one host's links for a random time, so that hosts cut in one order return in another.
     pub(super) fn clog(&mut self) {
         self.stats.add(Count::Clog);
         let host = self.any_host();

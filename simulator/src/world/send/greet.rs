@@ -11,7 +11,7 @@ use crate::world::World;
 use crate::world::host::{host_of, node};
 
 impl World {
-    /// Takes the greetings that a machine has left when all else is sent.
+    /// Delivers a node's handshake messages, after all its other messages are sent.
     #[inline(never)]
     pub(super) fn greet(&mut self, number: usize, local: Instant, ready: Ready<'_>) {
         let mut frame = core::mem::take(&mut self.frame);
