@@ -259,9 +259,9 @@ impl Connection {
                 .borrow()
                 .iter()
                 .for_each(Subscriber::weigh);
-            let is_owed = sent.is_pending() || self.outbox.waiting() > 0 || self.is_blocked();
+            let has_pending = sent.is_pending() || self.outbox.waiting() > 0 || self.is_blocked();
             match (self.state, pause) {
-                (State::Closing, _) if is_owed => return Poll::Pending,
+                (State::Closing, _) if has_pending => return Poll::Pending,
                 (State::Closing, _) => return Poll::Ready(Ok(())),
                 (State::Open, Pause::NoRoom) => {
                     node.stall(context.waker());
@@ -272,9 +272,9 @@ impl Connection {
                     return Poll::Pending;
                 }
                 (State::Open, Pause::Asked) => return Poll::Pending,
-                (State::Open, Pause::Owed) if self.is_owed_much() => return Poll::Pending,
+                (State::Open, Pause::Owed) if self.is_backlogged() => return Poll::Pending,
                 // An outbox that is cut off has woken this task, to end it.
-                (State::Open, Pause::Later) if is_owed || self.outbox.is_closed() => {
+                (State::Open, Pause::Later) if has_pending || self.outbox.is_closed() => {
                     return Poll::Pending;
                 }
                 (State::Open, Pause::Owed | Pause::Later) => continue,
@@ -326,7 +326,7 @@ impl Connection {
         }
     }
 
-    fn is_owed_much(&mut self) -> bool {
+    fn is_backlogged(&mut self) -> bool {
         let load = self.outbox.load();
         if !self.session.is_authenticated() {
             return load.held + load.unread >= UNAUTHENTICATED_KEPT_BYTES_MAX;
@@ -391,7 +391,7 @@ impl Connection {
         let (mut taken, mut since) = (0, Instant::now());
         let pause = node.with_engine(|engine| {
             let pause = loop {
-                if self.is_owed_much() {
+                if self.is_backlogged() {
                     break Pause::Owed;
                 }
                 let arrived = self.buffer.get(self.start..self.end).unwrap_or_default();

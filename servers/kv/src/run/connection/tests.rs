@@ -37,9 +37,9 @@ fn little_is_kept_for_a_stranger_and_only_for_a_time() {
             let outbox = Rc::clone(&connection.outbox);
             let keep = |len| outbox.reply(|out| out.resize(len, 0));
             keep(kept_max - 1);
-            assert!(!connection.is_owed_much());
+            assert!(!connection.is_backlogged());
             keep(kept_max);
-            assert!(connection.is_owed_much());
+            assert!(connection.is_backlogged());
             let cut_off = poll_fn(|context| Poll::Ready(connection.poll_auth_timeout(context)));
             assert_eq!(cut_off.await, Poll::Pending);
             connection.session = ClientSession::new(1, None);
@@ -60,9 +60,9 @@ async fn a_client_has_at_most_1024_unanswered_requests_or_1_mib_of_them() {
         );
         let mut connection = Connection::new(session, Stream::Plain(stream.unwrap()), routing);
         for _ in 0..count {
-            assert!(!connection.is_owed_much());
+            assert!(!connection.is_backlogged());
             connection.outbox.reserve(size);
         }
-        assert!(connection.is_owed_much());
+        assert!(connection.is_backlogged());
     }
 }
