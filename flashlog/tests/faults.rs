@@ -149,7 +149,7 @@ fn a_future_that_is_dropped_at_any_await_loses_nothing() {
     assert!(cases > 1_000, "{cases}");
 }
 
-/// A journal that has wrapped around the ring.
+/// A journal that has wrapped around the ring. Its last call is a rewrite with two records.
 fn used(model: &Model, pages: usize) -> History {
     let mut history = blank(model, pages, Interface::Blocking)();
     for call in CALLS.iter().chain(&[Call::Open, Call::Rewrite(&[9, 30])]) {

@@ -13,7 +13,7 @@ use crate::world::{NetworkFaults, World};
 const ACKNOWLEDGED: u8 = by_protocol!(6, 0xf1);
 const SEEDS: Origin<'_> = Origin::Seeds(&[NodeId::new(1), NodeId::new(2), NodeId::new(3)]);
 
-/// Runs the nodes until the last one fails, and returns what it said at its last turn.
+/// Runs the nodes until the last one fails, and returns its output of the last turn.
 fn run_until_amnesia(cluster: &mut Cluster<Files<SimulatedDirectory>>) -> usize {
     let mut in_flight = Vec::<(NodeId, NodeId, Vec<u8>)>::new();
     for _ in 0..1000 {
@@ -76,7 +76,7 @@ fn a_follower_on_an_older_image_stayed_behind_silently() {
     }
 }
 
-/// The world fails if any node stops.
+/// The simulation panics if any node stops.
 #[test]
 fn late_refusals_and_late_statements_stop_no_healthy_follower() {
     let (mut world, leader, follower) = World::settled();

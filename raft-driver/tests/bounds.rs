@@ -1,4 +1,4 @@
-//! What callers and unknown senders can make a `Member` hold.
+//! Bounds on the memory that callers and unknown senders can make a `Member` use.
 
 use std::io::Write as _;
 use std::net::{TcpStream, UdpSocket};

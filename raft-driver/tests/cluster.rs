@@ -25,7 +25,7 @@ pub(crate) fn start<D: Disk<List>>(
 pub(crate) struct Cluster<D> {
     pub(crate) nodes: Vec<(NodeId, Driver<D>)>,
     pub(crate) now: Instant,
-    /// What the clients were told.
+    /// The outcomes that clients have received.
     pub(crate) outcomes: Vec<Outcome<usize>>,
 }
 

@@ -16,7 +16,7 @@ use crate::world::List;
 struct Written {
     directory: SimulatedDirectory,
     records: Vec<Vec<u8>>,
-    /// The places of the cuts among the records.
+    /// The indices of the cuts among the records.
     cuts: Vec<usize>,
 }
 
@@ -93,7 +93,7 @@ impl Written {
 
 #[test]
 fn cuts_are_named_after_their_files_or_become_ordinary_records() {
-    // Every set of files, with every place at which the journal may begin.
+    // Every set of snapshot files, with every record at which the journal may begin.
     for (files, dropped) in (0..8).flat_map(|files| (0..4).map(move |dropped| (files, dropped))) {
         let written = Written::new();
         let first = [&[0], &written.cuts[..]].concat()[dropped];

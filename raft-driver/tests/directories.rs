@@ -91,7 +91,7 @@ fn a_lost_journal_is_not_a_fresh_start() {
         let error = refusal(1, directory.path());
         assert!(error.contains("journal is damaged"), "{error}");
     }
-    // Nor is an empty one in its place.
+    // An empty journal is refused like a missing one.
     Disk::<List>::open(&mut Files::open(directory.path()).unwrap(), &mut |_| {}).unwrap();
     let error = refusal(1, directory.path());
     assert!(error.contains("its records are gone"), "{error}");
@@ -139,7 +139,7 @@ fn a_member_that_has_lost_entries_stops_until_its_directory_is_emptied() {
         let [leader, _second, third] =
             [1, 2, 3].map(|id| start(id, directories[id as usize - 1].path()).unwrap());
         write(&third);
-        // The image is from the node's latest start, so only its log can give it away.
+        // The image is from the node's latest start, so only its log can reveal the rollback.
         let is_stored = |raft: &mut raft_driver::Machine, _| raft.durable() == raft.last().index;
         wait_for(|| third.operate(is_stored).filter(|it| *it));
         copy(directories[2].path(), image.path());

@@ -56,7 +56,7 @@ fn live(
             }
             // The leader died with the command in flight.
             Outcome::Unknown => {}
-            // A busy machine may take its time.
+            // A loaded machine may cause temporary refusals.
             Outcome::Not(why) => assert!(why.is_temporary(), "{why}"),
         }
     };
@@ -67,7 +67,7 @@ fn live(
     members[0] = Some(start(1, &all, &path(1)));
     say(&members[0]);
 
-    // They know different members each, and learn the others' addresses from them.
+    // Each knows different members, and learns the other addresses from them.
     members.push(Some(join(4, &fourth.1, &all[..1], &path(4))));
     say(&members[3]);
     members.push(Some(join(5, &fifth.1, &all[1..], &path(5))));

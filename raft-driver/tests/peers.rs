@@ -110,7 +110,7 @@ pub(crate) fn numbers(member: &Member<List>) -> Vec<u32> {
     numbers
 }
 
-/// Checks that the node acknowledges nothing, and stops with a message that has these words.
+/// Checks that the node acknowledges nothing, and stops with a message that contains both strings.
 #[track_caller]
 fn assert_stops(member: &Member<List>, words: [&str; 2]) {
     let failure = wait_for(|| {
@@ -201,7 +201,7 @@ fn each_initial_member_rejoins_after_it_is_wiped(transport: Transport) {
 
 fn a_node_of_another_cluster_commits_nothing(transport: Transport) {
     let (ours, theirs) = (Site::new(transport, 3), Site::new(transport, 3));
-    // Our own node 3 is down, so only the cluster id tells the other one from it.
+    // Our own node 3 is down, so only the cluster id distinguishes theirs from it.
     let [first, second, _] = ours.start_all();
     // Their node 1 is down too. It would announce its address, which is tried before the wrong one.
     let [_, _second, stranger] = theirs.start_all();

@@ -31,7 +31,7 @@ enum Invariant {
     Durable,
     /// No command is applied twice.
     AtMostOnce,
-    /// A command is never applied if its error says so.
+    /// A command is never applied if its error says that it had no effect.
     HonestError,
     /// An idempotency key has one execution within its retention, and all callers get its answer.
     OncePerKey,
@@ -42,8 +42,8 @@ enum Invariant {
     /// Replicas of one cluster id that have applied the same index are equal, whatever program
     /// they run and wherever their state came from.
     Equal,
-    /// A node that stays ready on a sound network answers its calls. With a majority of sound
-    /// voters, only a node that has a fault of its own may name a reason instead.
+    /// A node that stays ready on a healthy network answers its calls. With a majority of healthy
+    /// voters, only a node that has a fault of its own may report a reason for waiting instead.
     Answers,
     /// The first of several initial members applies no command while it is the only voter.
     Formed,
@@ -51,7 +51,7 @@ enum Invariant {
     Steady,
     /// A node that has lost its disk creates no second cluster beside one that can reach it.
     OneCluster,
-    /// `Context::elapsed` never runs back, nor faster than time.
+    /// `Context::elapsed` never goes backwards, and never advances faster than real time.
     Clock,
     /// Every call and every shutdown ends in time.
     Deadline,
@@ -59,7 +59,7 @@ enum Invariant {
     Cause,
     /// Without faults every member catches up and serves calls.
     Recovery,
-    /// Then the log and the snapshot files are small again.
+    /// After recovery the log and the snapshot files are small again.
     Bounded,
 }
 
@@ -70,7 +70,7 @@ impl Invariant {
     }
 }
 
-/// What operators do beyond restarting a node as it was, and what their machines do to them.
+/// Operator actions beyond a plain restart, and extra machine faults.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Operation {
     /// Any node takes a snapshot at any moment.
@@ -120,7 +120,7 @@ impl Operation {
             .unwrap_or_else(|| panic!("{name} is none of {:?}", Self::ALL.map(|it| it.0)))
     }
 
-    /// What the operator has to do more often for it.
+    /// The operator's actions that this operation makes more frequent.
     const fn actions(self) -> &'static [Action] {
         match self {
             Self::Snapshots => &[Action::Snapshot; 3],
@@ -139,7 +139,7 @@ enum Flaw {
     EarlyFeature,
     /// The status of each node says that it is ready.
     AlwaysReady,
-    /// The first node takes itself for the only initial member.
+    /// The first node believes that it is the only initial member.
     LoneFounder,
     /// The transport holds frames back, and reports no progress meanwhile.
     SilentLinks,
@@ -175,7 +175,7 @@ impl Coverage {
     }
 }
 
-/// The cases without which a passing run would show little.
+/// The cases that the runs must reach for a pass to be meaningful.
 const REQUIRED: &[&str] = &[
     "acknowledged",
     "read",

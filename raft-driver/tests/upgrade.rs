@@ -76,7 +76,7 @@ impl Node {
         writeln!(input, "{command}").expect("the node runs");
     }
 
-    /// The next line of output, if one comes in time.
+    /// The next line of output, if one arrives in time.
     fn line_within(&self, timeout: Duration) -> Option<String> {
         match self.output.recv_timeout(timeout) {
             Ok(line) => Some(line),
@@ -98,7 +98,7 @@ impl Node {
 }
 
 struct Group {
-    /// Before the directory, so that the processes end first.
+    /// Declared before the directory, so that the processes are dropped first.
     nodes: [Node; 3],
     root: TempDir,
     /// The name of a node's directory, before its id.

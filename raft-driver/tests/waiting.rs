@@ -71,7 +71,7 @@ fn command_that_another_leader_overwrote_is_refused() {
     let ids = [world.execute(leader), world.execute(leader)];
     let next = |world: &World| world.leader().filter(|next| *next != leader);
     world.run_until(|world| next(world).is_some());
-    // The first gives way to the new leader's empty entry, and the second to this command.
+    // The first is overwritten by the new leader's empty entry, and the second by this command.
     world.execute(next(&world).expect("elected"));
     world.cut.clear();
     world.run(100);

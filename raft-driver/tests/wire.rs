@@ -38,7 +38,7 @@ const NODE_2: &[u8] = &[2, 0, 0, 0, 0, 0, 0, 0];
 const NODE_9: &[u8] = &[9, 0, 0, 0, 0, 0, 0, 0];
 const SEEDS: Origin<'_> = Origin::Seeds(&[NodeId::new(1), NodeId::new(2)]);
 
-/// The driver messages and the outcomes that a node gave out.
+/// The driver messages and the outcomes that a node has produced.
 #[derive(Default)]
 struct Said {
     messages: Vec<Vec<u8>>,

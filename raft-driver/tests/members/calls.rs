@@ -1,4 +1,4 @@
-//! What the calls of a `Member` promise: limits, order, callbacks, and failures.
+//! The guarantees of a `Member`'s calls: limits, order, callbacks, and failures.
 
 use std::io::ErrorKind;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -35,7 +35,7 @@ fn follower_forwarded_sixteen_commands_at_a_time_and_reordered_them() {
     const COMMANDS: u32 = 2000;
     let cluster = Cluster::new(2);
     let members = cluster.start_all();
-    // Order and batches are promised under one leader, so an election repeats the attempt.
+    // Order and batching are guaranteed only under one leader, so retry after an election.
     let (answers, batches) = wait_for(|| {
         let position = leader(&members);
         let (leader, follower) = (&members[position], &members[1 - position]);
@@ -108,8 +108,8 @@ fn callbacks_and_reads_run_on_the_nodes_threads_and_can_submit() {
     wait_for(|| (Arc::strong_count(&member) == 1).then_some(()));
 }
 
-/// There a callback that submits again overflowed the stack, and one that takes a lock of the
-/// caller's never returned.
+/// On the caller's thread, a callback that submitted again overflowed the stack, and one that took
+/// a lock of the caller's deadlocked.
 #[test]
 fn callback_ran_on_the_callers_thread_when_the_queue_was_full() {
     // Its peer never starts, so the queue stays full.

@@ -22,7 +22,7 @@ pub(super) trait Hooks: Clone + Default + Send + 'static {
 
     fn save() {}
 
-    /// Says whether the format is known.
+    /// Returns whether the snapshot's format is supported.
     fn load() -> bool {
         true
     }

@@ -1,4 +1,4 @@
-//! How a `Member` joins and leaves, and what it says when it cannot.
+//! How a `Member` joins and leaves, and the errors when it cannot.
 
 use std::io::ErrorKind;
 use std::sync::mpsc::channel;
@@ -91,7 +91,7 @@ fn eighth_member_waited_without_a_reason() {
 fn witness_took_its_committed_command_for_lost_and_sent_it_again() {
     let cluster = Cluster::new(2);
     let mut members = cluster.start_all();
-    // The leader stands still until it knows the newcomer's identity, or it would add a learner.
+    // Stall the leader until it knows the newcomer's identity, or it would add it as a learner.
     let witness = wait_for(|| {
         let ((say, may_change), (tell, identity)) = (channel(), channel());
         let add = move |raft: &mut Machine, _| {

@@ -67,7 +67,7 @@ fn fixtures() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../paxos-driver/tests/specimens")
 }
 
-/// The bytes of the lines that begin with this word.
+/// The bytes of the fixture's lines that begin with this label.
 fn stored(word: &str) -> Vec<Vec<u8>> {
     let text = fs::read_to_string(fixtures().join("node-1.txt")).unwrap();
     let lines = text

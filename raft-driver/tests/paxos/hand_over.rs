@@ -41,7 +41,7 @@ impl Plan {
         Plan::new(world, vec![leader], vec![1 - leader])
     }
 
-    /// Three voters give way to two learners.
+    /// Two learners replace all three voters.
     fn all_voters_leave() -> Self {
         let mut world = World::new(5, 3, 1);
         world.run_until(|it| (0..5).all(|place| it.is_voter(place)));

@@ -35,7 +35,7 @@ fn a_wiped_member_catches_up_beside_an_idle_leader() {
     assert_ne!(world.paxos(wiped).identity(), before);
 }
 
-/// Its new incarnation counted as a living leader, so nobody asked the other follower for entries.
+/// Its new incarnation counted as a live leader, so no node asked the other follower for entries.
 #[test]
 fn a_wiped_leader_kept_a_follower_from_catching_up() {
     let (mut world, [leader, behind, _]) = trio();
@@ -119,7 +119,8 @@ fn frames_of_another_group_change_nothing() {
     assert_eq!(world.paxos(leader).term(), term);
 }
 
-/// A command is chosen by a follower's vote, but not by a copy of it with another value in `field`.
+/// Checks that a follower's vote gets a command chosen, but a copy with another value in `field`
+/// does not.
 fn assert_vote_counts_only_with_its(field: Range<usize>) {
     let (mut world, [leader, follower, _]) = trio();
     world.lose(move |frame| frame.from != leader);

@@ -67,7 +67,7 @@ impl World {
         (0..count).map(commit).collect()
     }
 
-    /// Says whether the change was proposed.
+    /// Returns whether the change was proposed.
     fn change(&mut self, place: usize, changes: &[Change]) -> bool {
         let paxos = self.nodes[place].as_mut().and_then(|it| it.raft_mut());
         paxos.is_some_and(|it| it.change(self.now, changes).is_ok())

@@ -1,4 +1,4 @@
-//! The power of all nodes fails in the middle of an operation of one flash.
+//! All nodes lose power while one of them is in the middle of a flash operation.
 
 use simulator::contract::{Fate, Fault, Medium as _, Rest, Torn};
 

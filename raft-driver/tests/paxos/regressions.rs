@@ -10,7 +10,8 @@ use paxos_driver::{Disk, Flash, Inline, Paxos, Protocol as _};
 use super::{CHUNK, COMMIT, ENTRIES, STATUS, WANT, trio};
 use crate::world::{Frame, List, World, name};
 
-/// The flags of a status, the one that says that the receiver is a member, and its longest frame.
+/// In a status frame: the offset of the flags, the flag that says that the receiver is a member,
+/// and the field with the maximum frame length.
 const FLAGS: usize = 27;
 const IS_MEMBER: u8 = 1 << 5;
 const FRAME_BYTES: usize = 60;

@@ -1,4 +1,4 @@
-//! Where Multi-Paxos meets the committed log: terms, fetched entries, snapshots and reads.
+//! How Multi-Paxos interacts with the committed log: terms, fetched entries, snapshots and reads.
 
 use paxos_driver::{Change, Identity, Protocol as _};
 use raft_core::{Incarnation, adapter};

@@ -66,7 +66,7 @@ fn one_refused_write_stopped_the_board() {
 fn busy_flash_driver_stopped_the_board() {
     let (mut sim, node, events) = pair();
     sim.keep_busy(0, node);
-    // Together these take more retries than one failure may.
+    // Together these failures exceed the retry limit for a single one.
     for _ in 0..3 {
         sim.chips[0].cells().refused = 0..usize::MAX;
         assert!(sim.run_until(60_000, |_| events.borrow().len() == 4));

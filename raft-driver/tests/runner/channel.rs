@@ -53,7 +53,7 @@ pub(super) struct Station {
     sending: VecDeque<Packet>,
     received: VecDeque<Packet>,
     waker: Option<Waker>,
-    /// How long it has had the channel.
+    /// How long it has occupied the channel.
     pub(super) micros: u64,
 }
 
@@ -63,7 +63,7 @@ pub(super) struct Channel {
     waker: Option<Waker>,
 }
 
-/// Moves the frames, and loses as many as `ether` says. Frames do not collide.
+/// Delivers the frames, at the loss rate of `ether`. Frames do not collide.
 pub(super) async fn carry(channel: Rc<RefCell<Channel>>, medium: Medium, ether: Rc<Ether>) {
     let mut last = 0;
     loop {

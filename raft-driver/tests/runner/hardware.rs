@@ -31,7 +31,7 @@ pub(super) struct Ether {
     pub(super) erase_time: Cell<u64>,
     /// Every `receive` fails at once.
     pub(super) is_broken: Cell<bool>,
-    /// Every `receive` fails for good.
+    /// Every `receive` fails with a fatal error.
     pub(super) is_closed: Cell<bool>,
     /// The writes and erases that have begun and not returned.
     pub(super) flash_operations: Cell<u32>,
@@ -49,7 +49,7 @@ pub(super) struct Port {
     waker: Option<Waker>,
 }
 
-/// Takes its alarm back when it is dropped, so that it wakes nobody in vain.
+/// Cancels its alarm when it is dropped, so that it causes no spurious wake-up.
 struct Alarm<'a>(&'a Ether, (u64, usize));
 
 impl Drop for Alarm<'_> {

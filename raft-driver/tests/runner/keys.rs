@@ -14,7 +14,7 @@ const NEWER: [u8; 32] = [9; 32];
 
 type Node = Handle<'static, Old>;
 
-/// The mark needs more than the smallest flash.
+/// The mark does not fit the smallest flash.
 fn simulation(seed: u64) -> Sim {
     let mut sim = Sim::new(seed);
     sim.chips = std::array::from_fn(|_| Memory::new(Kind::Ecc, 6));
@@ -66,7 +66,7 @@ fn wait_until_retired(sim: &mut Sim, nodes: &[Node]) {
     }
 }
 
-/// How many frames of these boards, from this one on, a holder of `KEY` can and cannot read.
+/// How many frames of these boards, from index `first` on, a holder of `KEY` can and cannot read.
 fn overheard(sim: &Sim, boards: &[usize], first: usize) -> (usize, usize) {
     let sent = sim.ether.sent.borrow();
     let frames = sent[first..].iter().filter(|it| boards.contains(&it.0));
@@ -112,7 +112,8 @@ fn rotation_keeps_the_leader_and_shuts_a_stolen_board_out() {
         let node = start_rotating(&mut sim, leader);
         sim.finish(async move { while node.next_event().await != report {} });
 
-        // After a reset, alone with the thief, who could complete its majority.
+        // After a reset, the board can reach only the stolen one, which could complete its
+        // majority.
         sim.cut_power(other);
         let node = start_rotating(&mut sim, leader);
         sim.run(10_000);

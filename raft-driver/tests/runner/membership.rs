@@ -101,7 +101,8 @@ fn another_board_can_go_as_soon_as_an_erased_one_is_a_voter() {
     });
 }
 
-/// The power cycle makes the peers forget the spare's start number, which would tell otherwise.
+/// The power cycle makes the peers forget the spare's start number, which would otherwise expose
+/// the old board.
 #[test]
 fn board_that_returned_after_a_spare_had_replaced_it_stayed_a_stale_voter() {
     each_seed(6, |seed| {

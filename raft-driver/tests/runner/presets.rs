@@ -33,7 +33,7 @@ struct Group {
     sim: Sim,
     medium: Medium,
     channel: Rc<RefCell<Channel>>,
-    /// That of the boards which start from now on.
+    /// The preset of the boards that start from now on.
     preset: Preset,
     nodes: Vec<Handle<'static, Old>>,
     /// At how many instants each board's runner was polled.
@@ -146,7 +146,7 @@ impl Group {
         seconds
     }
 
-    /// Sorted.
+    /// The times of `count` failovers, sorted.
     fn failovers(&mut self, count: usize) -> Vec<f64> {
         let mut seconds: Vec<_> = (0..count).map(|_| self.fail_over()).collect();
         seconds.sort_by(f64::total_cmp);

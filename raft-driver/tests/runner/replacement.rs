@@ -1,4 +1,4 @@
-//! A spare takes the place of a board.
+//! Replacing a board with a spare.
 
 use harness::flash_chips::{Chip, Kind};
 use raft_core::error::{ChangeError, ReconfigureError};
@@ -49,12 +49,12 @@ fn frames_of_the_old_board_stopped_its_replacement_for_good() {
         let nodes = power_cycle(&mut sim);
         let new = latest_start(&sim, 2);
 
-        // No peer remembers the number in these frames, so they cost not even a restart.
+        // No peer remembers the start number in these frames, so they do not even cause a restart.
         replay(&mut sim, &|_, to| to == id(2));
         sim.commit(nodes[2], 1);
         assert_eq!(latest_start(&sim, 2), new);
 
-        // Now the peers do, and the group is quiet in half of the seeds.
+        // Now the peers remember it. The group is quiescent in half of the seeds.
         sim.run(10_000);
         replay(&mut sim, &|from, _| from == 2);
         assert_eq!(latest_start(&sim, 2) > new, old > new);

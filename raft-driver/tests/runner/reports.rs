@@ -1,4 +1,4 @@
-//! What a board tells of a group that does not form.
+//! The events that a board reports when its group does not form.
 
 use std::cell::RefCell;
 use std::num::NonZeroU32;

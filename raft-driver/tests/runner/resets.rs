@@ -1,4 +1,4 @@
-//! What a board shows after it was away.
+//! The state that a board's application sees after a restart.
 
 use raft_driver::Duration;
 

@@ -1,4 +1,5 @@
-//! Boards on a simulated network and clock. A task is polled only after a wake, so a lost wake shows.
+//! Boards on a simulated network and clock. A task is polled only after a wake, so a lost wake-up
+//! fails the test.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;

@@ -36,7 +36,7 @@ fn roll_back(sim: &mut Sim, starts: usize) -> usize {
     let copy = sim.chips[follower].cells().bytes.clone();
     for start in 0..starts {
         let node = sim.start::<Old>(follower);
-        // The peers meet only the last of them.
+        // The peers see only the last of these starts.
         sim.ether.ports[follower].borrow_mut().is_on = start + 1 == starts;
         sim.run(100);
         if start + 1 == starts {
@@ -47,7 +47,8 @@ fn roll_back(sim: &mut Sim, starts: usize) -> usize {
     sim.run(500);
     sim.cut_power(follower);
     if starts > 0 {
-        // A new leader knows of no acknowledged entries, so only the start number can tell.
+        // A new leader knows of no acknowledged entries, so only the start number reveals the
+        // rollback.
         for node in [1, 2].map(|it| nodes[(follower + it) % 3]) {
             sim.finish(async move { node.transfer_leadership().await.unwrap() });
         }
@@ -65,7 +66,7 @@ fn assert_rolled_back(sim: &mut Sim, board: usize) {
 
 #[test]
 fn restarts_wore_down_the_check_for_an_older_copy_of_the_flash() {
-    // Without a start in between, only the leader's record of acknowledged entries tells.
+    // Without a start in between, only the leader's record of acknowledged entries reveals it.
     for starts in [0, 1, 5] {
         let mut sim = Sim::new(1);
         let board = roll_back(&mut sim, starts);
@@ -100,7 +101,7 @@ fn old_copy_passed_for_a_replacement_while_the_leader_was_down() {
     let board = (leader + 1) % 3;
     sim.run(500);
     let copy = sim.chips[board].cells().bytes.clone();
-    // A leap of the start number stands for more than 1,024 starts.
+    // A jump in the start number simulates more than 1,024 starts.
     sim.cut_power(board);
     let (mut records, mut buffer) = (Vec::new(), [0; 2048]);
     let each = |record: &[u8]| records.push(record.to_vec());

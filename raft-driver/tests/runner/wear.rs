@@ -32,7 +32,7 @@ impl Sizes {
     }
 }
 
-/// A command tells it how long to be, and has padding.
+/// A state whose length is set by each command. Commands also carry padding.
 #[derive(Default, Serialize, Deserialize)]
 struct Blob(Vec<u8>);
 

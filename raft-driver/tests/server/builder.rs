@@ -1,4 +1,4 @@
-//! What the builder refuses, and what it says then.
+//! The configurations that the builder refuses, and its error messages.
 
 use std::io::{self, ErrorKind};
 use std::net::TcpListener;

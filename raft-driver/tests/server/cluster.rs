@@ -122,7 +122,7 @@ pub(super) fn push<S: Subject>(node: &Handle<S>, numbers: RangeInclusive<u64>) {
     }
 }
 
-/// By a linearizable read.
+/// The node's lines, from a linearizable read.
 #[track_caller]
 pub(super) fn lines<S: Subject>(node: &Handle<S>) -> Vec<Line> {
     node.read(S::lines).wait().unwrap()
@@ -137,7 +137,7 @@ pub(super) fn padding() -> Command {
     Command::Pad("x".repeat(8000))
 }
 
-/// Lengthens the log until the status is as wanted.
+/// Appends padding commands until the status meets the condition.
 #[track_caller]
 pub(super) fn pad_until<S: Subject>(node: &Handle<S>, is_met: impl Fn(&Status) -> bool) -> Status {
     wait_for(|| {
@@ -203,9 +203,9 @@ impl Client {
 /// Where nodes run: their addresses, directories and transport.
 pub(super) struct Site {
     pub(super) settings: Settings,
-    /// Without one the nodes use TCP.
+    /// Without a switch the nodes use TCP.
     switch: Option<Switch>,
-    /// Of the nodes 1 to 9.
+    /// The addresses of the nodes 1 to 9.
     pub(super) all: Vec<(u64, String)>,
     pub(super) root: TempDir,
 }
@@ -277,7 +277,7 @@ impl Cluster {
 }
 
 impl<S: Subject> Cluster<S> {
-    /// No node is started.
+    /// Creates the cluster without starting any node.
     pub(super) fn planned(site: Site, initial: usize) -> Self {
         Cluster {
             nodes: BTreeMap::new(),
@@ -367,7 +367,8 @@ impl<S: Subject> Cluster<S> {
         [leader, leader % 3 + 1, (leader + 1) % 3 + 1]
     }
 
-    /// Waits until those of these members that run are ready, and see exactly these members.
+    /// Waits until all of these members that are running are ready, and see exactly this
+    /// membership.
     #[track_caller]
     pub(super) fn settle(&self, voters: &[u64], learners: &[u64]) {
         let members = voters.iter().chain(learners);
@@ -380,7 +381,7 @@ impl<S: Subject> Cluster<S> {
         }
     }
 
-    /// All nodes that run have the same lines, with these numbers.
+    /// Checks that all running nodes have the same lines, with these numbers.
     #[track_caller]
     pub(super) fn assert_holds(&self, expected: impl IntoIterator<Item = u64>) {
         let all: Vec<_> = self.nodes.values().map(lines).collect();

@@ -183,7 +183,7 @@ fn a_restored_node_that_lost_its_disk_founded_a_second_cluster() {
         });
         assert_says(stop.unwrap(), "knows this node");
 
-        // No argument makes a cluster of that directory.
+        // No arguments can start a cluster from that directory.
         cluster.stop(1);
         let join = |cluster: &Cluster| {
             let builder = cluster.site.builder(1);

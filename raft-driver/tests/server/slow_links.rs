@@ -18,7 +18,7 @@ const SETTINGS: Settings = Settings::new()
 
 struct Trial {
     cluster: Cluster,
-    /// Into the nodes 1 to 3.
+    /// The inbound links of the nodes 1 to 3.
     links: Vec<SlowLink>,
     listen: Vec<String>,
 }
@@ -68,7 +68,7 @@ impl Trial {
             let commit = trial.cluster[trial.cluster.leader()].status().commit_index;
             let applied = |id| status_when(&trial.cluster[id], |it| it.applied_index >= commit);
             let elections = roles.map(|id| applied(id).term - term);
-            // Its answer follows whatever is still on its way.
+            // The answer to this command arrives after everything that is still in flight.
             trial.execute(roles[1], 1, 1);
             trial.execute(roles[2], 1, 1);
             let bytes = trial.links.iter().map(SlowLink::bytes).max().unwrap();

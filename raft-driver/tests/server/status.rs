@@ -147,7 +147,7 @@ fn a_new_cluster_names_the_members_that_it_waits_for() {
     let status = cluster[1].status();
     assert!(!status.is_ready() && status.cluster.is_none() && status.members.is_empty());
 
-    // Node 1 hears all and creates the cluster, and then reaches no other node.
+    // Node 1 hears from all nodes and creates the cluster, and then cannot reach any of them.
     let first = cluster[1].clone();
     (cluster.site.switch()).filter(move |from, _, _| from != 1 || first.status().cluster.is_none());
     cluster.start(3);
@@ -232,7 +232,7 @@ fn a_joining_node_says_what_it_waits_for_and_gets_no_vote_while_it_is_silent() {
         .unwrap();
     push(&cluster[2], 1..=1);
 
-    // It has caught up, and is promoted when it has fallen silent.
+    // It has caught up, and is promoted after it has stopped responding.
     let mut events = cluster[1].events();
     cluster.site.switch().isolate(&[2]);
     status_when(&cluster[1], |it| {

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use raft_driver::NodeId;
 use raft_driver::server::{Inbox, Transport};
 
-/// Says whether a frame from one node to another arrives.
+/// Decides whether a frame from one node to another is delivered.
 type Filter = Box<dyn FnMut(u64, u64, &[u8]) -> bool + Send>;
 
 #[derive(Default)]

@@ -182,7 +182,7 @@ fn sent_digest<S: InMemory>(mut cluster: Cluster<S>) -> Vec<u8> {
     summary.split_off(summary.len() - 12)
 }
 
-/// Members of different releases compare them.
+/// Members of different releases compare their digests.
 #[test]
 fn digests_never_change() {
     let sent = [

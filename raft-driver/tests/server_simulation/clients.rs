@@ -14,7 +14,7 @@ use super::{Flaw, Invariant, Operation};
 /// A node looks for expired calls at most about once per millisecond.
 const LATE_MAX: Duration = Duration::from_millis(5);
 
-/// A call, and when it has to have ended.
+/// A call and its deadline.
 pub(super) struct Timed<T> {
     call: Call<T>,
     pub(super) node: u64,
@@ -57,9 +57,9 @@ impl<T> Timed<T> {
 
 pub(super) struct Clients {
     random: Random,
-    /// With the command's id and key.
+    /// Pending commands, each with its id and key.
     commands: Vec<(Timed<u64>, u64, Option<u64>)>,
-    /// With the least count that each may see.
+    /// Pending reads, each with the lowest count that it may see.
     reads: Vec<(Timed<Tally>, u64)>,
     last_id: u64,
     last_key: u64,
@@ -211,7 +211,7 @@ impl Clients {
         }
     }
 
-    /// Once all members have this state, and no command is on its way.
+    /// Call this once all members have this state, and no command is in flight.
     pub(super) fn finish(&mut self, world: &mut World, tally: Tally) {
         let history = world.oracle.history();
         if Some(tally) != history.applied.last().map(|it| it.after) {
@@ -223,7 +223,8 @@ impl Clients {
         self.check_failures(world);
     }
 
-    /// Before a new cluster goes on from the first `count` commands. No call is in flight.
+    /// Call this before a new cluster continues from the first `count` commands, with no call in
+    /// flight.
     pub(super) fn fork(&mut self, world: &mut World, count: u64) {
         self.check_failures(world);
         self.seen = self.seen.min(count);

@@ -19,11 +19,11 @@ pub(super) type Command = (u64, Option<u64>, String);
 /// Like a new field of a command: version 1 of the program counts it, and version 0 ignores it.
 pub(super) const BONUS: char = '+';
 
-/// What all versions of the program compute alike.
+/// The part of the state that is the same in all versions of the program.
 #[derive(Clone, Copy, PartialEq, Default, Debug)]
 pub(super) struct Tally {
     pub(super) count: u64,
-    /// Of the ids of all commands, in their order.
+    /// A hash of the ids of all commands, in order.
     hash: u64,
     pub(super) index: u64,
 }
@@ -64,7 +64,7 @@ pub(super) struct History {
     pub(super) disks: BTreeMap<u64, Disk>,
     /// What each node's latest instance holds.
     pub(super) states: BTreeMap<u64, State>,
-    /// A panic in `apply` would only stop that node.
+    /// Violations are recorded here, because a panic in `apply` would only stop that node.
     violation: Option<(Invariant, String)>,
 }
 

@@ -1,7 +1,8 @@
 //! Injects faults, changes the members, restarts nodes, and checks why a node has stopped.
 //!
-//! The operator does nothing that may lose a majority for good: it wipes a member only while the
-//! configuration stands still, and changes that only once the wiped member has been replaced.
+//! The operator never risks the permanent loss of a majority: it wipes a member only while the
+//! configuration is stable, and changes the configuration only once the wiped member has been
+//! replaced.
 
 mod rebuild;
 
@@ -44,7 +45,7 @@ pub(super) enum Action {
 
 #[derive(Default)]
 struct Node {
-    /// While it runs.
+    /// The node's handle and events, while it runs.
     process: Option<(Handle<Ledger>, Events)>,
     /// When it is started, if it is down.
     restart_at: Duration,
@@ -65,7 +66,7 @@ pub(super) struct Operator {
     changes: Vec<(Timed<()>, &'static str, u64)>,
     /// The nodes for which a removal or a demotion may be recorded and not carried out yet.
     leaving: Vec<u64>,
-    /// Before this time a change may still be on its way into the log.
+    /// Until this time a membership change may still reach the log.
     quiet_at: Duration,
     /// A wiped incarnation that may still be in the configuration.
     lost: Option<Identity>,
@@ -187,7 +188,8 @@ impl Operator {
         }
     }
 
-    /// Lets most initial members fail for long, soon after the first has created the cluster.
+    /// Takes most initial members down for a long time, soon after the first has created the
+    /// cluster.
     pub(super) fn interrupt_bootstrap(&mut self, world: &mut World) {
         self.attend(world);
         world.cluster.run_until(|it| it.raft(1).is_some());
@@ -201,7 +203,7 @@ impl Operator {
         }
     }
 
-    /// Restarts at once the nodes that this chooses.
+    /// Immediately restarts the nodes that match the predicate.
     pub(super) fn restart(&mut self, world: &mut World, is_chosen: fn(&World, u64) -> bool) {
         for id in world.cluster.running() {
             if is_chosen(world, id) {
@@ -380,7 +382,7 @@ impl Operator {
         }
     }
 
-    /// Looks after all nodes and changes.
+    /// Checks on all nodes and pending membership changes.
     pub(super) fn attend(&mut self, world: &mut World) {
         let now = world.cluster.elapsed();
         if self.hung.is_some_and(|(_, until)| until <= now) {

@@ -10,7 +10,7 @@ use super::ledger::{Ledger, Oracle};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// How much of a snapshot the sender of a frame has, if it says so.
+/// The number of snapshot bytes that a frame's sender has stored, if the frame reports it.
 fn stored_bytes(frame: &[u8]) -> Option<u64> {
     by_protocol!(
         match raft_driver::raft_core::wire::decode(frame).ok()?.body {

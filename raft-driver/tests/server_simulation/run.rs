@@ -1,4 +1,4 @@
-//! One run: its plan, the time of faults, and the recovery.
+//! One run: its plan, the fault phase and the recovery phase.
 
 mod strain;
 
@@ -21,7 +21,7 @@ use super::watch::Watch;
 use super::{Coverage, Flaw, Invariant, Operation, Options};
 
 pub(super) const ELECTION_MIN: Duration = Duration::from_millis(500);
-/// No frame is on its way for longer, nor a copy of it.
+/// The longest time that a frame, or a duplicate of it, stays in flight.
 pub(super) const FRAME_DELAY_MAX: Duration = Duration::from_millis(1500);
 const FAULTS_TIME: Duration = Duration::from_secs(25);
 /// The longest pause after failed snapshots is 64 seconds, at the leader and at a member.
@@ -31,12 +31,12 @@ const CALL_TIMEOUT: Option<Duration> = Some(Limits::DEFAULT.call_timeout);
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) nodes: u64,
-    /// Of all starts, unless the operator changes the settings.
+    /// The limits of every start, unless the operator changes the settings.
     pub(super) limits: Limits,
     pub(super) padding_max: usize,
     /// What the operator chooses from.
     pub(super) actions: Vec<Action>,
-    /// In thousandths of the steps.
+    /// The operator's actions per thousand steps.
     action_rate: u64,
     call_rate: u64,
     is_on_disk: bool,
@@ -45,7 +45,7 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Each run leaves some kinds of faults out, so that the others get further.
+    /// Each run leaves out some kinds of faults, so that the others are explored more deeply.
     fn draw(random: &mut Random, operations: Vec<Operation>) -> Self {
         use Action::*;
         let mut actions = vec![Heal, Heal, NetworkFaults];
@@ -89,7 +89,7 @@ pub(super) struct World {
     pub(super) oracle: Oracle,
     pub(super) plan: Plan,
     pub(super) coverage: Coverage,
-    /// The latest of each node.
+    /// The latest process of each node.
     pub(super) processes: BTreeMap<u64, Process>,
     pub(super) watch: Watch,
     pub(super) flaw: Option<Flaw>,
@@ -371,7 +371,7 @@ impl Run {
         Invariant::Recovery.broken(format!("{how}\n{cluster:?}"))
     }
 
-    /// Each member takes commands and reads, and no leader is lost over that.
+    /// Checks that each member serves commands and reads, without causing a change of leader.
     fn serve(&mut self, members: &[u64]) {
         for id in members.iter().chain(members) {
             let (process, cluster) = (&self.world.processes[id], &mut self.world.cluster);

@@ -48,7 +48,7 @@ impl Limits {
         version_held: None,
     };
 
-    /// Any two of these go together, as in a rolling restart.
+    /// Any two results are compatible, as a rolling restart requires.
     fn draw(random: &mut Random) -> Self {
         let election_min = ELECTION_MIN * random.pick(&[3, 4, 5]) / 5;
         Limits {
@@ -175,9 +175,9 @@ impl Arguments {
 
 pub(super) struct Starts {
     random: Random,
-    /// How each node has begun, or has to begin. Any other joins.
+    /// The origin that each node has used, or must use. Nodes that are not listed join.
     origins: BTreeMap<u64, Origin>,
-    /// The cluster that was given up.
+    /// The cluster that was abandoned.
     pub(super) lost: Option<GroupId>,
     /// The settings of all further starts.
     pub(super) limits: Option<Limits>,
@@ -211,13 +211,13 @@ impl Starts {
         self.is_settled = true;
     }
 
-    /// Whether a node rightly says that its program is too old.
+    /// Whether a node is right to report that its program is too old.
     pub(super) fn is_outdated(&self, id: u64, why: &str) -> bool {
         let (versions, has_upgraded) = &self.versions;
         *has_upgraded && versions[&id] == 0 && why.contains("version")
     }
 
-    /// A refused start is corrected as its message says, if the arguments have deserved that.
+    /// If wrong arguments make the start fail, corrects them as the error message advises.
     pub(super) fn start(
         &mut self,
         world: &mut World,

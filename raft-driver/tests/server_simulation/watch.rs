@@ -9,12 +9,12 @@ use super::ledger::State;
 use super::run::World;
 use super::{Flaw, Invariant};
 
-/// A ready node on a sound network answers a call within this time.
+/// A ready node on a healthy network answers a call within this time.
 pub(super) const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 struct Seen {
-    /// Since when it has been ready, on a sound network.
+    /// Since when it has been ready, on a healthy network.
     ready_since: Option<Duration>,
     common_version: u8,
 }
@@ -27,7 +27,7 @@ pub(super) struct Watch {
     pub(super) is_quick: bool,
     /// There are several initial members, and none has had a cause to lose its vote.
     pub(super) needs_two_voters: bool,
-    /// Of each node's latest start.
+    /// What was observed of each node's latest start.
     seen: BTreeMap<u64, Seen>,
     /// The nodes whose directory is known to hold a log.
     with_data: BTreeSet<u64>,

@@ -1,4 +1,4 @@
-//! `check_state` passes a correct state, and blames each mistake for what it is.
+//! `check_state` accepts a correct state machine, and diagnoses each kind of mistake.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};

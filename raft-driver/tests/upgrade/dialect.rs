@@ -6,7 +6,7 @@ pub(super) trait Dialect {
     /// How the outcome of an acknowledged command begins.
     const DONE: &str;
 
-    /// What the next command for the same key prints of this one.
+    /// What the next command for the same key prints as the previous value.
     fn previous(command: &str) -> &str;
 }
 

@@ -6,7 +6,7 @@ use core::task::{Context, Poll, Waker};
 use embedded_storage::nor_flash::{ErrorType, NorFlash};
 use embedded_storage_async::nor_flash as eventual;
 
-/// A flash that answers at once.
+/// A flash whose futures are ready at once.
 pub struct Prompt<F>(pub F);
 
 impl<F: ErrorType> ErrorType for Prompt<F> {
@@ -38,7 +38,7 @@ impl<F: NorFlash> eventual::NorFlash for Prompt<F> {
     }
 }
 
-/// What a prompt flash makes of a future.
+/// The output of a future that never waits, such as one over a [`Prompt`] flash.
 pub fn now<T>(future: impl Future<Output = T>) -> T {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(value) => value,

@@ -24,7 +24,7 @@ impl<'a> Bytes<'a> {
         self.first().unwrap_or(0)
     }
 
-    /// Yes in one of `count` cases.
+    /// Returns `true` in one of `count` cases.
     pub fn one_in(&mut self, count: u8) -> bool {
         self.u8().is_multiple_of(count)
     }

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use proof_kit::hazard::{self, Verdict};
 use proof_kit::{Hazard, Judge, Process, Response, Seeds, determinism, restarts};
 
-/// Set it to rewrite the rows, not to compare them.
+/// Set this environment variable to rewrite the rows instead of comparing them.
 const WRITE: &str = "WRITE_FAULT_TABLE";
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/faults.md");
@@ -40,7 +40,8 @@ pub fn verdicts<P: Process, J: Judge<P>>(count: u64) -> Vec<Verdict> {
     let seeds = seeds(count);
     let verdict = |hazard: &Hazard| {
         let seeds = match P::response(*hazard) {
-            // One violation shows that the duty is needed, and these seeds are known to have one.
+            // One violation shows that the requirement is needed, and these seeds are known to have
+            // one.
             Some(Response::CallersDuty(_)) => Seeds::first(count),
             _ => seeds,
         };
@@ -82,7 +83,8 @@ fn name_of(row: &str) -> Option<&str> {
     row.strip_prefix("| ")?.split(" | ").next()
 }
 
-/// A paragraph of the page. A table gets those of the new rows that have as many cells as its head.
+/// Updates a paragraph of the page. A table gets the new rows that have as many cells as its
+/// header.
 fn replace(paragraph: &str, name: Option<&str>, rows: &[String]) -> String {
     let mut lines: Vec<&str> = paragraph.lines().collect();
     if paragraph.starts_with('|') {

@@ -1,5 +1,5 @@
-//! Models of flash chips behind their drivers, blocking and async, with a fault at any word
-//! and the defects of old age.
+//! Models of flash chips behind their drivers, blocking and async. They can fail at any word, and
+//! wear out.
 //!
 //! A model panics on what the chip or its driver forbids: an unaligned call, a word that is
 //! programmed twice, and a buffer that DMA cannot use. It also panics on access outside the range
@@ -33,22 +33,22 @@ pub enum Tear {
     Untouched,
     /// The operation had finished.
     Finished,
-    /// It reads as before, and as finished after the next [`Cells::drift`], in turns.
+    /// It alternates at each [`Cells::drift`] between reading as untouched and as finished.
     LooksUntouched,
-    /// The same in the other order.
+    /// Like `LooksUntouched`, but it reads as finished first.
     LooksFinished,
-    /// Some of its bits have changed for good.
+    /// Some of its bits have changed permanently.
     Partial,
     /// It differs at every read.
     Noise,
-    /// Reading it fails, and succeeds after the next drift, in turns. Only with ECC.
+    /// Reading it alternates at each drift between failing and succeeding. Only with ECC.
     Unreadable,
     /// Like `Partial`, with one more bit flipped. Only with ECC.
     Miscorrected,
 }
 
 impl Tear {
-    /// All that a chip can show. The first two leave nothing half done.
+    /// All the tears that this kind of chip can have. The first two leave nothing half done.
     pub fn all(kind: Kind) -> &'static [Tear] {
         use Tear::*;
         let all = &[
@@ -96,7 +96,7 @@ pub struct Cells {
     pub allowed: Range<usize>,
     /// After this many more words and pages, one is torn and its call fails.
     pub fault: Option<(usize, Tear)>,
-    /// Whether that fault is a power cut, as it is at first, or only fails its own call.
+    /// Whether that fault is a power cut (the default), or only fails its own call.
     pub fault_cuts_power: bool,
     /// After a power cut, every call fails until the next [`Cells::drift`].
     pub is_off: bool,
@@ -114,7 +114,7 @@ pub struct Cells {
     word_bytes: usize,
     other: Vec<u8>,
     words: Vec<Word>,
-    /// The words that a fault has ever touched, which spares the others a look.
+    /// The range of words that a fault has ever touched, so that the others need no check.
     torn: Range<usize>,
     random: u32,
 }
@@ -152,7 +152,7 @@ impl Cells {
         self.fault.is_none().then_some(tear)
     }
 
-    /// Runs a write or an erase of a page, as far as the chip's age allows.
+    /// Runs a write or an erase of a page, subject to the chip's simulated wear.
     fn operate(&mut self, page: usize, operation: impl FnOnce(&mut Self) -> Outcome) -> Outcome {
         let (is_refused, is_ignored) = (count(&mut self.refused), count(&mut self.ignored));
         if self.is_off || is_refused || self.dead_pages.contains(&page) {
@@ -175,7 +175,7 @@ impl Cells {
         outcome
     }
 
-    /// Moves the word at `at` towards `target`, as far as the tear says.
+    /// Changes the word at `at` partly or fully to `target`, depending on the tear.
     fn change(&mut self, at: usize, target: &[u8], tear: Tear, finished: Word) {
         let range = at..at + self.word_bytes;
         self.words[at / self.word_bytes] = match tear {
@@ -377,7 +377,7 @@ impl<const READ: usize, const WRITE: usize, const PAGE: usize> NorFlash
     }
 }
 
-/// Is pending before and after the operation, so that a future can be dropped at either point.
+/// Yields before and after the operation, so that a future can be dropped at either point.
 async fn slowly<T>(operation: impl FnOnce() -> T) -> T {
     let pause = || {
         let mut is_over = false;

@@ -146,7 +146,7 @@ impl<const READ: usize, const WRITE: usize, const PAGE: usize> Board
     }
 }
 
-/// A chip with its driver, as the named crate's source has it.
+/// A chip with its driver, modelled on the source of the named crate.
 pub struct Model {
     /// The driver and the chips.
     pub name: &'static str,
@@ -255,7 +255,7 @@ pub struct History {
     /// The results of the calls that have failed since.
     in_doubt: Vec<Records>,
     has_failed_rewrite: bool,
-    /// The journal has had a reason to skip a page, so it can have less room.
+    /// Whether the journal has had a reason to skip a page, so that it may have less room.
     is_worn: bool,
     records: u8,
 }
@@ -326,7 +326,7 @@ impl History {
             }
         };
         let is_released = *self.board.interface() == Interface::Released;
-        // Records that do not fit are not copied, so what was in doubt stays so.
+        // Records that do not fit are not copied, so uncertain writes stay uncertain.
         let is_copied = !self.is_worn && self.board.free() != Some(0);
         let is_settled = is_released || !matches!(call, Call::Open) || is_copied;
         let mut cells = self.board.cells();
@@ -446,7 +446,7 @@ pub fn flash_journal(data: &[u8]) {
     let place = |bytes: &mut Bytes<'_>| start + usize::from(bytes.u16()) % (end - start);
     if bytes.one_in(2) {
         history.board.cells().bytes[place(&mut bytes)] ^= 1 << bytes.below(8);
-        // It is refused, or nothing has changed.
+        // The journal is either refused or opens with the same records.
         let _ = history.open(usize::MAX);
         return;
     }
@@ -457,7 +457,7 @@ pub fn flash_journal(data: &[u8]) {
         let field = u64::from(number) | u64::from(check) << 32;
         history.board.cells().bytes[at..at + 8].copy_from_slice(&field.to_le_bytes());
     }
-    // A forgery can say anything, but causes no panic and no access outside the range.
+    // A forged journal may return anything, but causes no panic and no access outside the range.
     history.board.cells().forget_programming();
     let _ = history.board.open(usize::MAX);
 }

@@ -28,7 +28,7 @@ type Records = Rc<Vec<(u32, Vec<u8>)>>;
 /// All batches, or `None` before the journal is created.
 type Contents = Option<Vec<Records>>;
 
-/// How often each case was reached. Clones count together.
+/// How often each case was reached. Clones share the counts.
 #[derive(Clone, Default, Debug)]
 pub struct Counters(Rc<RefCell<BTreeMap<&'static str, u64>>>);
 
@@ -49,7 +49,7 @@ impl Counters {
     }
 }
 
-/// How the journal was left.
+/// How the journal was last stopped, if it was.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Left {
     Closed,
@@ -93,7 +93,7 @@ pub fn small_options() -> Options {
     options
 }
 
-/// Recovers a journal, and collects its batches. Empty ones do not show.
+/// Recovers a journal, and collects its batches. Empty batches are left out.
 fn recover(
     journal: &mut Journal<SimulatedDirectory>,
 ) -> Result<(Recovery, Vec<Position>, Vec<Records>), Error> {
@@ -163,7 +163,8 @@ impl World {
         fork
     }
 
-    /// Takes a step, and says whether it succeeded. A call of the journal starts it if need be.
+    /// Takes a step, and returns whether it succeeded. A journal call starts the journal if
+    /// necessary.
     pub fn apply(&mut self, step: &Step) -> bool {
         match *step {
             Step::Kill => self.stop(SimulatedDirectory::restart),
@@ -219,7 +220,7 @@ impl World {
         (batch, Rc::new(records))
     }
 
-    /// An error must have a cause.
+    /// Checks that an injected fault explains this error.
     fn excuse(&self, error: &Error) {
         let case = match error {
             Error::Full { .. } if self.is_limited => "full",

@@ -17,7 +17,8 @@ const NODES: usize = 3;
 pub struct Reached {
     /// Messages that arrived before the recovery phase.
     pub delivered: u32,
-    /// Mixtures that a checksum stopped, or replays that a window stopped.
+    /// Wrongly reassembled messages that the checksum rejected, or replays that the window
+    /// rejected.
     pub refused: u32,
     /// Evicted messages, or frames of earlier starts.
     pub outdated: u32,

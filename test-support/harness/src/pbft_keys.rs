@@ -3,7 +3,7 @@
 
 use pbft_core::*;
 
-/// A hash of 64 bits that is good enough where nobody looks for collisions.
+/// A 64-bit hash that is good enough as long as no test searches for collisions.
 pub fn hash(seed: u64, parts: &[&[u8]]) -> u64 {
     let mix = |sum: u64, word: u64| {
         let wide = u128::from(sum ^ word ^ 0x243f_6a88_85a3_08d3) * 0x9e37_79b9_7f4a_7c15;
@@ -35,7 +35,7 @@ fn number(party: Party) -> u64 {
     }
 }
 
-/// Seeded fault: every signature is taken for right.
+/// Seeded fault: every signature is accepted.
 pub const CHECKS_NOTHING: &str = "checks-no-signature";
 /// Seeded fault: all snapshots have one digest.
 pub const WEAK_HASH: &str = "snapshots-collide";

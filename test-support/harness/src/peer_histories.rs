@@ -6,9 +6,10 @@
 //!
 //! - A frame arrives only in its own cluster, in order, and at most once.
 //! - A node that was never copied or rolled back never stops.
-//! - A process that has forgotten a start of its node gets no frame to a node that has heard that start.
-//! - When the faults have ended, frames pass between all such healthy nodes, and an id that two
-//!   processes have is left to at most one.
+//! - Frames from a process that has forgotten a start of its node never reach a node that has seen
+//!   that start.
+//! - When the faults have ended, frames pass between all such healthy nodes, and at most one of two
+//!   processes with the same id keeps running.
 //!
 //! Once the input has forged a byte, only panics count.
 
@@ -81,11 +82,11 @@ pub type Counters = BTreeMap<&'static str, u64>;
 struct Disk {
     history: History,
     starts: Vec<u64>,
-    /// The start of each node that a frame came from last.
+    /// For each node, the start number of the last frame received from it.
     heard: BTreeMap<u64, u64>,
 }
 
-/// One end of a connection, and the bytes that are on their way to it.
+/// One end of a connection, and the bytes in flight to it.
 struct End {
     machine: usize,
     connection: Option<Connection>,
@@ -327,7 +328,7 @@ impl World {
         self.tick();
     }
 
-    /// Does for one end what a driver does after any event.
+    /// Runs the steps that a driver takes after any event, for one end of a connection.
     fn advance(&mut self, index: usize, side: usize) {
         let Some(mut connection) = self.pipes[index].ends[side].connection.take() else {
             return;

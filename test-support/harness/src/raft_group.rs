@@ -9,7 +9,7 @@ use raft_core::{Config, GroupId, Raft};
 pub const NODES: usize = 3;
 /// Bytes of the log window of each node.
 pub const WINDOW_BYTES: usize = 1024;
-/// As long as a frame of a small radio.
+/// The frame size of a small radio.
 pub const FRAME_BYTES: usize = 127;
 
 const TOO_SMALL: &str = "a window is too small";

@@ -16,18 +16,19 @@ const ME: Member = Member::new(1).unwrap();
 
 /// A machine of a group of four.
 pub trait Machine: Clone + PartialEq + Debug {
-    /// The most messages that its documentation lets it owe.
+    /// The documented maximum number of pending messages.
     const MESSAGES_MAX: usize;
 
     /// The machine in its initial state.
     fn new() -> Self;
-    /// Reads arguments from the bytes and makes the call that `choice` names. `None`: they were no arguments. False: it refused.
+    /// Reads arguments from the bytes and makes the call that `choice` selects. Returns `None` if
+    /// the bytes are not valid arguments, and `false` if the machine refused the call.
     fn call(&mut self, now: Instant, choice: u8, bytes: &[u8]) -> Option<bool>;
     /// Fires its timer.
     fn ring(&mut self, now: Instant);
     /// When its timer is due.
     fn timeout(&self) -> Option<Instant>;
-    /// Does all that it wants, and returns its messages in words.
+    /// Does all pending work, and returns its messages as text.
     fn drain(&mut self, now: Instant) -> Vec<String>;
 }
 
@@ -35,7 +36,7 @@ fn take<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     postcard::from_bytes(bytes).ok()
 }
 
-/// A machine that talks without end stops here, above every bound.
+/// Collects messages. The limit is above every bound, and stops a machine that sends without end.
 fn said<T: Debug>(poll: impl FnMut() -> Option<T>) -> Vec<String> {
     from_fn(poll)
         .take(100)
@@ -202,7 +203,8 @@ impl Machine for chain::Node<u8, 4, 4> {
                 if choice % 16 > 8 {
                     message.epoch = self.view().epoch();
                 }
-                // Most claims are ones that a sound peer could make, or it would soon withdraw.
+                // Keep most claims plausible for a correct peer, or the machine would soon
+                // withdraw.
                 if choice < 248 {
                     message.committed = message.committed.min(self.snapshot().index);
                     if self.view().head() != Some(from) {

@@ -1,7 +1,7 @@
 //! Histories of raft-driver's async runner, driven by bytes: for fuzzing and seeded tests.
 //!
-//! The network has the key and ends each board's sealed link itself. So a forged message passes the
-//! cipher and reaches the runner, and a forged record passes flashlog's checksums.
+//! The network has the key and terminates each board's sealed link itself. So a forged message
+//! passes authentication and reaches the runner, and a forged record passes flashlog's checksums.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

@@ -28,7 +28,7 @@ pub fn merge_entries(model: &mut Model, entries: &[u8]) {
     }
 }
 
-/// What these stored records amount to.
+/// The model that results from these stored records.
 pub fn stored<'a>(records: impl IntoIterator<Item = &'a [u8]>) -> Model {
     let mut model = Model::new();
     for record in records {
@@ -163,7 +163,7 @@ impl History {
                 let micros = u64::from(bytes.u8()) * 20_000;
                 self.now = self.now.saturating_add(Duration::from_micros(micros));
             }
-            // A restart, from all of the flash, from an earlier state of it, or from none.
+            // A restart, with the current flash, an earlier state of it, or an empty one.
             14 => {
                 let mut flash = self.devices[index].flash.clone();
                 flash.truncate(flash.len().saturating_sub(bytes.below(8)));

@@ -19,7 +19,7 @@ struct State {
     bytes_per_second: Option<u32>,
     bytes: usize,
     connections: usize,
-    /// When the bytes so far will have passed.
+    /// When the bytes accepted so far will have been transmitted.
     free_at: Instant,
     is_over: bool,
 }
@@ -79,7 +79,7 @@ impl Drop for SlowLink {
     fn drop(&mut self) {
         lock(&self.state).is_over = true;
         for address in &self.addresses {
-            // It ends the wait for a connection.
+            // Connecting unblocks the thread that waits in `accept`.
             let _ = TcpStream::connect(address);
         }
     }
@@ -99,7 +99,7 @@ fn connect(near: TcpStream, to: SocketAddr, state: &Arc<Mutex<State>>) -> std::i
     Ok(())
 }
 
-/// Counts bytes, and says how long they have to wait.
+/// Counts bytes, and returns how long they have to wait.
 fn admit(state: &Mutex<State>, len: usize) -> Duration {
     let (mut state, now) = (lock(state), Instant::now());
     let seconds = (state.bytes_per_second).map_or(0.0, |rate| len as f64 / f64::from(rate));

@@ -167,7 +167,7 @@ impl<S: Site<WRITE, PAGE>, const WRITE: usize, const PAGE: usize> Technician<'_,
         self.wait(60);
     }
 
-    /// What can happen at any time, also in the middle of other work.
+    /// Injects a fault that may occur at any time, even in the middle of other work.
     fn disturb(&mut self, socket: usize) {
         match self.site.random(4) {
             0 => {
@@ -187,7 +187,7 @@ impl<S: Site<WRITE, PAGE>, const WRITE: usize, const PAGE: usize> Technician<'_,
         let socket = failing.first().copied().unwrap_or(socket);
         let old = self.boards[socket].clone();
         self.switch_off(socket);
-        // Erasing deletes the list of bad pages, so only a sound board is used again.
+        // Erasing deletes the list of bad pages, so only a healthy board is reused.
         if old.worn_pages == 0 && !old.is_failing && self.site.random(3) == 0 {
             self.note("erased", socket);
         } else {

@@ -91,7 +91,7 @@ impl Operator {
         (self.starts.lost, self.lost) = (Some(lost), None);
         self.changes.clear();
         self.leaving.clear();
-        // So that this start gets no other origin.
+        // Forget the data, so that this start is not given a random origin.
         world.watch.forget_data(id);
         if !is_restored {
             world.oracle.history().fork(survived);

@@ -79,7 +79,7 @@ impl Run {
         self.world.leader().map(|leader| leader.term())
     }
 
-    /// Whatever reason a sound node would name here, it would not be the true one.
+    /// A healthy node must answer here, so no reason for waiting is accepted.
     fn await_answer(&mut self, id: u64) {
         let command = (self.clients.next_id(), None, String::new());
         let call = self.world.processes[&id].execute(None, &command);

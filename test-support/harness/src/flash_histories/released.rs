@@ -41,7 +41,7 @@ fn stored_bytes(len: usize) -> u32 {
 struct Aligned([u8; 64]);
 
 /// Makes the writes and erases of the released code, in the same order. It must be opened again
-/// after an error, and takes damage for the end of the records.
+/// after an error, and treats damage as the end of the records.
 pub(super) struct Journal<F> {
     flash: F,
     start: u32,
@@ -209,8 +209,8 @@ fn is_left_half_done(fault: Option<Fault>) -> bool {
     matches!(fault, Some(Fault::Tear(_, tear)) if !matches!(tear, Tear::Untouched | Tear::Finished))
 }
 
-/// Whether a fading number and further cuts have left no trace of the two other areas. A part of a
-/// larger journal looks the same, so the migration refuses it.
+/// Whether an unstable area number and further power cuts have left no trace of the two other
+/// areas. A part of a larger journal looks the same, so the migration refuses it.
 fn is_ambiguous(model: &Model, history: &History) -> bool {
     let cells = history.board.cells();
     let image = &cells.bytes[cells.allowed.clone()];

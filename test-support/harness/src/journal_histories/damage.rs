@@ -57,7 +57,7 @@ impl Damage {
         blocks.chain([Self::Remove]).collect()
     }
 
-    /// Damages a file, and says whether that has changed it.
+    /// Damages a file, and returns whether that has changed it.
     pub fn inflict(&self, directory: &SimulatedDirectory, name: &str) -> bool {
         let mut directory = directory.clone();
         let before = node_io::file::read(&mut directory, name).unwrap().unwrap();
@@ -133,7 +133,7 @@ impl World {
                 _ => "last batch lost without a trace",
             });
         }
-        // What it has shown stays, and it goes on working.
+        // The recovered batches must persist, and the journal must keep working.
         (world.acknowledged, world.left) = (Some(shown), Left::Open);
         world.run(&[Step::Append(vec![(0, 9)]), Step::PowerCut(1), Step::Start]);
     }

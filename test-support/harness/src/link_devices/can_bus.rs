@@ -100,7 +100,7 @@ impl<const BYTES: usize> embedded_can::nb::Can for Driver<BYTES> {
 pub struct Bus<const BYTES: usize> {
     /// In the order in which they were attached.
     pub chips: Vec<Rc<RefCell<Chip<BYTES>>>>,
-    /// One byte for each frame: the low values stand for errors. Without any, there is no error.
+    /// One byte for each frame, where low values cause errors. If it is empty, no frame fails.
     faults: Vec<u8>,
     /// All frames that were sent successfully.
     pub frames: Vec<Frame<BYTES>>,
@@ -135,7 +135,7 @@ impl<const BYTES: usize> Bus<BYTES> {
         })
     }
 
-    /// The time of one frame: the lowest identifier wins.
+    /// Advances the bus by one frame. The lowest identifier wins the arbitration.
     pub fn step(&mut self) {
         let mut offers = Vec::new();
         for (sender, chip) in self.chips.iter().enumerate() {

@@ -77,7 +77,7 @@ impl driver::Driver for Device {
     }
 }
 
-/// Stands for a `static`.
+/// Leaks a value, as a substitute for a `static`.
 pub fn leak<T>(value: T) -> &'static mut T {
     Box::leak(Box::new(value))
 }

@@ -1,4 +1,5 @@
-//! An executor on embassy's mock clock. It polls a task only after a wake, so a lost wake shows.
+//! An executor on embassy's mock clock. It polls a task only after a wake, so a lost wake-up fails
+//! the test.
 
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};

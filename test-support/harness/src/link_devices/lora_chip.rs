@@ -29,7 +29,7 @@ pub struct Script {
     /// Every frame, and when it began.
     pub sent: Vec<(Instant, Vec<u8>)>,
     sending_until: Option<Instant>,
-    /// A look at the channel finds it busy.
+    /// Whether channel activity detection finds the channel busy.
     pub is_channel_busy: bool,
     /// It never reports the end of a frame.
     pub is_hung: bool,
@@ -126,7 +126,7 @@ impl Wait for Chip {
             let mut script = self.0.borrow_mut();
             script.waker = Some(context.waker().clone());
             if let Some(end) = script.sending_until.filter(|_| !script.is_hung) {
-                // The first poll of a timer leaves its alarm with the clock.
+                // The first poll of a timer registers its alarm with the clock.
                 let end = embassy_time::Instant::from_micros(end.as_micros());
                 let _ = Pin::new(&mut embassy_time::Timer::at(end)).poll(context);
             }
