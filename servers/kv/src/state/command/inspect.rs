@@ -24,7 +24,7 @@ pub enum Aspect {
 /// A command about the slow log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlowLog {
-    /// `SLOWLOG GET`: at most so many of the latest entries.
+    /// `SLOWLOG GET`: at most this number of the latest entries.
     Get(usize),
     /// `SLOWLOG LEN`.
     Length,
