@@ -24,6 +24,7 @@ pub enum Causality {
 
 impl Causality {
     /// Builds the relation from whether each side has seen an event that the other has not.
+    #[doc(alias = "from_ahead")]
     #[inline]
     #[must_use]
     pub const fn from_news(left: bool, right: bool) -> Self {

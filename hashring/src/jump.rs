@@ -20,8 +20,8 @@
 //!
 //! # Limits
 //!
-//! Only the last shard can be removed. If any node may fail, fall back to
-//! [`offers`](Placement::offers), or use a placement over identifiers, such as
+//! Only the last shard can be removed. If any node may fail, fall back to the key's next candidates
+//! ([`offers`](Placement::offers)), or use a placement over identifiers, such as
 //! [`rendezvous`](crate::rendezvous).
 
 mod published;
@@ -91,21 +91,21 @@ impl Placement for JumpBack {
     #[inline]
     fn owner(&self, key: Key) -> u32 {
         let count = self.0.get();
-        let half = below(count - 1);
-        let top = half + 1;
+        let low_mask = below(count - 1);
+        let top_bit = low_mask + 1;
         let word = mix64(key.hash());
         let (high, low) = halves(word);
         // Bit `i` says whether the key jumped within `2^i..2^(i + 1)`, which has probability 1/2.
         let jumps = high ^ low;
-        let lower = jumps & half;
+        let lower_jumps = jumps & low_mask;
         // Consecutive jumps take their targets from different halves of the word, so that they are
         // independent.
-        let (other, target) = halves(word.rotate_left(lower.count_ones() % 2 * 32));
-        let mask = below(lower);
-        let lower = (lower & !mask) | (target & mask);
-        let last = select_unpredictable(jumps & top == 0, 0, top | (other & half));
+        let (top_target, target) = halves(word.rotate_left(lower_jumps.count_ones() % 2 * 32));
+        let mask = below(lower_jumps);
+        let lower_shard = (lower_jumps & !mask) | (target & mask);
+        let last = select_unpredictable(jumps & top_bit == 0, 0, top_bit | (top_target & low_mask));
         let last = back_below(last, count, key);
-        select_unpredictable(last > half, last, lower)
+        select_unpredictable(last > low_mask, last, lower_shard)
     }
 
     #[inline]
@@ -129,6 +129,7 @@ const fn below(number: u32) -> u32 {
 fn back_below(last: u32, count: u32, key: Key) -> u32 {
     let mut state = key.hash().wrapping_add(STEP);
     let (high, low) = halves(mix64(state));
+    // `part(n, bits)` draws uniformly from `0..n`.
     let once = part(last, high);
     let twice = part(once, low);
     let mut found = select_unpredictable(once < count, once, twice);

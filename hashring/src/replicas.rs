@@ -4,10 +4,11 @@
 //! of a placement as replicas eventually puts all copies of some key in one rack. Skipping nodes
 //! that are down is no better, because every brief failure then moves data away and back.
 //!
-//! So a key's *preference list* `[DeCandia07 §4.3]` ignores which nodes are up. Each next replica
-//! is the first offer of the [`Placement`] in the zone with the fewest replicas so far, and within
-//! it in the rack with the fewest. That is the widest possible spread: no other choice has fewer
-//! pairs in one zone or, with as few of those, fewer pairs in one rack.
+//! So a key's *preference list* `[DeCandia07 §4.3]` ignores which nodes are up. A [`Placement`]
+//! ranks the nodes for each key, and these candidates are its *offers*. Each next replica is the
+//! first offer in the zone with the fewest replicas so far, and within it in the rack with the
+//! fewest. That is the widest possible spread: no other choice has fewer pairs in one zone or, with
+//! as few of those, fewer pairs in one rack.
 //!
 //! A node that is down stays in the list, and a fallback node stands in for it `[DeCandia07 §4.6]`.
 //! The result says which node each fallback replaces, so that it can store a hint and hand the data
@@ -17,8 +18,8 @@
 //!
 //! The only memory is the caller's slice, with one entry per replica. While there are enough zones,
 //! each replica takes a few offers. Beyond that, and for each fallback, it takes a scan of all
-//! nodes and at most one pass over the offers. Examining a node calls `place` for it and for each
-//! node already chosen.
+//! nodes and at most one pass over the offers. Examining a node looks up its failure domains, and
+//! those of each node already chosen.
 //!
 //! # Limits
 //!

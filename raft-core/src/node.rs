@@ -85,7 +85,8 @@ pub(crate) struct Node<S: ?Sized = Slots> {
     pub(crate) timers: TimerTable<Timer, TIMERS>,
     pub(crate) leader: Option<NodeId>,
     pub(crate) election: Election,
-    /// A clock reading far before `now`, see [`clock_correction`]. Stale once `now` advances.
+    /// A reading far before `now`, which suggests that the clock was set back. It is kept until
+    /// [`clock_correction`] confirms it, and ignored once `now` advances.
     pub(crate) clock_check: Latest,
     pub(crate) incoming: Option<Incoming>,
     pub(crate) non_members: NonMembers,
@@ -134,7 +135,7 @@ impl Node {
         let is_removed = !self
             .window
             .last()
-            .is_up_to_date_with(self.membership.removed_below);
+            .is_up_to_date_with(self.membership.removal_entry);
         votes && !is_removed && !self.is_witness()
     }
 
@@ -165,7 +166,7 @@ impl Node {
     /// repeats.
     #[inline(always)]
     fn observe_again(&mut self, now: Instant) {
-        if now != self.now || self.write.is_untimed {
+        if now != self.now || self.write.awaits_clock_reading {
             self.observe(now);
         }
     }
@@ -179,7 +180,7 @@ impl Node {
         } else {
             self.now = now;
         }
-        if self.write.is_untimed {
+        if self.write.awaits_clock_reading {
             self.finish_untimed_call();
         }
     }
@@ -187,7 +188,7 @@ impl Node {
     /// Completes a call that had no `now` argument: starts the timeout of its write, and resumes
     /// leadership if the call woke a quiescent leader.
     fn finish_untimed_call(&mut self) {
-        self.write.is_untimed = false;
+        self.write.awaits_clock_reading = false;
         if let Some(since) = &mut self.write.dirty_since {
             *since = self.now;
         }
@@ -251,7 +252,7 @@ impl Node {
     pub(crate) fn mark_dirty_untimed(&mut self) {
         if self.write.dirty_since.is_none() {
             self.mark_dirty();
-            self.write.is_untimed = true;
+            self.write.awaits_clock_reading = true;
         }
     }
 

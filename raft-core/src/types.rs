@@ -90,8 +90,8 @@ impl fmt::Display for LogIndex {
 
 /// A Raft term, `[Ongaro14 §3.3]`: each has at most one leader.
 ///
-/// 32 bits last for 136 years at one election per second. They keep entry headers short, and spare
-/// a Cortex-M0 two-word arithmetic. A node that runs out of terms stops campaigning and emits an
+/// 32 bits last for 136 years at one election per second. They keep entry headers short, and avoid
+/// 64-bit arithmetic on a Cortex-M0. A node that runs out of terms stops campaigning and emits an
 /// event.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,

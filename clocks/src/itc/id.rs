@@ -1,4 +1,6 @@
 //! The id tree, whose leaves are `true` for the parts of the interval that the stamp owns.
+//!
+//! A leaf's `opens` is the number of inner nodes whose leftmost leaf it is.
 
 use super::tree::Tree;
 use super::walk::{Depths, overlay};
@@ -49,8 +51,10 @@ impl<const LEAVES: usize> Tree<bool, LEAVES> {
     /// The first leaf of the right child of the lowest common ancestor of the leaves `first` and
     /// `last`.
     ///
-    /// The shallower a right child is, the fewer subtrees are pending where it starts. Right
-    /// children nested in it can have the same count, but they start later.
+    /// `pending` counts the subtrees that a preorder walk has yet to visit, which is lower at the
+    /// start of a shallower right child. So the split point is the leaf in `first + 1..=last` where
+    /// it is smallest. Right children nested in that one can tie with it, so the first such leaf is
+    /// taken.
     fn split_point(&self, first: usize, last: usize) -> usize {
         let mut pending = 1_usize;
         let mut highest = (usize::MAX, first);

@@ -29,7 +29,7 @@
 //! [Mills10 §11.2.3] gives the mean the error of a single server. But agreement among three servers
 //! does not prove that all are correct: a falseticker can overlap the others and still exclude the
 //! true offset. So here the error extends to both ends of [`enclose`], which contains the true
-//! offset whatever the assumed number of falsetickers report.
+//! offset as long as no more than the assumed number of sources are falsetickers.
 //!
 //! Unlike in [Mills10 §11.2.1], intervals that only touch count as overlapping. And if most
 //! midpoints are outside every overlap, which can happen to correct servers on very asymmetric

@@ -55,7 +55,7 @@ impl Line {
         MARGIN + lane * self.gap
     }
 
-    fn put(&mut self, at: usize, words: impl Display) -> fmt::Result {
+    fn put(&mut self, at: usize, text: impl Display) -> fmt::Result {
         let mut slots = self.chars.iter_mut().skip(at);
         let put = |ch| {
             if let Some(slot) = slots.next() {
@@ -63,7 +63,7 @@ impl Line {
             }
             Ok(())
         };
-        write!(CharWriter(put), "{words}")
+        write!(CharWriter(put), "{text}")
     }
 
     fn event<W: Display, const N: usize>(
@@ -74,7 +74,8 @@ impl Line {
     ) -> fmt::Result {
         let at = self.lane(event.process);
         let is_lost = event.kind == Kind::Send && !history.arrives(index);
-        let mut words = (at + 2, self.gap.saturating_sub(3));
+        // The column and the maximum width of the event's label.
+        let mut label_span = (at + 2, self.gap.saturating_sub(3));
         if let Kind::Receive { from, .. } = event.kind
             && from < N
             && from != event.process
@@ -88,11 +89,11 @@ impl Line {
                 // The send event's number shares this gap only if the sender is in the next lane.
                 let is_next = from == event.process + 1;
                 let taken = 5 + if is_next { len(&source) } else { 0 };
-                words = (at + 3, self.gap.saturating_sub(taken));
+                label_span = (at + 3, self.gap.saturating_sub(taken));
             }
         }
         self.put(at, if is_lost { '○' } else { '●' })?;
-        let (at, len_max) = words;
+        let (at, len_max) = label_span;
         self.put(at - 1, format_args!(" {} ", truncate(&event.what, len_max)))
     }
 

@@ -101,6 +101,7 @@ impl<const N: usize> Dense<N> {
     pub(super) fn next(&self, place: usize, message: &Self) -> Result<u64, ObserveError> {
         let known = self.get(place).ok_or(ObserveError::NoPlace)?;
         if message.get(place) > Some(known) {
+            // The sender has seen more events of this process than the process itself remembers.
             return Err(ObserveError::Forgotten);
         }
         known.checked_add(1).ok_or(ObserveError::Exhausted)
@@ -122,15 +123,15 @@ impl<const N: usize> Dense<N> {
     pub fn causality(&self, other: &Self) -> Causality {
         let (chunks, rest) = self.counters.as_chunks::<CHUNK>();
         let (other_chunks, other_rest) = other.counters.as_chunks::<CHUNK>();
-        let (mut left, mut right) = (false, false);
+        let (mut self_is_ahead, mut other_is_ahead) = (false, false);
         for (own, theirs) in chunks.iter().zip(other_chunks) {
-            compare(own, theirs, &mut left, &mut right);
-            if left & right {
+            compare(own, theirs, &mut self_is_ahead, &mut other_is_ahead);
+            if self_is_ahead & other_is_ahead {
                 return Causality::Concurrent;
             }
         }
-        compare(rest, other_rest, &mut left, &mut right);
-        Causality::from_news(left, right)
+        compare(rest, other_rest, &mut self_is_ahead, &mut other_is_ahead);
+        Causality::from_news(self_is_ahead, other_is_ahead)
     }
 }
 

@@ -87,6 +87,7 @@ impl<I: Copy + Ord, const N: usize> Sparse<I, N> {
     pub fn observe(&mut self, process: I, message: &Self) -> Result<(), ObserveError> {
         let known = self.get(process);
         if message.get(process) > known {
+            // The sender has seen more events of this process than the process itself remembers.
             return Err(ObserveError::Forgotten);
         }
         let next = known.checked_add(1).ok_or(ObserveError::Exhausted)?;

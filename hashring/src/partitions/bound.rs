@@ -47,7 +47,7 @@ impl<'a, N: Copy> Quotas<'a, N> {
         self.left.get_mut(place)
     }
 
-    /// Finds a node for `partition`: the first that `source` offers and that has room.
+    /// Finds a node for `partition`: the first candidate of the placement `source` that has room.
     pub(super) fn place<I: Identifier, P: Placement<Node = I>>(
         &mut self,
         partition: u32,
@@ -64,7 +64,8 @@ impl<'a, N: Copy> Quotas<'a, N> {
         Some(node)
     }
 
-    /// The fallback for when the source does not know all nodes, and those that it knows are full.
+    /// The fallback for when the underlying placement omits some nodes, and all of its own are
+    /// full.
     fn first_with_room<I: Identifier>(&self) -> Option<I>
     where
         N: Into<Weighted<I>>,

@@ -9,7 +9,7 @@ pub struct Holders<I, const K: usize>(
 );
 
 impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
-    /// The owner, followed by the first other nodes that are offered.
+    /// The owner, followed by the placement's next candidates for the key.
     pub(crate) fn first<O: IntoIterator<Item = I>>(owner: I, offers: impl FnOnce() -> O) -> Self {
         let mut holders = [owner; K];
         if K > 1 {

@@ -1,4 +1,4 @@
-//! The logarithm of a bid, in integers.
+//! The logarithm of a bid (a node's hash score for a key), in integers.
 
 /// The table divides the range between two powers of two into `2^PARTS_LOG2` segments.
 const PARTS_LOG2: u32 = 5;

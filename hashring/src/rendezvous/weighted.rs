@@ -25,10 +25,11 @@ use crate::{Identifier, Key, Placement, Refused, Weighted, basis};
 ///
 /// # Algorithm
 ///
-/// With bids between 0 and 1, each node has the lowest `-ln(bid) / weight` with a probability
-/// proportional to its weight `[Schindelhauer05]`. Two nodes are compared by cross-multiplication,
-/// without a division. The logarithm comes from a small table, which changes the shares by a
-/// relative error below 1 in 5,000.
+/// A node's *bid* is its score for a key: a hash of both, scaled to between 0 and 1. Each node has
+/// the lowest `-ln(bid) / weight` with a probability proportional to its weight
+/// `[Schindelhauer05]`. Two nodes are compared by cross-multiplication, without a division. The
+/// logarithm comes from a small table, which changes the shares by a relative error below 1 in
+/// 5,000.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct WeightedRendezvous<I, M> {

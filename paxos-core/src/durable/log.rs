@@ -29,14 +29,14 @@ enum Durability {
 /// The vote in one slot.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-struct Record<V> {
+struct SlotVote<V> {
     /// The [packed](Ballot::pack) ballot of the vote, or `None` if the slot is empty.
     ballot: [u8; 8],
     entry: Entry<V>,
     durability: Durability,
 }
 
-impl<V> Record<V> {
+impl<V> SlotVote<V> {
     const EMPTY: Self = Self {
         ballot: Ballot::pack(None),
         entry: Entry::Noop,
@@ -93,7 +93,7 @@ pub(crate) struct Log<V, const W: usize> {
     stored: u64,
     /// This slot and all later ones are empty.
     end: u64,
-    records: [Record<V>; W],
+    records: [SlotVote<V>; W],
     /// The slots for the next write. `writing` has those of the outstanding one.
     dirty: Span,
     writing: Span,
@@ -102,7 +102,8 @@ pub(crate) struct Log<V, const W: usize> {
     /// `rounds_waited_max` is the persist timeout, in rounds.
     rounds_waited: u16,
     rounds_waited_max: u16,
-    /// A random number that differs at each restart, so that older tickets are recognised.
+    /// A random incarnation number that differs at each restart, so that older tickets are
+    /// recognised.
     start: u32,
     writes: u32,
 }
@@ -122,7 +123,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             leader_chosen: 0,
             stored: 0,
             end: 0,
-            records: [const { Record::EMPTY }; W],
+            records: [const { SlotVote::EMPTY }; W],
             dirty: Span(0, 0),
             writing: Span(0, 0),
             is_writing: false,
@@ -150,7 +151,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     }
 
     /// Hashes the observable state, without fields that depend only on history.
-    pub(crate) fn canonical(&self, form: &mut impl Hasher)
+    pub(crate) fn canonical(&self, hasher: &mut impl Hasher)
     where
         V: Hash,
     {
@@ -179,14 +180,14 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             rounds_waited,
             dirty.is_empty(),
         )
-            .hash(form);
+            .hash(hasher);
         // `leader_chosen` matters only if it is ahead of `chosen`, for entries that arrive later.
-        (base, chosen, leader_chosen.max(chosen), stored, end).hash(form);
-        (*base..*end).for_each(|slot| self.record(slot).hash(form));
+        (base, chosen, leader_chosen.max(chosen), stored, end).hash(hasher);
+        (*base..*end).for_each(|slot| self.record(slot).hash(hasher));
         // The record after the last slot may hold a stop command that `park_stop` parked.
         let parked = usize::try_from(*end & Self::MASK);
         let parked = parked.ok().and_then(|index| self.records.get(index));
-        parked.map(|record| &record.entry).hash(form);
+        parked.map(|record| &record.entry).hash(hasher);
     }
 
     /// The first slot of the window.
@@ -214,7 +215,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     }
 
     #[inline]
-    fn record(&self, slot: u64) -> Option<&Record<V>> {
+    fn record(&self, slot: u64) -> Option<&SlotVote<V>> {
         let index = usize::try_from(slot & Self::MASK).ok()?;
         let record = self.records.get(index)?;
         (self.base <= slot && slot < self.end).then_some(record)
@@ -257,7 +258,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         };
         // A ballot has only one value, so a second entry in the same ballot is ignored.
         if is_next || record.ballot() != Some(ballot) {
-            *record = Record {
+            *record = SlotVote {
                 ballot: Ballot::pack(Some(ballot)),
                 entry,
                 durability: Durability::Dirty,
@@ -287,7 +288,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     fn extend_to(&mut self, slot: u64) {
         while self.end <= slot {
             if let Some(record) = record_at(&mut self.records, self.end & Self::MASK) {
-                *record = Record::EMPTY;
+                *record = SlotVote::EMPTY;
             }
             self.end += 1;
         }
@@ -363,7 +364,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     fn forget(&mut self, base: u64) {
         for slot in self.base..base.min(self.end) {
             if let Some(record) = record_at(&mut self.records, slot & Self::MASK) {
-                *record = Record::EMPTY;
+                *record = SlotVote::EMPTY;
             }
         }
         self.base = self.base.max(base);
@@ -389,7 +390,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         (is_dirty && !self.is_writing).then_some(Write { log: self })
     }
 
-    /// A full record of the window, unless a write is in flight.
+    /// A write of the whole window, unless a write is in flight.
     pub(crate) fn persist_everything(&mut self) -> Option<Write<'_, V, W>> {
         (!self.is_writing).then(|| Write { log: self }.everything())
     }
@@ -455,7 +456,7 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
             if let Some(record) = record_at(&mut self.records, slot & Self::MASK)
                 && record.ballot() <= Some(ballot)
             {
-                *record = Record {
+                *record = SlotVote {
                     ballot: Ballot::pack(Some(ballot)),
                     entry,
                     durability: Durability::Durable,
@@ -498,8 +499,8 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
 
 #[inline]
 fn record_at<V, const W: usize>(
-    records: &mut [Record<V>; W],
+    records: &mut [SlotVote<V>; W],
     index: u64,
-) -> Option<&mut Record<V>> {
+) -> Option<&mut SlotVote<V>> {
     records.get_mut(usize::try_from(index).ok()?)
 }

@@ -33,11 +33,12 @@ pub(crate) struct Elector<const N: usize> {
     /// resigned.
     grace: u8,
     round: Round,
-    /// The members that are due a heartbeat in this round. `unanswered` are those that are due a
-    /// reply, and `asked` has the round of each request.
-    unasked: MemberSet,
-    unanswered: MemberSet,
-    asked: [u32; N],
+    /// The members that are due a heartbeat in this round.
+    heartbeat_due: MemberSet,
+    /// The members that are due a reply.
+    reply_due: MemberSet,
+    /// The round of each member's latest request, which the reply echoes.
+    request_round: [u32; N],
     timer: Instant,
     jitter: Jitter,
 }
@@ -58,9 +59,9 @@ impl<const N: usize> Elector<N> {
             rounds_deferred: 0,
             grace: 0,
             round: Round::default(),
-            unasked: MemberSet::EMPTY,
-            unanswered: MemberSet::EMPTY,
-            asked: [0; N],
+            heartbeat_due: MemberSet::EMPTY,
+            reply_due: MemberSet::EMPTY,
+            request_round: [0; N],
             timer: now,
             jitter: Jitter::new(seed),
         };
@@ -79,6 +80,7 @@ impl<const N: usize> Elector<N> {
         self.is_content
     }
 
+    /// Raises `latest` towards `ballot`, by at most the jump that one message may cause.
     pub(crate) fn observe<P: System, A: System>(&mut self, config: &Config<P, A>, ballot: Ballot) {
         self.latest = self.latest.max(config.step_toward(self.latest, ballot));
     }
@@ -115,9 +117,9 @@ impl<const N: usize> Elector<N> {
         }
         match message {
             Message::Ask { round } => {
-                if let Some(asked) = self.asked.get_mut(from.index()) {
-                    *asked = round;
-                    self.unanswered.insert(from);
+                if let Some(request_round) = self.request_round.get_mut(from.index()) {
+                    *request_round = round;
+                    self.reply_due.insert(from);
                 }
             }
             Message::Answer {
@@ -173,7 +175,7 @@ impl<const N: usize> Elector<N> {
     /// Drops the heartbeat requests that have not been answered yet.
     #[inline]
     pub(crate) const fn ignore_requests(&mut self) {
-        self.unanswered = MemberSet::EMPTY;
+        self.reply_due = MemberSet::EMPTY;
     }
 
     #[inline]
@@ -183,9 +185,9 @@ impl<const N: usize> Elector<N> {
 
     #[inline]
     pub(crate) fn poll_transmit(&mut self) -> Option<Transmit> {
-        if let Some(to) = self.unanswered.iter().next() {
-            self.unanswered.remove(to);
-            let round = self.asked.get(to.index()).copied()?;
+        if let Some(to) = self.reply_due.iter().next() {
+            self.reply_due.remove(to);
+            let round = self.request_round.get(to.index()).copied()?;
             let message = Message::Answer {
                 round,
                 leader: self.leader,
@@ -193,8 +195,8 @@ impl<const N: usize> Elector<N> {
             };
             return Some(Transmit { to, message });
         }
-        let to = self.unasked.iter().next()?;
-        self.unasked.remove(to);
+        let to = self.heartbeat_due.iter().next()?;
+        self.heartbeat_due.remove(to);
         let round = self.round.number;
         let message = Message::Ask { round };
         Some(Transmit { to, message })
@@ -247,10 +249,11 @@ impl<const N: usize> Elector<N> {
         // one. So this leader must outbid it. A ballot that appeared during this round is left to
         // the next, in which its owner can reply.
         let is_overtaken = leads && round.known.max(round.latest) > self.leader;
-        let is_free = !self.is_content && (round.endorsed.is_none() || is_own_old_ballot);
+        let has_no_working_leader =
+            !self.is_content && (round.endorsed.is_none() || is_own_old_ballot);
         let has_grace = self.grace > 0;
         self.grace = self.grace.saturating_sub(1);
-        if has_grace || !can_win || !(is_free || is_overtaken) {
+        if has_grace || !can_win || !(has_no_working_leader || is_overtaken) {
             self.rounds_deferred = 0;
         } else if self.rounds_deferred < self.defer_rounds && !leads {
             self.rounds_deferred = self.rounds_deferred.saturating_add(1);
@@ -275,7 +278,7 @@ impl<const N: usize> Elector<N> {
     /// simultaneously.
     fn begin_round<P: System, A: System>(&mut self, config: &Config<P, A>, now: Instant) {
         self.round = Round::new(self.round.number.wrapping_add(1), self.latest);
-        self.unasked = config.others();
+        self.heartbeat_due = config.others();
         let timeout = config.patience;
         let longest = timeout.saturating_add(Duration::from_micros(timeout.as_micros() / 4));
         self.timer = now.saturating_add(self.jitter.between(timeout, longest));

@@ -46,7 +46,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
                 peer.next = peer.held.max(self.log.base()).min(peer.next);
             }
             peer.is_silent = true;
-            peer.is_due = true;
+            peer.asks_for_reply = true;
         }
         self.request_due = self.others;
         self.next_heartbeat = now.saturating_add(self.config.patience);

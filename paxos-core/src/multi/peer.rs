@@ -6,21 +6,22 @@ use super::Slot;
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Peer {
-    /// Leading: it has acknowledged all slots before this one (`matchIndex`). Preparing: it has no
-    /// votes from this slot on.
+    /// While this node leads: the first slot that the peer has not acknowledged (`matchIndex` + 1).
+    /// During phase 1: the slot from which on the peer has no votes.
     pub(super) held: Slot,
-    /// Leading: a bitmap of the 64 slots after `held`, set where it has acknowledged the slot.
+    /// While this node leads: a bitmap of the peer's acknowledgements for the 64 slots after
+    /// `held`.
     pub(super) beyond: u64,
-    /// Leading: the next slot to send (`nextIndex`). Preparing: the next slot whose vote it must
-    /// report.
+    /// While this node leads: the next slot to send (`nextIndex`). During phase 1: the next slot
+    /// whose vote the peer must report.
     pub(super) next: Slot,
-    /// The latest heartbeat round that it has answered.
+    /// The latest heartbeat round that the peer has answered.
     pub(super) round: u32,
-    /// It has answered this leader.
+    /// Whether the peer has answered this leader.
     pub(super) is_known: bool,
-    /// The next frame asks it to reply, even if it has made no progress.
-    pub(super) is_due: bool,
-    /// It has reported no progress since the last heartbeat.
+    /// Whether the next frame asks the peer to reply, even if it has made no progress.
+    pub(super) asks_for_reply: bool,
+    /// Whether the peer has reported no progress since the last heartbeat.
     pub(super) is_silent: bool,
 }
 

@@ -270,7 +270,10 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     ) -> Result<usize, BufferTooSmall> {
         let chosen = self.log.chosen();
         let (base, end) = (self.log.base(), self.log.end());
-        let is_asking = self.peers.get(to.index()).is_some_and(|peer| peer.is_due);
+        let is_asking = self
+            .peers
+            .get(to.index())
+            .is_some_and(|peer| peer.asks_for_reply);
         let mut slot = self.peers.get(to.index()).map_or(end, |peer| {
             let mut slot = peer.next.max(base);
             while slot < end && peer.holds(slot) {
@@ -294,7 +297,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             (left, slot) = (rest.len(), slot.plus(1));
         }
         if let Some(peer) = self.peer(to) {
-            (peer.next, peer.is_due) = (slot, false);
+            (peer.next, peer.asks_for_reply) = (slot, false);
         }
         if first < slot && slot < end {
             self.request_due.insert(to);

@@ -77,7 +77,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         };
         self.peers = [Peer {
             next: self.log.chosen(),
-            is_due: true,
+            asks_for_reply: true,
             ..Peer::default()
         }; N];
         self.request_due = self.others;
@@ -191,7 +191,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.peers = [Peer {
             next: self.log.chosen(),
             round: self.round,
-            is_due: true,
+            asks_for_reply: true,
             ..Peer::default()
         }; N];
         self.request_due = self.others;

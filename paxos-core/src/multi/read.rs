@@ -88,7 +88,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             self.round = self.round.wrapping_add(1);
             self.is_round_open = true;
             for peer in &mut self.peers {
-                peer.is_due = true;
+                peer.asks_for_reply = true;
             }
             self.request_due = self.others;
         }

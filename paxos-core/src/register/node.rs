@@ -175,8 +175,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     /// set.
     ///
     /// A witness cannot tell a deletion from a value, so a group with witnesses never forgets a
-    /// deleted register. See [`Witness`](crate::synod::Witness#which-rule) for suitable quorum
-    /// rules.
+    /// deleted register. See [`Witness`](crate::synod::Witness#choosing-the-quorum-system) for
+    /// suitable quorum rules.
     ///
     /// # Errors
     ///

@@ -111,7 +111,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
 
     /// Declares which members are [witnesses](super::Witness). All members must use the same set.
     ///
-    /// See [`Witness`](super::Witness#which-rule) for suitable quorum rules.
+    /// See [`Witness`](super::Witness#choosing-the-quorum-system) for suitable quorum rules.
     ///
     /// # Errors
     ///

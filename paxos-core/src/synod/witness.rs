@@ -30,8 +30,8 @@ use crate::durable::{ForeignTicket, Ticket, Write};
 /// 5. Witnesses alone are not a phase 2 quorum. So the full members, if all are up, can find any
 ///    chosen value without a witness.
 ///
-/// Mutants 153, 163, 176 and 177 each break one of the first four rules. A test checks the fifth
-/// for all groups of five.
+/// Mutation tests in `simulator/museum` check that breaking any of the first four rules is
+/// detected. A test checks the fifth for all groups of five.
 ///
 /// # Availability
 ///
@@ -53,15 +53,16 @@ use crate::durable::{ForeignTicket, Ticket, Write};
 /// members could achieve that alone. Witnesses are useful if you would rather continue with one
 /// copy than stop.
 ///
-/// # Which rule
+/// # Choosing the quorum system
 ///
-/// Choose a rule in which the full members are a quorum of both phases. A rule in which the
+/// Choose a quorum system in which the full members are a quorum of both phases. One in which the
 /// witnesses alone are a phase 2 quorum is rejected. They may be a phase 1 quorum, but that is
 /// rarely useful: every value then needs a witness's vote, so nothing is decided while the
 /// witnesses are down, even if all full members are up.
 ///
-/// Witnesses do not know the value with which a register enters an epoch. So after the first epoch,
-/// a phase 1 that has found no value also waits for the promise of one full voter.
+/// When a [`Register`](crate::register::Register) changes its membership, it starts a new epoch and
+/// carries its value over, but witnesses do not have that value. So after the first epoch, a phase
+/// 1 that has found no value also waits for the promise of one full voter.
 ///
 /// # Usage
 ///
@@ -113,15 +114,16 @@ use crate::durable::{ForeignTicket, Ticket, Write};
 pub struct Witness<P, A> {
     config: Config<P, A>,
     acceptor: Acceptor<[u8; 0]>,
-    /// How far it has advanced towards ballots that were too far ahead to promise.
+    /// One message may raise the ballot only by a bounded step. This is the highest ballot reached
+    /// by such steps towards ballots that were further ahead.
     reached: Option<Ballot>,
 }
 
 impl<P: System, A: System> Witness<P, A> {
     /// Restores a witness from storage. Pass [`Memory::BLANK`] only if it has never taken part.
     ///
-    /// `seed` must differ at every start. A witness has no timer, so [`Config::patience`] is
-    /// unused.
+    /// `seed` must differ at every start. A witness has no timer, so it ignores the timeout
+    /// ([`Config::patience`]).
     #[must_use]
     #[expect(
         clippy::cast_possible_truncation,

@@ -49,8 +49,8 @@ pub struct Balance {
 }
 
 impl Balance {
-    /// The most workloads times members that [`Balance::over`] accepts: 3 workloads for 20 members,
-    /// 12 for 5.
+    /// The largest product of workloads and members that [`Balance::over`] accepts: 3 workloads for
+    /// 20 members, or 12 for 5. Each pair is one constraint of the linear program.
     pub const LIMITS_MAX: usize = 60;
 
     /// Balances reads and writes among members of equal capacity. Both may use the same system.
@@ -144,8 +144,8 @@ impl Balance {
     ) -> Option<Self> {
         let members = reads.members().union(writes.members());
         let weighted = workloads.iter().filter(|workload| workload.weight > 0);
-        let limits = weighted.clone().count().checked_mul(members.len())?;
-        if limits == 0 || limits > Self::LIMITS_MAX {
+        let constraints = weighted.clone().count().checked_mul(members.len())?;
+        if constraints == 0 || constraints > Self::LIMITS_MAX {
             return None;
         }
         let mixes = weighted.map(|workload| Mix::new(workload.percent(), workload.weight));
@@ -156,7 +156,8 @@ impl Balance {
             &capacity,
         );
         let (strategy, lower_ppb) = program.solve();
-        // The program reduces each mix to lowest terms and scales up its weight, so undo that.
+        // `Mix::new` reduces each workload's ratio of reads to writes to lowest terms, and scales
+        // up its weight to compensate. Undo that scaling.
         let mixed = mixes.fold(0, |sum, mix| sum + mix.weight.unsigned_abs());
         let weights = workloads.iter().map(|workload| u64::from(workload.weight));
         let lower_ppb = lower_ppb

@@ -139,6 +139,7 @@ impl<'a> Quorums<'a> {
         let members = self.members;
         let words = self.minimal.iter().enumerate();
         words.flat_map(move |(index, word)| {
+            // Here `MemberSet` only iterates over the set bits, each of which represents a quorum.
             let sets = MemberSet::from_bits(*word).iter();
             sets.map(move |set| spread(index, set, members))
         })
@@ -223,14 +224,14 @@ fn keep_surviving(memory: &mut [u64]) {
     }
 }
 
-/// For each member whose bit is set in the word index, the word with the same sets minus that
-/// member.
+/// The bits of `index` select the members after the sixth. For each such member, yields the word at
+/// `index` with that bit cleared, which has the same sets without that member.
 fn without_one(memory: &[u64], index: usize) -> impl Iterator<Item = u64> {
     let members = MemberSet::from_bits(index as u64).iter();
     members.filter_map(move |member| memory.get(index ^ 1 << member.index()).copied())
 }
 
-/// The subset of `members` that bit `bit` of word `index` represents.
+/// The subset of `members` that bit `bit` of word `index` represents. `bit` is only a bit position.
 fn spread(index: usize, bit: Member, members: MemberSet) -> MemberSet {
     let number = index << MEMBERS_PER_WORD | bit.index();
     let positions = members.iter().enumerate();

@@ -61,15 +61,18 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
         self.determinant
     }
 
-    /// Gives the variable in `row` the upper bound `most`, by replacing it with its slack `name`,
-    /// whose column is negated.
+    /// Bounds the variable in `row` by `upper_bound`. It is replaced with the slack variable
+    /// `slack`, whose column is negated.
     ///
     /// Returns `None` and changes nothing if the variable is above the bound.
-    pub(super) fn bound(&mut self, name: T, row: usize, most: i64) -> Option<()> {
-        let most = i128::from(most) * i128::from(self.determinant);
-        let row = self.rows.get_mut(row).filter(|row| row.value <= most)?;
-        row.column = Some(name);
-        row.value = most - row.value;
+    pub(super) fn bound(&mut self, slack: T, row: usize, upper_bound: i64) -> Option<()> {
+        let upper_bound = i128::from(upper_bound) * i128::from(self.determinant);
+        let row = self
+            .rows
+            .get_mut(row)
+            .filter(|row| row.value <= upper_bound)?;
+        row.column = Some(slack);
+        row.value = upper_bound - row.value;
         row.inverse = row.inverse.map(i64::saturating_neg);
         Some(())
     }
@@ -83,8 +86,8 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
                 continue;
             };
             let (value, slope) = (row.value, i128::from(slope));
-            let is_first = |(_, least, by): (_, i128, i128)| {
-                value.saturating_mul(by) < least.saturating_mul(slope)
+            let is_first = |(_, best_value, best_slope): (_, i128, i128)| {
+                value.saturating_mul(best_slope) < best_value.saturating_mul(slope)
             };
             if leaving.is_none_or(is_first) {
                 leaving = Some((index, value, slope));

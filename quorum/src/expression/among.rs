@@ -4,7 +4,8 @@ use super::{Expression, Step};
 use crate::MemberSet;
 use crate::system::Tally;
 
-/// The highest weight for which six members plus a full stack of groups sum to at most 8 bits.
+/// Weights up to this fit an 8-bit tally: six varying members of weight 32, plus one for each
+/// sub-expression, stay below 256.
 const LIGHT_MAX: u32 = 32;
 
 impl<const STEPS: usize> Expression<STEPS> {
@@ -31,7 +32,7 @@ impl<const STEPS: usize> Expression<STEPS> {
         let mut tally = Tally::<DIGITS>::new(agreeing, varying);
         // The stack of results. Each comes from a different step, so `STEPS` entries are enough.
         let mut results = [0; STEPS];
-        let mut waiting = 0usize;
+        let mut depth = 0usize;
         let mut steps = self.steps.as_slice();
         while let [step, rest @ ..] = steps {
             steps = rest;
@@ -48,9 +49,9 @@ impl<const STEPS: usize> Expression<STEPS> {
                     needed
                 }
                 Step::Combine { groups, needed } => {
-                    let (results, _) = split(&mut results, waiting);
-                    waiting = waiting.saturating_sub(groups as usize);
-                    let (_, mut last) = split(results, waiting);
+                    let (results, _) = split(&mut results, depth);
+                    depth = depth.saturating_sub(groups as usize);
+                    let (_, mut last) = split(results, depth);
                     while let [result, rest @ ..] = last {
                         tally.add(*result, 1);
                         last = rest;
@@ -59,10 +60,10 @@ impl<const STEPS: usize> Expression<STEPS> {
                 }
                 Step::End => break,
             };
-            if let (_, [free, ..]) = split(&mut results, waiting) {
+            if let (_, [free, ..]) = split(&mut results, depth) {
                 *free = tally.take_reached(needed);
             }
-            waiting += 1;
+            depth += 1;
         }
         match results.as_slice() {
             [result, ..] => Some(*result),

@@ -32,7 +32,7 @@ impl Node {
         self.canonical_members(form);
         form.index(self.membership.index);
         form.flag(self.membership.was_voter);
-        form.entry_id(self.membership.removed_below);
+        form.entry_id(self.membership.removal_entry);
         form.time(self.membership.stickiness);
         let is_pre_candidate = matches!(self.role, Role::PreCandidate(_));
         form.put(u64::from(
@@ -205,7 +205,7 @@ impl Node {
             form.time(end.saturating_since(self.now));
         });
         if let Some(after) = self.config.quiet_after {
-            form.flag(leader.seen == self.activity());
+            form.flag(leader.last_activity == self.activity());
             form.put(u64::from(leader.idle_beats.min(after.get())));
             form.flag(leader.is_quiescing);
         }

@@ -348,7 +348,7 @@ impl Node {
     /// Stops campaigning after a removal notice. Once the log reaches the given entry, the
     /// configurations in the log decide again.
     fn become_removed(&mut self, removal: EntryId) {
-        self.membership.removed_below = removal;
+        self.membership.removal_entry = removal;
         self.become_follower();
         self.arm_election();
         self.events.push(Event::Removed);

@@ -26,7 +26,7 @@ impl Node {
     /// Whether the fast path may run: the clock has not gone back, every pending write has its
     /// start time, and the node has not stopped.
     fn is_fast_path_allowed(&self, now: Instant) -> bool {
-        now >= self.now && !self.write.is_untimed && self.fault.is_none()
+        now >= self.now && !self.write.awaits_clock_reading && self.fault.is_none()
     }
 
     /// Handles a frame on the fast path. `None` leaves it to the general path.

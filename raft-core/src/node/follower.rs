@@ -113,7 +113,7 @@ impl Node {
             let prev = prev.index;
             follower.reject = Some(Reject { prev, hint });
         }
-        Err(Refusal::Answered)
+        Err(Refusal::ReplyQueued)
     }
 
     /// Updates the verified and commit indexes after an append. `before` was the last entry before
@@ -170,7 +170,8 @@ impl Node {
         mut rest: &[u8],
     ) -> Result<(), Refusal> {
         while let Some((header, bytes, after)) = split_entry(rest) {
-            // A full member must not accept an entry without its payload: it would never get it.
+            // Only a witness may accept a `Hollow` entry, whose payload was stripped. Any other
+            // member would never get the payload.
             let is_valid = header.term >= id.term
                 && header.term <= self.term()
                 && header.kind != EntryKind::Hollow;
@@ -225,7 +226,7 @@ impl Node {
     #[inline(never)]
     fn refuse_full(&mut self) -> Refusal {
         self.events.push(Event::WindowFull);
-        Refusal::Answered
+        Refusal::ReplyQueued
     }
 
     /// Compares a received entry with the one at its index, and truncates the log on a conflict.
@@ -255,10 +256,10 @@ impl Node {
         }
     }
 
-    /// Reports that the outcome of proposals after `last`, from terms before `below`, can no longer
-    /// be learned on this node.
-    pub(super) fn lose_after(&mut self, last: LogIndex, below: Term) {
-        let from = last.next();
+    /// Reports that the outcome of proposals after `last`, from terms before `before_term`, can no
+    /// longer be learned on this node.
+    pub(super) fn report_unknown_outcomes(&mut self, last: LogIndex, before_term: Term) {
+        let (from, below) = (last.next(), before_term);
         self.events.push(Event::Lost { from, below });
     }
 
@@ -272,7 +273,7 @@ impl Node {
             .ok_or(Fault::WindowDamaged)?;
         self.storage.truncate(last);
         self.mark_dirty();
-        self.lose_after(last, self.term());
+        self.report_unknown_outcomes(last, self.term());
         if let Some(follower) = self.follower() {
             follower.verified = follower.verified.min(last);
             follower.verified_sent = follower.verified_sent.min(last);

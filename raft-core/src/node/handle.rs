@@ -23,7 +23,7 @@ pub(super) enum Refusal {
     /// The message is invalid.
     Dropped(DropReason),
     /// The log does not match or is full. The acknowledgement will report that.
-    Answered,
+    ReplyQueued,
     /// This node must stop.
     Faulted(Fault),
 }
@@ -82,7 +82,7 @@ impl Node {
     pub(super) fn refuse(&mut self, from: NodeId, refusal: Refusal) -> Result<(), Fault> {
         match refusal {
             Refusal::Dropped(reason) => self.drop_message(from, reason),
-            Refusal::Answered => {}
+            Refusal::ReplyQueued => {}
             Refusal::Faulted(fault) => return Err(fault),
         }
         Ok(())

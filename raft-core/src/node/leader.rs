@@ -412,7 +412,7 @@ impl Node {
             if self.membership.me.is_none() && self.window.last().index > self.commit {
                 // A removed node is not told what happens to its uncommitted entries.
                 let later = self.term().next().unwrap_or(Term::MAX);
-                self.lose_after(self.commit, later);
+                self.report_unknown_outcomes(self.commit, later);
             }
             self.become_follower();
         }

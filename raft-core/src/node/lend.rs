@@ -1,8 +1,9 @@
 //! Catch-up from storage: serving a follower compacted entries that the driver still has.
 //!
 //! A follower that needs compacted entries normally gets the whole snapshot, even if it lacks only
-//! a few. Many drivers still have those entries in a file or in flash. So the leader can ask its
-//! driver for them (`poll_fetch`, `lend`), and sends the snapshot only if the driver declines.
+//! a few. Many drivers still have those entries in a file or in flash. So the leader asks its
+//! driver for them (`poll_fetch`), and the driver *lends* them: it passes a batch to `lend`, which
+//! sends it without storing it. The leader sends the snapshot only if the driver declines.
 //!
 //! The leader does not know the terms of compacted entries, so the driver supplies `prev`. The rest
 //! is ordinary replication, `[Ongaro14 §3.5]`. Until the entries arrive, heartbeats to that
@@ -14,11 +15,11 @@
 //! they must match the window where they overlap it.
 //!
 //! A journal also contains uncommitted entries that were overwritten, and those can pass
-//! validation. So a batch that ends before the window commits only the entries that precede it. Its
-//! own entries commit when the next batch, or the window, follows it with the right term. If the
-//! follower rejects that, the earlier batch was wrong and it gets the snapshot. A driver that
-//! consistently serves a wrong log can still make members diverge, as can one that replays a wrong
-//! log at restart.
+//! validation. So a batch that ends before the window advances the follower's commit index only to
+//! the batch's `prev`. The commit index passes the batch's own entries once the follower accepts
+//! the next append, whose `prev` confirms their last term. If the follower rejects that append, the
+//! earlier batch was wrong and it gets the snapshot. A driver that consistently serves a wrong log
+//! can still make members diverge, as can one that replays a wrong log at restart.
 //!
 //! Nothing is copied, and the only state is the follower's [`Flow`]. Validation is linear in the
 //! batch's size, and `poll_fetch` is O(members).
@@ -171,7 +172,8 @@ impl Node {
             data: ChunkData::Received(data),
         });
         let frame = encode(&self.storage.sender().with_body(body), buffer).ok()?;
-        // `round_sent` stays, so that the heartbeat does not depend on the chunks before it.
+        // Leave `round_sent` unchanged, so that this round's heartbeat is still sent separately
+        // from the chunks.
         leader.round_sent_max = leader.round;
         if let Flow::Snapshot { .. } = slot.progress.flow {
             slot.progress.flow = Flow::LEND;
@@ -229,10 +231,10 @@ impl Node {
         }
         let bytes_max = fetch.bytes_max;
         // An entry that is too long for the follower would be fetched again forever.
-        let taken = self
+        let follower_entry_bytes_max = self
             .slot(member)
             .map_or(0, |slot| slot.capacity.entry_bytes_max);
-        let longest = self.batch_bytes_max().min(taken);
+        let longest = self.batch_bytes_max().min(follower_entry_bytes_max);
         let is_within = |len: usize, limit: u32| u32::try_from(len).is_ok_and(|len| len <= limit);
         let is_short = is_within(entries.len(), bytes_max);
         let mut last = prev;
@@ -248,8 +250,8 @@ impl Node {
             }
             if header.kind == EntryKind::Configuration {
                 let payload = bytes.get(ENTRY_HEADER_BYTES..).unwrap_or_default();
-                let seats = Encoded::decode(payload, self.slots.capacity());
-                if !seats.is_ok_and(|seats| seats.count > 0) {
+                let configuration = Encoded::decode(payload, self.slots.capacity());
+                if !configuration.is_ok_and(|configuration| configuration.count > 0) {
                     return Err(malformed);
                 }
             }

@@ -176,7 +176,7 @@ impl Node {
             stickiness: encoded.stickiness,
             me: find_identity(&self.slots, self.storage.identity),
             was_voter: false,
-            removed_below: EntryId::ZERO,
+            removal_entry: EntryId::ZERO,
             witnesses: standing_in(Standing::is_witness),
         };
         self.update_entry_limits();

@@ -25,7 +25,7 @@
 //! wakes notifies the leader, picks a new election timeout, and grants no vote until that expires.
 //! So a live leader resumes. A leader that died during quiescence is replaced only after some node
 //! is woken, for example by [`Raft::wake`](crate::Raft::wake). A learner has no timer to retry
-//! with, so it notifies the voters once per call.
+//! with, so it notifies the voters once each time `wake` is called.
 //!
 //! A member that was unreachable wakes the group on its return, if it is awake and has an election
 //! timer. Otherwise it catches up at the next activity, and until then it lacks the entries
@@ -65,7 +65,7 @@ pub(super) enum WakeReason {
     Request,
     /// A call without a `now` argument, such as `propose`.
     Command,
-    /// The first call with a time after a `Command`, while check-quorum is not running yet.
+    /// After a `Command` wake-up, the first call that has a `now` argument. It starts check-quorum.
     Time,
 }
 
@@ -98,7 +98,7 @@ impl Node {
             (_, WakeReason::Command) => {
                 self.mark_awake();
                 self.timers.set(Timer::Heartbeat, self.now);
-                self.write.is_untimed = true;
+                self.write.awaits_clock_reading = true;
             }
             (Role::Leader(_), WakeReason::Time) => {
                 if !is_quiet && self.fault.is_none() {
@@ -179,7 +179,7 @@ impl Node {
         let activity = self.activity();
         out.message.body = match (signal, &self.role) {
             (QuietSignal::Ask, Role::Leader(leader))
-                if leader.is_quiescing && leader.seen == activity =>
+                if leader.is_quiescing && leader.last_activity == activity =>
             {
                 let round = leader.round;
                 Body::Quiet(Quiet { commit, round })
@@ -223,21 +223,21 @@ impl Node {
         let Some(after) = self.config.quiet_after else {
             return false;
         };
-        let (seen, can_quiesce) = (self.activity(), self.leader_can_be_quiet());
+        let (activity, can_quiesce) = (self.activity(), self.leader_can_be_quiet());
         let Role::Leader(leader) = &mut self.role else {
             return false;
         };
         // An attempt ends with the next heartbeat. That resets the election timers of followers
         // that did not agree, and wakes those that did.
-        if leader.is_quiescing || !can_quiesce || leader.seen != seen {
-            (leader.seen, leader.idle_beats, leader.is_quiescing) = (seen, 0, false);
+        if leader.is_quiescing || !can_quiesce || leader.last_activity != activity {
+            (leader.last_activity, leader.idle_beats, leader.is_quiescing) = (activity, 0, false);
             return false;
         }
         leader.idle_beats = leader.idle_beats.saturating_add(1);
         if leader.idle_beats < after.get() {
             return false;
         }
-        leader.open_untimed_round();
+        leader.open_round_without_timestamp();
         leader.is_quiescing = true;
         // An append in this round would wake the followers that agree.
         self.sending.append_due = MemberSet::EMPTY;
@@ -323,7 +323,7 @@ impl Node {
         let missing = self.reachable().difference(agreed);
         if missing.is_empty()
             && self.membership.voters.is_quorum(agreed.union(me))
-            && leader.seen == self.activity()
+            && leader.last_activity == self.activity()
             && self.leader_can_be_quiet()
         {
             self.become_quiet();
@@ -364,9 +364,9 @@ impl Node {
     /// Resumes leading: sends heartbeats and restarts check-quorum.
     fn resume_leading(&mut self) {
         self.mark_awake();
-        let (now, seen) = (self.now, self.activity());
+        let (now, activity) = (self.now, self.activity());
         if let Role::Leader(leader) = &mut self.role {
-            (leader.seen, leader.idle_beats, leader.is_quiescing) = (seen, 0, false);
+            (leader.last_activity, leader.idle_beats, leader.is_quiescing) = (activity, 0, false);
         }
         let deadline = now.saturating_add(self.quorum_timeout());
         self.timers.set(Timer::Quorum, deadline);
@@ -465,7 +465,7 @@ impl Node {
         let check =
             |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
         if !self.is_quiet() {
-            let is_timed = self.timers.is_set(Timer::Quorum) || self.write.is_untimed;
+            let is_timed = self.timers.is_set(Timer::Quorum) || self.write.awaits_clock_reading;
             return check(
                 !self.is_leader() || is_timed || self.fault.is_some(),
                 "a leader that is awake looks for its quorum",

@@ -201,7 +201,7 @@ impl Node {
             return false;
         };
         if leader.round_sent_max >= leader.round {
-            leader.open_untimed_round();
+            leader.open_round_without_timestamp();
         }
         let (round, index) = (leader.round, self.commit);
         for batch in self.reads.batches_mut() {
@@ -430,7 +430,7 @@ impl Node {
 impl LeaderState {
     /// Starts a round without recording its time. Heartbeats provide enough timestamps, and rounds
     /// for reads would evict them.
-    pub(super) fn open_untimed_round(&mut self) {
+    pub(super) fn open_round_without_timestamp(&mut self) {
         self.round = self.round.next();
     }
 }

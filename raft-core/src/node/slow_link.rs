@@ -42,6 +42,7 @@ impl Node {
         Some(self.sender().with_body(Body::Append(append)))
     }
 
+    /// Part of a long frame has arrived. If it is from the leader, it counts like a heartbeat.
     pub(crate) fn on_partial_frame(&mut self, now: Instant, from: NodeId) {
         let is_leader = matches!(&self.role, Role::Follower(Some(it)) if it.leader.node == from);
         if is_leader && self.fault.is_none() && !self.is_quiet() {

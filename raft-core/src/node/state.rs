@@ -72,7 +72,7 @@ pub(crate) struct LeaderState {
     /// When the first chunk of the current snapshot was sent, see [`super::compaction_hold`].
     pub(crate) sending_since: Option<Instant>,
     /// The value of [`Node::activity`](super::Node::activity) at the latest heartbeat.
-    pub(crate) seen: u32,
+    pub(crate) last_activity: u32,
     /// The number of consecutive heartbeats without activity.
     pub(crate) idle_beats: u8,
     /// The current round is a request to quiesce.
@@ -90,7 +90,7 @@ impl LeaderState {
             transfer: None,
             has_sent_timeout_now: false,
             sending_since: None,
-            seen: 0,
+            last_activity: 0,
             idle_beats: 0,
             is_quiescing: false,
         };
@@ -167,7 +167,7 @@ pub(crate) struct PendingWrite {
     pub(crate) dirty_since: Option<Instant>,
     /// `dirty_since` is provisional: it was set by a call without a `now` argument, such as
     /// `propose`. The next call with a time corrects it.
-    pub(crate) is_untimed: bool,
+    pub(crate) awaits_clock_reading: bool,
     /// The write has exceeded `persist_timeout`.
     pub(crate) is_stalled: bool,
 }
@@ -203,9 +203,9 @@ pub(crate) struct Membership {
     pub(crate) witnesses: MemberSet,
     /// This node was a voter in the previous configuration.
     pub(crate) was_voter: bool,
-    /// An entry that a member reported as committed under a configuration without this node. Zero
-    /// if there was no such report.
-    pub(crate) removed_below: EntryId,
+    /// An entry that a member reported as committed under a configuration without this node, or
+    /// zero. This node counts as removed while its log is older than this entry.
+    pub(crate) removal_entry: EntryId,
 }
 
 /// A snapshot that is being received.

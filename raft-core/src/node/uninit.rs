@@ -20,7 +20,7 @@ pub(super) const NO_CONFIGURATION: Membership = Membership {
     me: None,
     witnesses: MemberSet::EMPTY,
     was_voter: false,
-    removed_below: EntryId::ZERO,
+    removal_entry: EntryId::ZERO,
 };
 
 /// A placeholder node with no log window. Inlined so that the caller builds it in place; a call

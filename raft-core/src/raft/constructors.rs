@@ -10,8 +10,9 @@ use crate::node::uninit::vacant;
 use crate::types::{GroupId, LogIndex, Snapshot};
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// Bootstraps a new group with this node as its only member. Call it once in the lifetime of
-    /// the group. The other nodes [`join`](Raft::join), and are added by [`change`](Raft::change).
+    /// Bootstraps ("founds") a new group with this node as its only member. Call it once in the
+    /// lifetime of the group. The other nodes [`join`](Raft::join), and are added by
+    /// [`change`](Raft::change).
     ///
     /// Take `seed` from an entropy source: it must differ at every start of every node. It
     /// determines the group id, this node's incarnation and its election timeouts.
