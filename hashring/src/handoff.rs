@@ -230,7 +230,8 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
                 _ => Route::Here,
             };
         }
-        // The source may have given the slot already, and would send the client back.
+        // The source may have committed `give` for the slot already, and would redirect the client
+        // back here.
         if self
             .transfers()
             .any(|open| open.is_complete() && open.of.slots.contains(slot))

@@ -10,8 +10,8 @@
 //! as a key.
 //!
 //! [`bounded`](Partitions::bounded) also limits how far a node may exceed its share `[Mirrokni18]`.
-//! A partition whose node is full goes to the next one offered. The limit is rounded up, so all
-//! partitions always fit.
+//! A partition whose node is full goes to the placement's next candidate. The limit is rounded up,
+//! so all partitions always fit.
 //!
 //! # What moves
 //!

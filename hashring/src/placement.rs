@@ -78,8 +78,8 @@ pub trait Placement {
             .chain(self.nodes())
     }
 
-    /// The nodes that store `K` copies of `key`: the first `K` distinct [offers](Self::offers), or
-    /// all nodes if there are fewer.
+    /// The nodes that store `K` copies of `key`: its first `K` distinct candidates
+    /// ([`offers`](Self::offers)), or all nodes if there are fewer.
     fn holders<const K: usize>(&self, key: Key) -> Holders<Self::Node, K> {
         Holders::first(self.owner(key), || self.offers(key))
     }

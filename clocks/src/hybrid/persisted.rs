@@ -230,8 +230,8 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         self.due(self.minted.wall())
     }
 
-    /// When the next write is due. `reading` is newer than the latest write and at most the
-    /// horizon.
+    /// When the next write is due. `reading` is newer than the latest write, and at most the
+    /// horizon: the latest time that a timestamp can represent.
     #[inline]
     const fn due(&self, reading: WallTime) -> Option<WallTime> {
         if self.is_writing {

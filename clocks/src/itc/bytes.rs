@@ -1,9 +1,10 @@
 //! The bit-level encoding of trees.
 //!
-//! Each leaf is a 1 bit for each inner node that it opens, a 0 bit, and its value. In an id the
-//! value is one bit. In an event tree it is the zigzag-encoded difference from the previous leaf,
-//! as a varint: groups of four bits, least significant first, each after a continuation bit. A tree
-//! ends with its last right child, so it needs no length. The last byte is padded with zeros.
+//! Each leaf is a 1 bit for each inner node whose leftmost leaf it is, a 0 bit, and its value. In
+//! an id the value is one bit. In an event tree it is the zigzag-encoded difference from the
+//! previous leaf, as a varint: groups of four bits, least significant first, each after a
+//! continuation bit. A tree ends with its last right child, so it needs no length. The last byte is
+//! padded with zeros.
 
 use core::mem;
 

@@ -1,5 +1,5 @@
-//! `serde` support. A tree is a sequence of leaves, each a pair of the number of inner nodes that
-//! it opens and its value.
+//! `serde` support. A tree is a sequence of leaves. Each is a pair: the number of inner nodes whose
+//! leftmost leaf it is, and its value.
 
 use core::fmt;
 use core::marker::PhantomData;

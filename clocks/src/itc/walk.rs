@@ -1,4 +1,7 @@
 //! Iterative traversals of trees that are stored as leaves.
+//!
+//! A leaf *opens* the inner nodes whose leftmost leaf it is. A subtree is *pending* if a preorder
+//! walk has yet to visit it.
 
 use core::cmp::Ordering;
 

@@ -1,4 +1,4 @@
-//! The view of the nodes that a policy gets.
+//! The view of the nodes that a policy gets. A node is *open* if it may be given a request.
 
 use super::health::{Health, LATEST, REQUEST, Rules};
 use crate::Identifier;

@@ -20,8 +20,8 @@ use crate::{Identifier, Key};
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct SmoothRoundRobin {
-    /// The total capacity of the open nodes at the last pick. It can hold eight million nodes of
-    /// the maximum weight.
+    /// The total capacity of the available nodes at the last pick. It can hold eight million nodes
+    /// of the maximum weight.
     total: i64,
 }
 

@@ -52,7 +52,7 @@ impl<I: Identifier, C: Cost> Policy<I> for TwoChoices<C> {
                 return Some(if is_other { other } else { one });
             }
         }
-        // Most nodes are closed, or there is only one.
+        // Most nodes are unavailable, or there is only one.
         least(&self.cost, open)
     }
 

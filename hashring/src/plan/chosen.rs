@@ -82,7 +82,7 @@ where
         chosen.chain(self.placement.offers(key))
     }
 
-    /// The chosen nodes. The placement's own offers are used only if `COPIES` exceeds `K`.
+    /// The chosen nodes. The placement's own candidates are used only if `COPIES` exceeds `K`.
     fn holders<const COPIES: usize>(&self, key: Key) -> Holders<P::Node, COPIES> {
         let chosen = self.chosen(key);
         let owner = chosen.first().copied();

@@ -30,9 +30,9 @@ use super::wire::{
 pub(super) struct Peers<const N: usize> {
     needs_status: MemberSet,
     needs_snapshot: MemberSet,
-    /// No frame has come from these since the last timeout.
+    /// The peers that have sent no frame since the last timeout.
     unheard: MemberSet,
-    /// No frame has come from these since the timeout before that.
+    /// The peers that have sent no frame since the timeout before that.
     silent: MemberSet,
     /// What this member had executed at the last timeout.
     executed: Vector<N>,

@@ -97,9 +97,9 @@ impl<C: Command, const N: usize> Slot<C, N> {
         if !recovery.validators.contains(from) {
             return Step::Nothing;
         }
-        // With e objectors among the validators, a fast quorum would have to include all other
-        // members. But the owner of a rival cannot have agreed, so one outside the validators rules
-        // out a fast commit.
+        // If exactly e validators are not supporters, a fast quorum would have to include all other
+        // members. But the owner of a rival cannot have been a supporter. So if such an owner is
+        // not among the validators, there was no fast commit.
         let is_tight = (recovery.validators - recovery.supporters).len() == fast_path_faults(N);
         if verdict.is_refuted || (is_tight && !verdict.rivals.is_subset(recovery.validators)) {
             return self.begin_accept(me, None);
@@ -113,7 +113,8 @@ impl<C: Command, const N: usize> Slot<C, N> {
         Step::Nothing
     }
 
-    /// Whether this slot is a rival of `instance`, given that the proposal does not cover it.
+    /// Whether this slot is a rival of `instance`, given that it is not among the proposal's
+    /// dependencies.
     pub(super) fn is_rival(&self, instance: Instance, of: &Self) -> bool {
         let deps = match self.phase {
             Phase::Committed => self.deps(),

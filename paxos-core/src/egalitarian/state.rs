@@ -18,7 +18,8 @@ use super::wire::{Reader, require};
 /// overflow.
 const NUMBER_MAX: u64 = 1 << 62;
 
-/// The latest executed instances that have used one part. They stand in for the forgotten slots.
+/// The latest executed instances that have used one part of the state. They provide dependencies
+/// once their slots are reused.
 #[derive(Clone, Copy, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Users<const N: usize> {

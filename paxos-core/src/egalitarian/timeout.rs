@@ -61,7 +61,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         }
         let ring = self.window.rings.get(instance.owner.index());
         let unstored = ring.map_or(0, Ring::unstored);
-        // A new ballot would only add a write to the one that is late.
+        // Do not age an instance whose write is pending: a new ballot would only add another write.
         if unstored & Ring::<C, N, W>::bit(instance.number) == 0
             && let Some(slot) = self.window.open(instance)
         {

@@ -18,9 +18,9 @@ pub(super) struct Round {
     pub(super) heard: MemberSet,
     /// Those of them that follow no higher ballot than this member does.
     pub(super) supporters: MemberSet,
-    /// The highest leader that any member is content with.
+    /// The highest ballot that any member reports as its working leader's.
     pub(super) endorsed: Option<Ballot>,
-    /// The highest leader that has itself replied that it is content.
+    /// The highest ballot whose owner has itself replied that it is a working leader.
     pub(super) live_leader: Option<Ballot>,
     /// The highest ballot in any reply.
     pub(super) latest: Option<Ballot>,

@@ -67,8 +67,8 @@ pub(super) struct Lease {
     pub(super) length: u32,
     /// The bound on each clock's drift, in parts per million.
     pub(super) drift: u32,
-    /// Leading: no other member can lead before this time. Otherwise: this member promises no
-    /// higher ballot before it.
+    /// On a leader: no other member can lead before this time. On any other member: it promises no
+    /// higher ballot before this time.
     pub(super) until: Instant,
     /// The heartbeat round that renews the lease. `is_open` is set while it awaits a quorum.
     pub(super) round: u32,

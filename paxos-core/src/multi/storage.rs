@@ -119,7 +119,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         if self.log.count_round(self.role()) && self.is_replaceable() {
             self.resign();
         }
-        // A campaign would only add a write to the one that is late already.
+        // Storage is already slow, and a campaign would only add another write.
         !(matches!(self.phase, Phase::Following) && self.log.is_slow())
     }
 }

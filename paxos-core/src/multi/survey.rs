@@ -218,7 +218,7 @@ impl Survey {
         self.timer = now.saturating_add(node.config.patience);
     }
 
-    /// Ends a wait that began at a reading far in the future.
+    /// Restarts a wait that was timed by a wrong clock reading far in the future.
     #[inline(never)]
     fn correct(&mut self, now: Instant, timeout: Duration) {
         if is_far_ahead(self.timer, now, timeout) {

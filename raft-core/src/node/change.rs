@@ -59,8 +59,9 @@ impl Node {
         if let Some(node) = after.unready_voter {
             return Err(ChangeError::Stranger(node));
         }
-        // A voter would never get an entry that is too long for it, or for a later leader to send.
-        // Uncommitted entries would never commit if they did not fit in a voter's window.
+        // A voter would never get an entry that is too long for it to receive, or for a later
+        // leader to send. Uncommitted entries would never commit if they did not fit in a voter's
+        // window.
         let limit = after.common.uncommitted_bytes_max;
         if self.has_longer(memory, after.matched_min, after.entry_bytes_max)
             || ((limit as usize) < self.window.entry_bytes_max()

@@ -288,7 +288,7 @@ impl Node {
             self.wake_up(WakeReason::Activity);
         }
         if advanced {
-            // An entry with one more full copy may now be sent to witnesses.
+            // An entry whose payload is now stored on one more member may be sent to witnesses.
             self.notify_witnesses();
         }
         // This acknowledgement cannot advance the commit index beyond its own index.

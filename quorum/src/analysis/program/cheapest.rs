@@ -14,14 +14,15 @@ const ROUNDING_PPB: i64 = 42;
 
 impl<const ROWS: usize> Program<'_, ROWS> {
     /// The strategy with the least expected `cost` and a load of at most `load_max_ppb`, and a
-    /// lower bound on that cost in billionths. Returns `None` if the limit is infeasible. The
-    /// program must have a single mix.
+    /// lower bound on that cost in billionths. Returns `None` if that load is infeasible. The
+    /// program must have a single mix, or ratio of reads to writes.
     pub(in crate::analysis) fn cheapest(
         &self,
         load_max_ppb: u32,
         cost: &impl Fn(MemberSet) -> u32,
     ) -> Option<(Strategy, u64)> {
-        // Add one, so that the perturbation of the limits cannot make a feasible limit infeasible.
+        // Add one, so that perturbing the capacity constraints cannot make a feasible load
+        // infeasible.
         let load_max_ppb = i64::from(load_max_ppb) + 1;
         let (mut basis, _) = self.least_loads();
         let is_load = |entry: Option<Entry>| matches!(entry, Some(Entry::Load(_)));

@@ -191,7 +191,7 @@ impl Group {
             0..12 => {
                 let payload = vec![7; self.below(60)];
                 for node in &mut self.nodes {
-                    // Followers and full leaders refuse it.
+                    // Followers refuse it, and so does a leader whose log is full.
                     let _ = node.propose(&payload);
                 }
             }
