@@ -1,6 +1,6 @@
 //! Writes the steps of simulated Raft nodes, for `check-raft`.
 
-use std::io::{BufWriter, stdout};
+use std::io::{BufWriter, ErrorKind, stdout};
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
@@ -49,6 +49,8 @@ pub(crate) fn main(arguments: &Arguments) -> ExitCode {
             steps,
             violation,
         })) => eprintln!("FAILED: seed {seed} ({steps} in all): {violation}"),
+        // The checker closes the pipe at the first wrong step.
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => {}
         Err(error) => eprintln!("cannot write the trace: {error}"),
     }
     ExitCode::FAILURE
