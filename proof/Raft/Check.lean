@@ -75,7 +75,8 @@ def send (n term : Nat) (a : Action) (body : Body) : CheckM Unit := do
   unless (← get).model.1.sent.head? = some ⟨n, term, body⟩ do
     throw s!"action {actionNames[a.number]!} sends another message in the model"
 
-@[inline] def expect {α} [DecidableEq α] [ToString α] (what : String) (real model : α) : CheckM Unit :=
+@[inline] def expect {α} [DecidableEq α] [ToString α] (what : String) (real model : α) :
+    CheckM Unit :=
   unless real = model do throw s!"{what} is {real}, but {model} in the model"
 
 @[inline] def expectAtMost (what : String) (real model : Nat) : CheckM Unit :=
@@ -154,7 +155,8 @@ def install (n index : Nat) : CheckM Unit := do
   let term := (← node n).term
   let offer (m : Message) := match m.body with
     | .snapshot log =>
-      if m.term ≤ term && log.length == index then some (Action.install m.sender m.term log) else none
+      if m.term ≤ term && log.length == index then some (Action.install m.sender m.term log)
+      else none
     | _ => none
   let some action := (← get).model.1.sent.findSome? offer | throw "no leader sent this snapshot"
   take n action
@@ -213,7 +215,8 @@ def output (n : NodeId) : String → List Nat → CheckM Unit
   | "append", term :: round :: prev :: prevTerm :: commit :: entries => do
     let entries ← entriesOf entries
     heartbeat n term round
-    send n term (.sendAppend prev (prev + entries.length) commit) (.append prev prevTerm entries commit)
+    send n term (.sendAppend prev (prev + entries.length) commit)
+      (.append prev prevTerm entries commit)
   | "ack", [term, round, index] => do
     send n term (.echo (← inbox n).leader round) (.echo round)
     send n term (.ack index) (.ack index)
@@ -232,7 +235,7 @@ def output (n : NodeId) : String → List Nat → CheckM Unit
   | "read", [] => note n ({ · with hasNewRead := true })
   | "ready", [began, index] => do
     unless (← get).confirmed.any fun read => began ≤ read.id && read.index ≤ index do
-      throw s!"the read of step {began} is served at index {index}, but no leader has confirmed that"
+      throw s!"the read of step {began} is served at index {index}, which no leader confirmed"
     expectAtMost "the read index" index (← node n).commit
   | _, _ => malformed
 

@@ -3,7 +3,8 @@ import Raft.Invariant
 /-! The steps of an election keep the invariant. -/
 namespace Raft
 
-def put {α} (f : Nat → α) (key : Nat) (value : α) : Nat → α := fun k => if k = key then value else f k
+def put {α} (f : Nat → α) (key : Nat) (value : α) : Nat → α :=
+  fun k => if k = key then value else f k
 
 variable [Bootstrap] {h : History} {n : NodeId} {x : Node}
 
@@ -52,8 +53,10 @@ theorem campaign_ok : Preserves h n (step h.sent n x .campaign) := by
     · have := ok.current _ _ (me ▸ sent); omega
     · have ⟨_, _, asked, _⟩ := s.means _ sent me
       have := (ok.asked _ _ _ asked).1; dsimp only at this; omega
-  refine .quiet s { ok.raiseTerm (vote := some n) (Nat.lt_succ_self _) (fun _ => Option.some.inj) with
-    asked := fun t i l m => have := (ok.asked t i l m).1; ⟨this, fun _ eq => by dsimp only at eq; omega⟩
+  have raised := ok.raiseTerm (vote := some n) (Nat.lt_succ_self _) fun _ => Option.some.inj
+  refine .quiet s { raised with
+    asked := fun t i l m =>
+      have := (ok.asked t i l m).1; ⟨this, fun _ eq => by dsimp only at eq; omega⟩
     won := fun t m => have := (ok.won t m).1; ⟨this, fun _ eq => by dsimp only at eq; omega⟩
     follower := nofun, leader := nofun
     candidate := fun _ => ⟨Nat.lt_succ_of_le ok.memory.older, ?_⟩ }
@@ -70,7 +73,8 @@ theorem vote_ok {c i last} (r : (step h.sent n x (.vote c i last)).Allowed) :
   exact .quiet s { ok with
     memory := { ok.memory with
       promise := fun k eq _ => Option.some.inj eq ▸ ⟨i, last, asked, ok.backs newer⟩ }
-    order := ⟨ok.order.1, ok.order.2.imp_right (.imp_right fun o => .inl (o.elim id (·.trans free)))⟩ }
+    order := ⟨ok.order.1,
+      ok.order.2.imp_right (.imp_right fun o => .inl (o.elim id (·.trans free)))⟩ }
 
 theorem win_ok {voters} (r : (step h.sent n x (.win voters)).Allowed) :
     Preserves h n (step h.sent n x (.win voters)) := by
@@ -90,14 +94,17 @@ theorem win_ok {voters} (r : (step h.sent n x (.win voters)).Allowed) :
   have unused p (hp : h.committed p) : lastTerm p ≠ x.term := fun eq => s.ownLeader hp (eq ▸ first)
   have chosen : Chosen h x.term x.committed := chosen.resolve_right fun fenced =>
     have ⟨m, mem, _, silent⟩ := s.fenced_quorum fenced valid (Nat.le_of_lt older)
-      (fun p hp le => s.elected_has e (Nat.le_succ _) hp (Nat.lt_of_le_of_ne le (unused p hp))) quorum
+      (fun p hp le => s.elected_has e (Nat.le_succ _) hp (Nat.lt_of_le_of_ne le (unused p hp)))
+      quorum
     silent _ (votes m mem) rfl
   have e : Elects h x.term x.term n x.log voters :=
     { e with votes := fun m mem => (e.votes m mem).imp_right fun backs p a lt kept =>
         backs p a lt fun t a b leader =>
           kept t a (Nat.lt_of_le_of_ne (Nat.le_of_lt_succ b) fun eq => leader (eq ▸ first)) leader }
-  let g : History := { h with leader := put h.leader x.term (some n), log := put h.log x.term x.log }
-  have other {t} (ne : t ≠ x.term) : g.leader t = h.leader t ∧ g.log t = h.log t := by simp [g, put, ne]
+  let g : History :=
+    { h with leader := put h.leader x.term (some n), log := put h.log x.term x.log }
+  have other {t} (ne : t ≠ x.term) : g.leader t = h.leader t ∧ g.log t = h.log t := by
+    simp [g, put, ne]
   have ⟨won, own⟩ : g.leader x.term = some n ∧ g.log x.term = x.log := by simp [g, put]
   have led {t} (leader : h.leader t ≠ none) := other (t := t) fun eq => leader (eq ▸ first)
   have new {t m} (leader : g.leader t = some m) : h.leader t = some m ∨ (t = x.term ∧ m = n) := by
@@ -112,8 +119,10 @@ theorem win_ok {voters} (r : (step h.sent n x (.win voters)).Allowed) :
         · rw [(other eq).2]; exact List.suffix_refl _
       kept := fun p _ kept t a b leader => (led leader).2 ▸ kept t a b ((led leader).1 ▸ leader) }
   have mine := ok.stepDown.grow le (fun _ => .inl) ok.voted ok.stepDown.asked
-    (fun t leader => ⟨(new leader).elim (fun old => (ok.won t old).1) (by dsimp only; omega), nofun⟩) nofun
-  refine ⟨g, rfl, le, s.grow le (logs := fun t => ?_) (won := fun t m leader => ?_) (oneVote := s.oneVote),
+    (fun t leader => ⟨(new leader).elim (fun old => (ok.won t old).1) (by dsimp only; omega), nofun⟩)
+    nofun
+  refine ⟨g, rfl, le,
+    s.grow le (logs := fun t => ?_) (won := fun t m leader => ?_) (oneVote := s.oneVote),
     { mine with
       asked := fun t i l m => ⟨(mine.asked t i l m).1, nofun⟩
       won := fun t m => ⟨(mine.won t m).1, nofun⟩

@@ -8,11 +8,13 @@ variable [Bootstrap] {h : History} {n : NodeId} {x : Node} {p k new : Log}
 /-- A node that is neither candidate nor leader may cut its log back to `k` and go on to `new`, if
 it drops nothing that it must keep. -/
 theorem NodeOk.replace (ok : NodeOk h n x) (role : x.role = .follower ∨ x.role = .waiting)
-    (valid : Valid h.log new) (older : lastTerm new ≤ x.term) (mine : k <:+ x.log) (theirs : k <:+ new)
+    (valid : Valid h.log new) (older : lastTerm new ≤ x.term)
+    (mine : k <:+ x.log) (theirs : k <:+ new)
     (acked : ∀ p, h.acked n p → Kept h p (x.term + 1) → p <:+ x.log → p <:+ k)
     (commit : x.commit ≤ k.length) :
     NodeOk h n { x.replace k.length new with verified := 0 } := by
-  have old {p i} (part : p <:+ new) (short : p.length ≤ min i k.length) : p <:+ x.log ∧ p.length ≤ i :=
+  have old {p i} (part : p <:+ new) (short : p.length ≤ min i k.length) :
+      p <:+ x.log ∧ p.length ≤ i :=
     ⟨(shorter part theirs (by omega)).trans mine, by omega⟩
   have same : upTo new x.commit = x.committed :=
     (upTo_of_prefix theirs commit).trans (upTo_of_prefix mine commit).symm
@@ -78,7 +80,8 @@ theorem append_ok {leader prev term entries commit stop}
   have taken := (upTo_prefix offered stop).trans theirs
   have learnt : (upTo (upTo offered stop) (min commit stop)).length = min commit stop :=
     length_upTo (by omega)
-  have chosen := chosen.part (shorter ((upTo_prefix _ (min commit stop)).trans taken) inLeader (by omega))
+  have chosen := chosen.part
+    (shorter ((upTo_prefix _ (min commit stop)).trans taken) inLeader (by omega))
   have notLeader : x.role ≠ .leader := by simp [role]
   obtain ⟨v, verified, was, agreed⟩ := ok.verified
   split
@@ -129,18 +132,22 @@ theorem install_ok {leader term p} (r : (step h.sent n x (.install leader term p
   have commit : x.commit ≤ k.length := by
     obtain ⟨within, _, known⟩ := ok.commit
     exact length_upTo within ▸ (cut (upTo_prefix _ _) (s.chosen_comparable known chosen)).length_le
-  have acked q (acked : h.acked n q) (kept : Kept h q (x.term + 1)) (part : q <:+ x.log) : q <:+ k := by
+  have acked q (acked : h.acked n q) (kept : Kept h q (x.term + 1)) (part : q <:+ x.log) :
+      q <:+ k := by
     by_cases empty : q = []
     · exact empty ▸ List.nil_suffix
     rcases chosen with rfl | ⟨c, hc, old, pc⟩
     · exact absurd List.nil_suffix lacks
-    obtain ⟨u, le, _, has⟩ := kept_in_leader s ok acked kept (Nat.le_trans old earlier) (s.ownLeader hc)
+    obtain ⟨u, le, _, has⟩ :=
+      kept_in_leader s ok acked kept (Nat.le_trans old earlier) (s.ownLeader hc)
     exact cut part (comparable has (pc.trans (s.leader_has hc le (s.hasLeader has empty))))
   by_cases role : x.role = .follower
   · simp only [if_pos role]
     have := ((cut verified (comparable agreed (inLeader role))).trans theirs).length_le
-    have ok := (ok.follow (ok.follower role)).replace (.inl rfl) valid older mine theirs acked commit
-    exact (ok.learn nofun (List.suffix_refl p) now).verify (List.suffix_refl p) (by omega) (inLeader role)
+    have ok :=
+      (ok.follow (ok.follower role)).replace (.inl rfl) valid older mine theirs acked commit
+    exact (ok.learn nofun (List.suffix_refl p) now).verify (List.suffix_refl p)
+      (by omega) (inLeader role)
   · simp only [if_neg role]
     exact (ok.stepDown.replace (.inr rfl) valid older mine theirs acked commit).learn nofun
       (List.suffix_refl p) now

@@ -131,7 +131,8 @@ theorem winner_has (e : Elects h u bound c l voters) (le : u ≤ bound)
       · exact kept c hc _ lt (by omega) (s.ownLeader hp)
       · exact eq ▸ s.ownLog hc
     exact ((comparable this (s.ownLog hp)).resolve_right fun pc => lacks (pc.trans cl)).trans pk
-  obtain ⟨n, voter, holder⟩ := overlap_of_guarded e.valid (s.valid own) mine theirs _ _ e.quorum quorum
+  obtain ⟨n, voter, holder⟩ :=
+    overlap_of_guarded e.valid (s.valid own) mine theirs _ _ e.quorum quorum
   exact lacks (has ((e.votes n voter).2 p (acked n holder) earlier (kept p hp)))
 
 /-- Leader completeness. -/

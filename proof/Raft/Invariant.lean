@@ -73,7 +73,8 @@ theorem Chosen.later (c : Chosen h t p) (le : t ≤ u) : Chosen h u p :=
   c.imp_right fun ⟨q, a, b, c⟩ => ⟨q, a, Nat.le_trans b le, c⟩
 
 theorem Chosen.part (c : Chosen h t l) (part : p <:+ l) : Chosen h t p :=
-  c.imp (fun (empty : l = []) => List.suffix_nil.mp (empty ▸ part)) fun ⟨q, a, b, c⟩ => ⟨q, a, b, part.trans c⟩
+  c.imp (fun (empty : l = []) => List.suffix_nil.mp (empty ▸ part))
+    fun ⟨q, a, b, c⟩ => ⟨q, a, b, part.trans c⟩
 
 theorem Backs.mono (le : Grows h g) (old : ∀ p, g.acked n p → lastTerm p < t → h.acked n p)
     (b : Backs h n t bound i last) : Backs g n t bound i last :=
@@ -91,7 +92,8 @@ theorem Means.mono (le : Grows h g) : ∀ {body}, ⟨n, t, body⟩ ∈ h.sent �
   | .append .., _, ⟨p, c, a, b, d, e, f, chosen⟩ =>
     ⟨p, c, a.trans (le.log t), b, d, e.trans (le.log t), f, chosen.mono le⟩
   | .snapshot _, _, m => Chosen.mono le m
-  | .ack _, _, ⟨q, a, b, all⟩ => ⟨q, a.trans (le.log t), b, fun p a b c => le.acked _ _ (all p a b c)⟩
+  | .ack _, _, ⟨q, a, b, all⟩ =>
+    ⟨q, a.trans (le.log t), b, fun p a b c => le.acked _ _ (all p a b c)⟩
   | .requestVote .., _, _ | .readIndex .., _, _ => trivial
 
 theorem StoreOk.mono {c safe} (ok : StoreOk h n c safe) (le : Grows h g)
@@ -134,7 +136,8 @@ theorem Sound.grow (s : Sound h) (le : Grows h g)
     (committed : ∀ p, g.committed p → h.committed p ∨ Counted h p := by exact fun _ h => .inl h)
     (means : ∀ m ∈ g.sent, m ∈ h.sent ∨ Means g m.sender m.term m.body := by
       exact fun _ h => .inl h)
-    (oneVote : ∀ n t c d, ⟨n, t, .vote c⟩ ∈ g.sent → ⟨n, t, .vote d⟩ ∈ g.sent → c = d) : Sound g where
+    (oneVote : ∀ n t c d, ⟨n, t, .vote c⟩ ∈ g.sent → ⟨n, t, .vote d⟩ ∈ g.sent → c = d) :
+    Sound g where
   logs t := (logs t).elim (fun same => same ▸
     have ⟨a, b, c⟩ := s.logs t
     ⟨a.mono le.log, b, c.mono fun p _ => le.committed p⟩) (·.2)
@@ -225,14 +228,16 @@ def Preserves (h : History) (n : NodeId) (r : Step) : Prop :=
     ∀ m, m ≠ n → Spares h g m
 
 /-- A step that adds nothing to the history. -/
-theorem Preserves.quiet {rules} (s : Sound h) (ok : NodeOk h n x) : Preserves h n ⟨rules, x, none⟩ :=
+theorem Preserves.quiet {rules} (s : Sound h) (ok : NodeOk h n x) :
+    Preserves h n ⟨rules, x, none⟩ :=
   ⟨h, rfl, {}, s, ok, fun _ _ => {}⟩
 
 /-- All preconditions hold. -/
 def Step.Allowed (r : Step) : Prop := ∀ rule ∈ r.rules, rule.2 = true
 
 /-- Turns `Allowed` into a conjunction. -/
-macro "open_rules " h:ident : tactic => `(tactic| simp only [Step.Allowed, step, List.forall_mem_cons,
-  List.not_mem_nil, false_imp_iff, implies_true, and_true, decide_eq_true_eq] at $h:ident)
+macro "open_rules " h:ident : tactic =>
+  `(tactic| simp only [Step.Allowed, step, List.forall_mem_cons, List.not_mem_nil,
+    false_imp_iff, implies_true, and_true, decide_eq_true_eq] at $h:ident)
 
 end Raft

@@ -45,7 +45,8 @@ theorem propose_ok {value next} (r : (step h.sent n x (.propose value next)).All
     ⟨own ▸ List.suffix_refl _, ok.memory.older, ok.memory.valid.mono le.log⟩
   have mine := ok.stepDown.grow le (fun _ => .inl) ok.voted ok.stepDown.asked ok.stepDown.won nofun
   have ⟨_, _, _⟩ := ok.indexes
-  have old {p} (part : p <:+ e :: x.log) (short : p.length ≤ x.log.length) := shorter part longer short
+  have old {p} (part : p <:+ e :: x.log) (short : p.length ≤ x.log.length) :=
+    shorter part longer short
   have same : upTo (e :: x.log) x.commit = upTo x.log x.commit := upTo_of_prefix longer ok.commit.1
   have leads {other : Role} (is : x.role = other) (ne : other ≠ .leader := by decide) : False :=
     ne (is ▸ role)
@@ -100,7 +101,8 @@ theorem commit_ok {index acks} (r : (step h.sent n x (.commit index acks)).Allow
   have chosen : Chosen g x.term (upTo x.log index) :=
     .inr ⟨p, .inr rfl, Nat.le_of_eq term, eq ▸ List.suffix_refl _⟩
   exact ⟨g, rfl, le,
-    s.grow le (committed := fun q => Or.imp_right fun (new : q = p) => new ▸ counted) (oneVote := s.oneVote),
+    s.grow le (committed := fun q => Or.imp_right fun (new : q = p) => new ▸ counted)
+      (oneVote := s.oneVote),
     { mine with
       asked := ok.asked, won := ok.won, follower := ok.follower
       commit := ⟨within, _, chosen⟩

@@ -124,7 +124,8 @@ def Steady (p l : Log) : Prop := p <:+ l ∧ ∀ q, p <:+ q → q <:+ l → conf
 theorem Steady.refl (l) : Steady l l :=
   ⟨List.suffix_refl _, fun _ a b => by rw [b.eq_of_length_le a.length_le]⟩
 
-theorem Steady.cons {e} (h : Steady p l) (same : config (e :: l) = config l) : Steady p (e :: l) := by
+theorem Steady.cons {e} (h : Steady p l) (same : config (e :: l) = config l) :
+    Steady p (e :: l) := by
   refine ⟨h.1.trans (List.suffix_cons _ _), fun q a b => ?_⟩
   rcases List.suffix_cons_iff.mp b with rfl | b
   · rfl
@@ -141,7 +142,8 @@ the previous change. `Good c` is what is known of `c`. -/
 def Guarded (Good : Log → Prop) : Log → Prop
   | [] => True
   | e :: rest => Guarded Good rest ∧ (config (e :: rest) ≠ config rest →
-      Overlap (config rest) (config (e :: rest)) ∧ ∃ c, Good c ∧ lastTerm c = e.term ∧ Steady c rest)
+      Overlap (config rest) (config (e :: rest)) ∧
+        ∃ c, Good c ∧ lastTerm c = e.term ∧ Steady c rest)
 
 variable {G H : Log → Prop}
 

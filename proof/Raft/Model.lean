@@ -227,7 +227,8 @@ def step (sent : List Message) (n : NodeId) (x : Node) : Action → Step
         ("the entries are in the log", prev ≤ last ∧ last ≤ x.log.length),
         ("the commit index is not overstated", commit ≤ x.commit)]
       node := x
-      send := some (.append prev (lastTerm (upTo x.log prev)) (after (upTo x.log last) prev) commit) }
+      send := some
+        (.append prev (lastTerm (upTo x.log prev)) (after (upTo x.log last) prev) commit) }
   | .append leader prev prevTerm entries commit stop =>
     let offered := entries ++ upTo x.log prev
     let keep := shared x.log offered
@@ -247,7 +248,8 @@ def step (sent : List Message) (n : NodeId) (x : Node) : Action → Step
     { rules := [("the node is leader", x.role = .leader),
         ("the commit index rises", x.commit < index),
         ("the entry is of this term", Has x.log index x.term),
-        ("the acknowledgements were sent", ∀ a ∈ acks, index ≤ a.2 ∧ ⟨a.1, x.term, .ack a.2⟩ ∈ sent),
+        ("the acknowledgements were sent",
+          ∀ a ∈ acks, index ≤ a.2 ∧ ⟨a.1, x.term, .ack a.2⟩ ∈ sent),
         ("a quorum has acknowledged", (config x.log).quorum (acks.map (·.1)))]
       node := { x with commit := index } }
   -- Snapshots (§5). Storing one takes time, so its sender may be the leader of an earlier term.

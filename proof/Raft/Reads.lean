@@ -32,12 +32,14 @@ theorem accepted (s : Sound h) (ok : NodeOk h n x) (hq : h.committed q) {round}
     omega
 
 theorem not_fenced (s : Sound h) (ok : NodeOk h n x) {read echoes}
-    (r : (step h.sent n x (.confirm read echoes)).Allowed) : ¬Fenced h x.term (Answers read.round) := by
+    (r : (step h.sent n x (.confirm read echoes)).Allowed) :
+    ¬Fenced h x.term (Answers read.round) := by
   open_rules r
   obtain ⟨role, _, sent, quorum⟩ := r
   have l := ok.leader role
   intro fenced
-  obtain ⟨m, mem, ⟨u, c, later, vote⟩, silent⟩ := s.fenced_quorum fenced ok.memory.valid ok.memory.older
+  obtain ⟨m, mem, ⟨u, c, later, vote⟩, silent⟩ :=
+    s.fenced_quorum fenced ok.memory.valid ok.memory.older
     (fun p hp le => l.own ▸ s.leader_has hp le (by simp [l.won])) quorum
   rcases List.mem_cons.mp mem with rfl | mem
   · exact Nat.not_le_of_lt later (ok.current u c vote)
@@ -49,7 +51,8 @@ theorem pending_step {sent a r} (role : (step sent n x a).node.role = .leader)
     (mem : r ∈ (step sent n x a).node.reads) : (step sent n x a).node.term = x.term ∧
       ((x.role = .leader ∧ r ∈ x.reads) ∨ (a = .read r.id r.round ∧ r.index = x.commit)) := by
   cases a with
-  | read => exact ⟨rfl, (List.mem_cons.mp mem).symm.imp (⟨role, ·⟩) (by rintro rfl; exact ⟨rfl, rfl⟩)⟩
+  | read =>
+    exact ⟨rfl, (List.mem_cons.mp mem).symm.imp (⟨role, ·⟩) (by rintro rfl; exact ⟨rfl, rfl⟩)⟩
   | confirm => exact ⟨rfl, .inl ⟨role, List.mem_of_mem_erase mem⟩⟩
   | win => cases mem
   | raiseTerm | stepDown | campaign | follow | restart => cases role
@@ -57,7 +60,8 @@ theorem pending_step {sent a r} (role : (step sent n x a).node.role = .leader)
   | _ => exact ⟨rfl, .inl ⟨role, mem⟩⟩
 
 /-- Only `confirm` sends a read index. -/
-theorem confirmed_step {sent a index} (sends : (step sent n x a).send = some (.readIndex id index)) :
+theorem confirmed_step {sent a index}
+    (sends : (step sent n x a).send = some (.readIndex id index)) :
     ∃ round echoes, a = .confirm ⟨id, round, index⟩ echoes := by
   cases a <;> cases sends
   exact ⟨_, _, rfl⟩

@@ -4,8 +4,8 @@ import Raft.Properties
 # The theorems are not vacuous
 
 One run of the model commits, changes its members and confirms a read. Each of the others plants a
-classic bug: it ignores one precondition of `step`, obeys all others, and violates a property. Lean's
-kernel evaluates the runs.
+classic bug: it ignores one precondition of `step`, obeys all others, and violates a property.
+Lean's kernel evaluates the runs.
 -/
 namespace Raft.Runs
 
@@ -23,7 +23,8 @@ def broken (s : State) : Script → List String
   | [] => []
   | (n, a) :: rest => (s.step n a).broken ++ broken (s.apply n (s.step n a)) rest
 
-theorem leads {r s : State} (path : Leads r s) : ∀ script, broken s script = [] → Leads r (run s script)
+theorem leads {r s : State} (path : Leads r s) :
+    ∀ script, broken s script = [] → Leads r (run s script)
   | [], _ => path
   | (n, a) :: rest, allowed =>
     have ⟨first, others⟩ := List.append_eq_nil_iff.mp allowed
@@ -101,7 +102,8 @@ theorem commit_by_counting : Needs StateMachineSafety "the entry is of this term
       copy 3 2 0 0 [⟨4, 9, none⟩, ⟨2, 8, none⟩] ++ commit 3 2 [2, 3],
     violated 1, 3, 1⟩
 
-theorem change_in_one_step : Needs LeaderCompleteness "voters change through a joint configuration" :=
+theorem change_in_one_step :
+    Needs LeaderCompleteness "voters change through a joint configuration" :=
   ⟨committed ++ on 1 [.propose 0 (some { voters := [1] })] ++ commit 1 2 [1],
     on 3 [.raiseTerm 2] ++ elect 2 3 1 1, violated 1, 2⟩
 

@@ -49,7 +49,8 @@ theorem Preserves.send {rules body} (s : Sound h) (ok : NodeOk h n x) (may : May
     | requestVote => trivial
     | _ => exact may
   · intro m t c d a b
-    have once {c d} (eq : Body.vote c = body) (b : ⟨n, x.term, .vote d⟩ ∈ (h.send n x.term body).sent) :
+    have once {c d} (eq : Body.vote c = body)
+        (b : ⟨n, x.term, .vote d⟩ ∈ (h.send n x.term body).sent) :
         c = d := by
       have := voted _ _ b
       subst eq
@@ -75,7 +76,8 @@ theorem Preserves.send {rules body} (s : Sound h) (ok : NodeOk h n x) (may : May
 variable (s : Sound h) (ok : NodeOk h n x)
 include s ok
 
-theorem sendAppend_ok {prev last commit} (r : (step h.sent n x (.sendAppend prev last commit)).Allowed) :
+theorem sendAppend_ok {prev last commit}
+    (r : (step h.sent n x (.sendAppend prev last commit)).Allowed) :
     Preserves h n (step h.sent n x (.sendAppend prev last commit)) := by
   open_rules r
   obtain ⟨role, ⟨order, within⟩, told⟩ := r

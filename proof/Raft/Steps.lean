@@ -30,7 +30,8 @@ theorem step_ok (s : Sound h) (ok : NodeOk h n x) (a : Action) (r : (step h.sent
   | sendVote => open_rules r; exact .send s ok r
   | win => exact win_ok s ok r
   | propose => exact propose_ok s ok r
-  | sendHeartbeat => open_rules r; exact .send s ok (Option.ne_none_iff_exists'.mpr ⟨n, (ok.leader r).won⟩)
+  | sendHeartbeat =>
+    open_rules r; exact .send s ok (Option.ne_none_iff_exists'.mpr ⟨n, (ok.leader r).won⟩)
   | follow => open_rules r; exact .quiet s (ok.follow (s.means _ r))
   | sendAppend => exact sendAppend_ok s ok r
   | append => exact append_ok s ok r
@@ -53,7 +54,8 @@ structure Invariant (s : State) (h : History) : Prop where
 
 theorem Invariant.initial : Invariant {} {} where
   sent := rfl
-  sound := ⟨fun _ => ⟨trivial, Nat.zero_le _, trivial⟩, fun _ _ => rfl, nofun, nofun, nofun, nofun, nofun⟩
+  sound :=
+    ⟨fun _ => ⟨trivial, Nat.zero_le _, trivial⟩, fun _ _ => rfl, nofun, nofun, nofun, nofun, nofun⟩
   node n :=
     have empty : StoreOk {} n {} 0 := ⟨trivial, Nat.le_refl _, nofun, nofun⟩
     show NodeOk {} n {} from
@@ -78,7 +80,8 @@ theorem Invariant.step {a} (i : Invariant s h) (allowed : (s.step n a).broken = 
   next me => exact me ▸ mine
   next ne => exact (i.node m).spared le (others m ne)
 
-theorem Invariant.leads (i : Invariant s h) (path : Leads s t) : ∃ g, Invariant t g ∧ Grows h g := by
+theorem Invariant.leads (i : Invariant s h) (path : Leads s t) :
+    ∃ g, Invariant t g ∧ Grows h g := by
   induction path with
   | refl => exact ⟨h, i, {}⟩
   | step _ _ _ allowed ih =>

@@ -3,7 +3,8 @@ import Raft.Invariant
 /-! Writes and crashes keep the invariant. -/
 namespace Raft
 
-theorem Precedes.trans {t v} {a b : Store} (first : Precedes t v a) (second : Precedes a.term a.vote b) :
+theorem Precedes.trans {t v} {a b : Store} (first : Precedes t v a)
+    (second : Precedes a.term a.vote b) :
     Precedes t v b := by grind
 
 theorem Precedes.refl (a : Store) : Precedes a.term a.vote a := .inr ⟨rfl, .inr rfl⟩
@@ -18,7 +19,8 @@ theorem write_ok : NodeOk h n (step h.sent n x .write).node :=
     indexes := ⟨Nat.le_refl _, Nat.le_trans ok.indexes.2.1 ok.indexes.2.2, Nat.le_refl _⟩
     inWrite := fun _ part _ => part }
 
-theorem tear_ok {index} (le : x.writeAfter ≤ index) : NodeOk h n (step h.sent n x (.tear index)).node :=
+theorem tear_ok {index} (le : x.writeAfter ≤ index) :
+    NodeOk h n (step h.sent n x (.tear index)).node :=
   have part := upTo_prefix x.write.log index
   have ⟨a, b, _⟩ := ok.indexes
   { ok with
@@ -37,7 +39,8 @@ theorem tear_ok {index} (le : x.writeAfter ≤ index) : NodeOk h n (step h.sent 
 
 theorem sync_ok : NodeOk h n (step h.sent n x .sync).node :=
   have whole : StoreOk h n x.write x.write.log.length :=
-    { ok.write with keeps := fun p a kept => have has := (ok.write.keeps p a kept).1; ⟨has, has.length_le⟩ }
+    { ok.write with
+      keeps := fun p a kept => have has := (ok.write.keeps p a kept).1; ⟨has, has.length_le⟩ }
   have ⟨_, rises, within⟩ := ok.indexes
   have length := length_upTo within
   have covered := (ok.inWrite _ (upTo_prefix _ _) (Nat.le_of_eq length)).length_le
@@ -51,12 +54,14 @@ theorem sync_ok : NodeOk h n (step h.sent n x .sync).node :=
 theorem restart_ok {commit} (r : (step h.sent n x (.restart commit)).Allowed) :
     NodeOk h n (step h.sent n x (.restart commit)).node := by
   open_rules r
-  have learned : ∃ t, Chosen h t (if x.learned.length < x.commit then x.committed else x.learned) := by
+  have learned : ∃ t, Chosen h t
+      (if x.learned.length < x.commit then x.committed else x.learned) := by
     split
     · exact ok.commit.2
     · exact ok.learned
   exact {
-    memory := ok.disk, write := ok.disk, disk := ok.disk, acked := ok.acked, voted := ok.voted, learned
+    memory := ok.disk, write := ok.disk, disk := ok.disk, learned
+    acked := ok.acked, voted := ok.voted
     order := ⟨.refl _, .refl _⟩
     indexes := ⟨Nat.le_refl _, Nat.le_refl _, Nat.le_refl _⟩
     onDisk := fun _ part _ => part

@@ -23,7 +23,8 @@ theorem log_matching : LogMatching s t := fun a b index term first second => by
 theorem leader_completeness : LeaderCompleteness s t := fun a b first second later => by
   obtain ⟨_, _, i, j, le⟩ := histories reachable path
   have l := (j.node b).leader second
-  exact l.own ▸ j.sound.chosen_in_leader (((i.node a).leader first).chosen.mono le) later (by simp [l.won])
+  exact l.own ▸ j.sound.chosen_in_leader (((i.node a).leader first).chosen.mono le) later
+    (by simp [l.won])
 
 theorem state_machine_safety : StateMachineSafety s t := fun a b index first second => by
   obtain ⟨_, _, i, j, le⟩ := histories reachable path
