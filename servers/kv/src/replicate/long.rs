@@ -14,6 +14,7 @@ use resp::Protocol;
 
 use super::replica::{Replica, Taken};
 use crate::base::outbox::{Asker, Outbox};
+use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::state::answer::Reply;
@@ -41,6 +42,7 @@ pub(super) struct Long {
 #[derive(Debug)]
 struct Unsent {
     operation: Vec<u8>,
+    stamp: Timestamp,
     offset: usize,
     checksum: u64,
     asker: Asker,
@@ -130,6 +132,7 @@ pub(super) fn write(
     engine.common_mut().long.unsent = Some(Unsent {
         checksum: Part::checksum_of(&operation),
         operation,
+        stamp: now.time,
         offset: 0,
         asker,
         reply,
@@ -150,11 +153,12 @@ pub(crate) fn advance(engine: &mut dyn Replica) -> bool {
     };
     let end = unsent.operation.len().min(unsent.offset + PART_BYTES_MAX);
     let is_last = end == unsent.operation.len();
-    let part = Write::Part(Part {
+    let part = Part {
         offset: unsent.offset as u64,
         checksum: is_last.then_some(unsent.checksum),
         bytes: &unsent.operation[unsent.offset..end],
-    });
+    };
+    let part = Write::Part(unsent.stamp, part);
     let reply = match is_last {
         true => unsent.reply.clone(),
         false => Reply::Outcome,

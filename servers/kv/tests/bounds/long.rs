@@ -1,7 +1,9 @@
 //! Strings beyond one log entry, and deletions beyond one budget.
 
 use kv::operation::{Change, Operation, Part};
+use kv::script::Ahead;
 use kv::store::{Outcome, Store};
+use raft_core::LogIndex;
 
 use super::entries::{apply, encoded, entry, read, saved};
 use super::{check, repeat, request, say, transact};
@@ -47,6 +49,26 @@ fn parts_take_place_together_also_across_a_snapshot_and_never_mixed() {
         }
         check(&read(&store, "GET k"), expected);
     }
+}
+
+/// `DBSIZE` and `KEYS` in a script have no condition that would catch a stale answer later.
+#[test]
+fn scripts_of_a_new_leader_did_not_wait_for_an_inherited_long_write() {
+    let (mut ahead, write) = (Ahead::default(), entry("SET k a^90"));
+    let last = encoded(parts(&write)[2]);
+    ahead.take(LogIndex::new(1), &last, &Store::default());
+    assert!(ahead.is_overloaded());
+}
+
+#[test]
+fn the_reads_of_a_long_transaction_took_place_later_than_its_writes() {
+    let root = tempfile::tempdir().unwrap();
+    let node = Node::alone(root.path(), "raft");
+    let client = &mut node.connect();
+    for line in ["MULTI", "SET k x^6000000 PX 9000000", "PTTL k"] {
+        say(client, line);
+    }
+    check(&say(client, "EXEC"), ":9000000");
 }
 
 #[test]

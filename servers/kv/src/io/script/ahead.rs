@@ -112,8 +112,12 @@ impl Ahead {
         };
         let clock = self.tick(operation.stamp.max(store.clock()));
         // The copies are no shard. A script whose slot moves meanwhile is refused when it is applied.
-        // So is one whose key is changed by the parts that an earlier leader has left.
-        if matches!(operation.change, Change::Shard(_) | Change::Part(_)) {
+        if matches!(operation.change, Change::Shard(_)) {
+            return;
+        }
+        // The parts that an earlier leader has left may change any key, so scripts wait for them.
+        if matches!(operation.change, Change::Part(_)) {
+            self.spent = usize::MAX;
             return;
         }
         let (mut first, mut is_alone) = (None, true);

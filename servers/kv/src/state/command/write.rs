@@ -87,8 +87,8 @@ pub enum Write<'a> {
     EnforceBudget,
     /// What the leader writes before the first entry that could exceed the bounds of version 6.
     RaiseBounds,
-    /// A part of a write that is too long for one entry.
-    Part(Part<'a>),
+    /// A part of a write that is too long for one entry, with the stamp of that write.
+    Part(Timestamp, Part<'a>),
     /// A change to this group's part in a cluster.
     Shard(ShardChange<'a>),
     /// `FLUSHALL`, `FLUSHDB`.
@@ -161,7 +161,11 @@ impl<'a> Write<'a> {
 
     /// The operation to replicate if the leader accepts the command at `now`.
     pub fn operation(&self, now: Now) -> Operation<'a> {
-        let (stamp, change) = (now.time, self.change(now));
+        let (stamp, change) = match *self {
+            // The reads of a transaction are answered as of the stamp of its last part.
+            Self::Part(stamp, part) => (stamp, Change::Part(part)),
+            _ => (now.time, self.change(now)),
+        };
         Operation { stamp, change }
     }
 
@@ -210,7 +214,7 @@ impl<'a> Write<'a> {
             Self::Bits(key, change) => Change::Bits(key, change),
             Self::EnforceBudget => Change::EnforceBudget,
             Self::RaiseBounds => Change::RaiseBounds,
-            Self::Part(part) => Change::Part(part),
+            Self::Part(_, part) => Change::Part(part),
             Self::Shard(change) => Change::Shard(change),
             Self::Clear => Change::Clear,
             Self::Publish {
@@ -259,7 +263,7 @@ impl<'a> Write<'a> {
             Self::SetMany(strings) | Self::SetManyNew(strings) => strings.iter().next(),
             Self::Delete(strings) => strings.iter().next(),
             Self::Clear | Self::Transaction(_) | Self::Shard(_) => None,
-            Self::EnforceBudget | Self::RaiseBounds | Self::Part(_) => None,
+            Self::EnforceBudget | Self::RaiseBounds | Self::Part(..) => None,
             #[cfg(feature = "trial")]
             Self::Trial => None,
         }
