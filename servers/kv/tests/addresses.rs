@@ -1,7 +1,9 @@
 //! Node addresses: separate listen and announce addresses, host names, and moving all nodes at
 //! once.
 
-use crate::support::{Node, for_both, free_addresses, leader, refusal, run, trio, wait_for};
+use crate::support::{
+    Node, ask_leader, for_both, free_addresses, leader, refusal, run, trio, wait_for,
+};
 
 for_both! {
     a_group_whose_addresses_have_all_changed_goes_on;
@@ -33,8 +35,7 @@ fn wait_until_known(nodes: &[Node]) {
 fn a_group_whose_addresses_have_all_changed_goes_on(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio(protocol, root.path());
-    let leading = leader(&nodes).unwrap();
-    assert_eq!(nodes[leading].connect().call(&["SET", "a", "kept"]), "+OK");
+    assert_eq!(ask_leader(&nodes, &["SET", "a", "kept"]), "+OK");
     nodes.iter_mut().for_each(Node::end);
     nodes.iter_mut().for_each(relocate);
     let places = nodes
@@ -49,21 +50,19 @@ fn a_group_whose_addresses_have_all_changed_goes_on(protocol: &str) {
         node.start();
     }
     wait_until_known(&nodes);
-    let leading = wait_for("a leader", || leader(&nodes));
-    assert_eq!(nodes[leading].connect().call(&["GET", "a"]), "kept");
+    assert_eq!(ask_leader(&nodes, &["GET", "a"]), "kept");
 
     // From now on everybody knows.
     nodes.iter_mut().for_each(Node::end);
     nodes.iter_mut().for_each(|node| node.options.clear());
     nodes.iter_mut().for_each(Node::start);
-    let leading = wait_for("a leader", || leader(&nodes));
-    assert_eq!(nodes[leading].connect().call(&["SET", "a", "new"]), "+OK");
+    assert_eq!(ask_leader(&nodes, &["SET", "a", "new"]), "+OK");
 }
 
 fn a_node_that_has_moved_is_found_by_the_others(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio(protocol, root.path());
-    let moving = (leader(&nodes).unwrap() + 1) % 3;
+    let moving = (wait_for("a leader", || leader(&nodes)) + 1) % 3;
     nodes[moving].end();
     relocate(&mut nodes[moving]);
     nodes[moving].start();

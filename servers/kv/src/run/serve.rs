@@ -126,7 +126,8 @@ impl Service<'_> {
             Command::Session(Session::Quit | Session::Reset) => self.answer_now(&command),
             command if self.session.transaction.queue.is_some() => self.queue(&command, request),
             Command::Read(Read::Follow(follow, Some(block)))
-                if !self.engine.common().is_unfilled() =>
+                if self.session.consistency() != Consistency::Local
+                    || !self.engine.common().is_unfilled() =>
             {
                 self.block(Blocked::follow(&follow, block, self.session))
             }
@@ -454,6 +455,8 @@ impl Service<'_> {
         } else if script.has_reads() && !is_local {
             let question = Inquiry::Each(script);
             self.admission().read(question, None)
+        } else if script.has_reads() && self.engine.is_loading() {
+            Taken::NoRoom
         } else if script.has_reads() && self.engine.lacks_data() {
             return self.tell(|encoder| encoder.error(LOADING));
         } else {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{add, cluster, folder, group};
+use super::{add, cluster, group};
 use crate::forward::talk;
 use crate::support::{Node, ask_leader, for_both, form_group, leader, signal, wait_for};
 
@@ -12,11 +12,19 @@ for_both! {
     a_normal_start_join_and_move_logged_warnings;
 }
 
-pub(super) fn nodes<const COUNT: usize>(root: &Path, name: &str, protocol: &str) -> [Node; COUNT] {
-    let root = folder(root, name);
-    let mut nodes = core::array::from_fn(|index| Node::new(&root, index as u64 + 1));
-    form_group(protocol, &mut nodes);
-    nodes
+/// Two shards of three nodes. The `kv cluster` commands, which time out if elections go on for
+/// long, run while each shard has one node.
+pub(super) fn shards(root: &Path, protocol: &str, more: &[&str]) -> [[Node; 3]; 2] {
+    let mut shards = ["a", "b"].map(|name| {
+        let first = group(root, name, protocol);
+        let [second, third] = [2, 3].map(|id| Node::new(&root.join(name), id));
+        [first, second, third]
+    });
+    for line in ["create", &add(&shards[1][0])].iter().chain(more) {
+        cluster(&shards[0][0], line);
+    }
+    shards.iter_mut().for_each(|it| form_group(protocol, it));
+    shards
 }
 
 /// Whether a node is in `CLUSTER SLOTS`, and what `NODES` and `SHARDS` say of it.
@@ -46,11 +54,8 @@ fn await_verdict<'a>(asked: impl IntoIterator<Item = &'a Node>, of: &Node, expec
 
 fn hung_and_dead_nodes_were_listed_as_healthy(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut a: [_; 3] = nodes(root.path(), "a", protocol);
-    let b: [_; 2] = nodes(root.path(), "b", protocol);
-    for line in ["create", &add(&b[0]), "move --slots 0-99 --to 2"] {
-        cluster(&a[0], line);
-    }
+    let [mut a, b] = shards(root.path(), protocol, &["move --slots 0-99 --to 2"]);
+    await_verdict(&a, &b[2], ONLINE);
     let leading = wait_for("a leader", || leader(&a));
     a.rotate_left(leading);
     signal(&a[2], "STOP");
@@ -124,12 +129,14 @@ fn a_normal_start_join_and_move_logged_warnings(protocol: &str) {
     a.start();
     a.connect();
     b.start();
+    b.connect();
+    // Before the join, because an election would hold up the move.
+    cluster(&b, "move --slots 0-99 --to 2");
     let mut new = Node::new(&root.path().join("a"), 2);
     new.window = Some("4");
     new.join(&a);
     new.start();
     await_verdict([&b], &new, ONLINE);
-    cluster(&b, "move --slots 0-99 --to 2");
     // These are true if the machine is slow, or allows few files.
     let excuses = [
         "cannot connect to",

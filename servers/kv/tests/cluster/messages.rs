@@ -1,6 +1,6 @@
 //! Published messages reach the other shard once, or its subscribers are disconnected.
 
-use super::health::nodes;
+use super::health::shards;
 use super::{add, cluster, group};
 use crate::subscribers::subscribe;
 use crate::support::{Client, Node, ask_leader, for_both, leader, signal, wait_for};
@@ -62,8 +62,7 @@ fn a_burst_overflowed_the_queue_of_a_slow_shard() {
 
 fn messages_were_lost_when_a_leader_of_either_shard_failed(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut shards: [[_; 3]; 2] = ["a", "b"].map(|name| nodes(root.path(), name, protocol));
-    unite(&shards[0][0], &shards[1][0]);
+    let mut shards = shards(root.path(), protocol, &[]);
     wait_for("a round without a disconnect", || {
         let leaders = [leader(&shards[0])?, leader(&shards[1])?];
         let [a, b] = &mut shards;
@@ -106,4 +105,26 @@ fn a_subscriber_that_missed_messages_stayed_connected() {
     signal(&b[0], "CONT");
     assert_eq!(listener.answer(), "");
     listen(&b[0], a);
+}
+
+#[test]
+fn a_restart_lost_the_first_message_silently() {
+    let root = tempfile::tempdir().unwrap();
+    let [mut a, b] = ["a", "b"].map(|name| [group(root.path(), name, "raft")]);
+    a[0].end();
+    a[0].window = Some("4");
+    a[0].start();
+    a[0].connect();
+    unite(&a[0], &b[0]);
+    let mut listener = subscribe(&b[0], "subscribe", "news");
+    signal(&b[0], "STOP");
+    ask_leader(&a, &["PUBLISH", "news", "first"]);
+    // The message leaves the window, so the next start does not find it.
+    for _ in 0..40 {
+        ask_leader(&a, &["SET", "a", &"x".repeat(200_000)]);
+    }
+    a[0].end();
+    a[0].start();
+    signal(&b[0], "CONT");
+    assert_eq!(listener.answer(), "");
 }

@@ -313,10 +313,11 @@ pub fn trio_with(protocol: &str, root: &Path, options: &[&str]) -> Vec<Node> {
     nodes
 }
 
-/// Makes a group of new nodes, in which each has a vote.
+/// Makes a group in which each node has a vote. The first one may run already.
 pub fn form_group(protocol: &str, nodes: &mut [Node]) {
     for index in 0..nodes.len() {
         match index {
+            0 if nodes[index].process.is_some() => continue,
             0 => nodes[index].found(protocol),
             _ => nodes[index].join(&nodes[0]),
         }

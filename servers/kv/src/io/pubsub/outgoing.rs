@@ -76,6 +76,8 @@ impl Outgoing {
         if published.is_empty() || !(is_numbered || is_own) {
             return;
         }
+        // A node that catches up sees shards come and go before any task runs for them.
+        self.cursors.retain(|id, _| shard.peer(*id).is_some());
         for peer in shard.peers() {
             self.cursor(peer.id);
         }
@@ -133,4 +135,32 @@ impl Outgoing {
         let first = position.clamp(self.start, self.end());
         (first, self.messages.range((first - self.start) as usize..))
     }
+}
+
+#[test]
+fn a_removed_shard_that_never_had_a_task_blocked_publishers() {
+    use crate::state::operation::{Change, Operation, ShardChange};
+
+    let (mut store, mut outgoing) = (Store::default(), Outgoing::default());
+    let (cluster, shard, stamp) = (7, 2, store.clock());
+    let publish = Change::Publish {
+        channel: b"news",
+        message: &vec![0; KEPT_BYTES_MAX],
+        is_sharded: false,
+    };
+    let mut is_full_after = |change| {
+        store.expect_news();
+        store.replay(&Operation { stamp, change });
+        outgoing.add(LogIndex::new(1), &store, true);
+        outgoing.is_full()
+    };
+    is_full_after(Change::Shard(ShardChange::Create { cluster, group: 1 }));
+    is_full_after(Change::Shard(ShardChange::Admit {
+        cluster,
+        shard,
+        group: 2,
+    }));
+    assert!(is_full_after(publish));
+    is_full_after(Change::Shard(ShardChange::Remove { shard }));
+    assert!(!is_full_after(publish));
 }

@@ -186,9 +186,10 @@ impl Sender<'_> {
             None => !message.is_own,
         });
         let resumed = first + sent.count() as u64;
+        let upcoming = outgoing.since(resumed).1.next().map(|it| it.number);
         drop(outgoing);
-        // A target that knows a number decides by that.
-        self.has_gap |= expected.map_or(resumed > next, |expected| expected < published);
+        // A target that knows a number decides by that. Any other may lack all earlier messages.
+        self.has_gap |= Some(expected.unwrap_or(0)) < upcoming.unwrap_or(Some(published));
         self.advance(resumed, false);
         Ok(())
     }
