@@ -1,5 +1,6 @@
 //! `kv import` from a real Valkey, which `cargo xtask clients` installs.
 
+mod guards;
 pub(crate) mod servers;
 
 use std::net::SocketAddr;
@@ -276,24 +277,8 @@ fn an_import_does_not_end_well_while_either_end_is_written_to() {
 #[ignore = "cargo xtask clients"]
 fn a_clustered_source_is_renamed_and_stays_paused_after_the_cut_over() {
     let root = tempfile::tempdir().unwrap();
-    let buses: [SocketAddr; 2] = free_addresses();
-    let start = |bus: SocketAddr| format!("--cluster-enabled yes --cluster-port {}", bus.port());
-    let masters = buses.map(|bus| Valkey::start(root.path(), &start(bus)));
+    let masters = Valkey::pair(root.path(), 8191);
     let [mut one, mut two] = masters.each_ref().map(Valkey::connect);
-    let (port, bus) = (masters[1].address.port(), buses[1].port());
-    play(&mut two, "CLUSTER ADDSLOTSRANGE 8192 16383");
-    play(
-        &mut one,
-        &format!("CLUSTER ADDSLOTSRANGE 0 8191\nCLUSTER MEET 127.0.0.1 {port} {bus}"),
-    );
-    for client in [&mut one, &mut two] {
-        wait_for("the cluster", || {
-            client
-                .call(&["CLUSTER", "INFO"])
-                .contains("state:ok")
-                .then_some(())
-        });
-    }
     // Each key is refused by one of the two.
     let mut everywhere = |words: &[&str]| [one.call(words), two.call(words)];
     for number in 0..20 {

@@ -42,7 +42,7 @@ pub use workers::Report;
 use workers::{Clients, Progress, Workers};
 
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a source that has been written to has to stay unchanged, unless it is paused.
+/// How long the source has to stay unchanged, unless it is paused.
 const QUIET_TIME: Duration = Duration::from_secs(1);
 /// How many rounds of the cut-over may end with a difference.
 const ROUNDS_MAX: usize = 5;
@@ -81,7 +81,8 @@ struct Import<'a> {
     backlog: Names,
     /// The digest of each stream's groups, as last read at the source.
     streams: HashMap<Box<[u8]>, u64>,
-    has_seen_writes: bool,
+    /// When a change was last seen, or the tracking began.
+    changed_at: Instant,
 }
 
 /// Runs an import, and returns a line with its result. It blocks, and starts threads.
@@ -100,7 +101,7 @@ pub fn run(options: Options, report: Report<'_>) -> Result<String> {
         marker,
         backlog: Names::new(),
         streams: HashMap::new(),
-        has_seen_writes: false,
+        changed_at: Instant::now(),
     };
     let keys = import.survey()?;
     import.check(&keys)?;
@@ -110,7 +111,7 @@ pub fn run(options: Options, report: Report<'_>) -> Result<String> {
     import
         .workers
         .insist(|it| import.marker.set(&mut it.target))?;
-    import.reconcile(keys)?;
+    import.reconcile(keys, usize::MAX)?;
     if let Mode::Follow(cut) = &options.mode {
         import.follow(cut)?;
     }
@@ -123,9 +124,13 @@ pub fn run(options: Options, report: Report<'_>) -> Result<String> {
         )
     };
     if result.is_err() && options.pause.is_some() && !is_superseded() {
-        // The applications still need the source. If it cannot be reached, the pause runs out.
+        // The applications still need the source.
         let source = import.workers.source.connect();
-        let _ = source.and_then(|mut source| source.ask_all("CLIENT UNPAUSE"));
+        if let Err(error) = source.and_then(|mut source| source.ask_all("CLIENT UNPAUSE")) {
+            import.say(&format!(
+                "the source may still be paused, so send CLIENT UNPAUSE to each master: {error}"
+            ));
+        }
     }
     result
 }
@@ -274,8 +279,14 @@ impl Import<'_> {
     }
 
     /// Makes the target hold these keys, which are all of the source, and no others.
-    fn reconcile(&mut self, mut keys: Vec<Key>) -> Result<()> {
+    fn reconcile(&mut self, mut keys: Vec<Key>, deletions_max: usize) -> Result<()> {
         let ((strays, is_used), total) = (self.strays(&keys)?, keys.len());
+        ensure!(
+            strays.len() <= deletions_max,
+            "the source has lost {} keys and has {total} left, so the target may hold the only \
+             copy. Running the import again deletes them there too",
+            strays.len()
+        );
         for names in strays.chunks(1024) {
             self.workers.insist(|Clients { target, .. }| {
                 self.marker.ensure(target)?;
@@ -318,11 +329,12 @@ impl Import<'_> {
             self.tracker = self
                 .workers
                 .insist(|_| Tracker::start(&self.workers.source))?;
-            self.has_seen_writes = true;
+            self.changed_at = Instant::now();
             self.backlog.clear();
             self.streams.clear();
             let keys = self.survey()?;
-            return self.reconcile(keys).map(|()| None);
+            let deletions_max = keys.len();
+            return self.reconcile(keys, deletions_max).map(|()| None);
         };
         let mut streams = Key::sorted(self.streams.keys().cloned(), self.renames);
         let reading = self.reading(End::Source)?;
@@ -340,7 +352,9 @@ impl Import<'_> {
                 names.insert(name.into());
             }
         }
-        self.has_seen_writes |= !names.is_empty();
+        if !names.is_empty() {
+            self.changed_at = Instant::now();
+        }
         Ok(Some(names))
     }
 
@@ -387,13 +401,20 @@ impl Import<'_> {
                 let line = format!("CLIENT PAUSE {} WRITE", pause.as_millis());
                 self.workers.insist(|it| it.source.ask_all(&line))?;
             }
-            if self.catch_up()?.is_none() {
-                continue;
+            let mut changes = None;
+            if self.catch_up()?.is_some() {
+                if pause.is_none() {
+                    sleep(QUIET_TIME.saturating_sub(self.changed_at.elapsed()));
+                }
+                changes = self.changes()?;
             }
-            if pause.is_none() && self.has_seen_writes {
-                sleep(QUIET_TIME);
-            }
-            let Some(names) = self.changes()? else {
+            let Some(names) = changes else {
+                rounds += 1;
+                ensure!(
+                    rounds < ROUNDS_MAX,
+                    "the source keeps being flushed, disconnected or reconfigured: stop that, and \
+                     run the import again"
+                );
                 continue;
             };
             // Expiry and writes to other databases cause notifications too, but no difference.
@@ -404,11 +425,14 @@ impl Import<'_> {
             let names = examples(self.backlog.iter().map(|name| &**name));
             let problem = if !written.is_empty() {
                 let line = format!("the source is still being written to, at {names}");
-                if let Mode::Follow(_) = mode {
-                    progress.show(format_args!("{line}: stop its writers"));
-                    continue;
+                match (mode, pause) {
+                    (_, Some(_)) => format!("{line}: give a longer --pause"),
+                    (Mode::Follow(_), None) => {
+                        progress.show(format_args!("{line}: stop its writers"));
+                        continue;
+                    }
+                    (_, None) => format!("{line}: stop its writers, or give --follow"),
                 }
-                format!("{line}: stop its writers, or give --follow")
             } else if !self.backlog.is_empty() {
                 let sides = [&self.workers.source, &self.workers.target];
                 let refusals = sides.iter().filter_map(|side| lock(&side.refusal).clone());
@@ -445,19 +469,24 @@ impl Import<'_> {
     }
 
     fn finish(&self, count: u64, paused_until: Option<Instant>) -> Result<String> {
+        self.ensure_claimed()?;
+        ensure!(
+            paused_until.is_none_or(|until| Instant::now() < until),
+            "the pause ran out first: run the import again with a longer --pause"
+        );
+        self.workers
+            .insist(|it| self.marker.remove(&mut it.target))?;
         let mut line = format!("imported and verified {count} keys");
         if let Some(until) = paused_until {
+            // The removal may have waited for an election.
             let Some(left) = until.checked_duration_since(Instant::now()) else {
-                bail!("the pause ran out first: run the import again with a longer --pause");
+                bail!("the pause ran out first: empty the target, and give a longer --pause");
             };
             line += &format!(
                 "; shut the source down within {} s, or it will take writes again",
                 left.as_secs()
             );
         }
-        self.ensure_claimed()?;
-        self.workers
-            .insist(|it| self.marker.remove(&mut it.target))?;
         Ok(line)
     }
 }

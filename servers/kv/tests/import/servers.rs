@@ -45,6 +45,31 @@ impl Valkey {
         valkey
     }
 
+    /// A cluster of two masters. The first owns the slots up to `last`, and the second any others.
+    pub(crate) fn pair(root: &Path, last: u16) -> [Self; 2] {
+        let buses = free_addresses().map(|bus| bus.port());
+        let options = |bus| format!("--cluster-enabled yes --cluster-port {bus}");
+        let masters = buses.map(|bus| Self::start(root, &options(bus)));
+        let [mut one, mut two] = masters.each_ref().map(Self::connect);
+        play(&mut one, &format!("CLUSTER ADDSLOTSRANGE 0 {last}"));
+        if last < 16383 {
+            play(
+                &mut two,
+                &format!("CLUSTER ADDSLOTSRANGE {} 16383", last + 1),
+            );
+        }
+        let (port, bus) = (masters[1].address.port(), buses[1]);
+        play(&mut one, &format!("CLUSTER MEET 127.0.0.1 {port} {bus}"));
+        for client in [&mut one, &mut two] {
+            wait_for("the cluster", || {
+                let is_up = client.call(&["CLUSTER", "INFO"]).contains("state:ok");
+                let nodes = client.call(&["CLUSTER", "NODES"]);
+                (is_up && nodes.matches("master").count() == 2).then_some(())
+            });
+        }
+        masters
+    }
+
     pub(crate) fn restart(&mut self) {
         self.process = None;
         self.process = Some(Process(self.command.spawn().unwrap()));

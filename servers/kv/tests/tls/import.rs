@@ -27,7 +27,7 @@ fn each_end_has_its_own_authority_and_password() {
     let source = Valkey::start(root.path(), &options);
     // The rights that the manual names.
     let lines = "SETRANGE a 1499999 1\nXGROUP CREATE b workers $ MKSTREAM
-        ACL SETUSER mover on >hunter2 ~* +@read +@connection +info +cluster|slots
+        ACL SETUSER mover on >hunter2 ~* +@read +@connection +info +cluster|slots +cluster|nodes
         ACL SETUSER default off";
     play(&mut source.connect(), lines);
     fs::write(root.path().join("theirs/secret"), "hunter2").unwrap();

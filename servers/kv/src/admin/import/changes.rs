@@ -11,6 +11,7 @@ use std::thread;
 use anyhow::{Context as _, Result, ensure};
 
 use super::client::{Client, Map, Side, bytes, field, figure, items, lock};
+use crate::io::client::Lost;
 
 /// Notifications are read this often, so that they do not pile up in the source's memory.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
@@ -54,6 +55,14 @@ fn origin(source: &mut Client) -> Result<(Map, Vec<u64>)> {
         ensure!(
             field(info, "role") == Some("master"),
             "the source at {node} is a replica, and may lack writes: give --from its master"
+        );
+    }
+    // A slot's keys may already be at a master that owns no slot, and so is not in the map.
+    if field(&source.ask_all("INFO cluster")?[0], "cluster_enabled") == Some("1") {
+        let views = source.ask_all("CLUSTER NODES")?;
+        ensure!(
+            !views.iter().any(|nodes| nodes.contains("->-")),
+            Lost("a slot of the source is being moved: finish its resharding".into())
         );
     }
     let swaps = |info: &String| figure(field(info, "cmdstat_swapdb").unwrap_or(""), "calls");

@@ -233,6 +233,12 @@ impl Side {
             let words: [&[u8]; 2] = [b"SELECT", db.as_bytes()];
             self.call((node, &mut connection), &words, |_| ()).await?;
         }
+        if self.end == End::Source {
+            // Reading every key would hide from eviction which ones are in use. Redis before 7.2
+            // refuses this, which is no reason to stop.
+            let asked = connection.call(&[b"CLIENT", b"NO-TOUCH", b"ON"], |_| ());
+            asked.await.map_err(|error| self.lost(node, error))?;
+        }
         Ok(connection)
     }
 
