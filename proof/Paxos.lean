@@ -1,2 +1,1 @@
 import Paxos.Runs
-import Paxos.Theorems

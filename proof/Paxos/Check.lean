@@ -4,7 +4,8 @@ import Paxos.Model
 # The trace checker: `simulator trace-paxos | check-paxos`
 
 A line is a word and numbers. `run` begins a run, with its seed and its quorums. Any other line
-names a member first, and is an action of the model, or what the real member's state then was.
+names a member first, and is an action of the model, or what the real member has stored, sent or
+applied. The last line is `end`.
 -/
 
 namespace Paxos
@@ -43,20 +44,30 @@ def config (phase1 phase2 : Nat) : Except String Config := do
   let holds (table : Nat) (nodes : List Node) := table.testBit (nodes.foldl (· ||| 1 <<< ·) 0)
   return ⟨(· % 64), holds phase1, holds phase2⟩
 
+/-- The ballot and the value of the highest vote in each of `count` slots. -/
+def highest (votes : List Vote) (first count : Nat) : List Nat :=
+  (List.range' first count).flatMap fun slot =>
+    let best := votes.foldl (init := (0, 0)) fun best x =>
+      if x.slot = slot ∧ best.1 < x.ballot then (x.ballot, x.value) else best
+    [best.1, best.2]
+
 /-- The model's member, as a `state` line gives a real one whose window is `base` to `stop`. -/
 def describe (m : Member) (base stop : Slot) : List Nat :=
   let votes := m.memory.votes.filter (base ≤ ·.slot)
   let stop := votes.foldl (max · <| ·.slot + 1) stop
-  let highest (slot : Slot) := votes.foldl (init := (0, 0)) fun best x =>
-    if x.slot = slot ∧ best.1 < x.ballot then (x.ballot, x.value) else best
   [base, stop, m.memory.promised, m.role.ctorIdx, m.memory.log.length] ++
-    (List.range' base (stop - base)).flatMap fun slot => [(highest slot).1, (highest slot).2]
+    highest votes base (stop - base)
 
 def check (c : Config) (s : State) : String → List Nat → Except String State
   | "state", n :: real@(base :: stop :: _) =>
     let model := describe (s.member n) base stop
     if model = real then .ok s
     else .error s!"the window, ballot, role, chosen prefix and votes are the model's: {model}"
+  | "sent", n :: ballot :: announced :: first :: votes =>
+    let st := (s.member n).memory
+    if ballot = st.promised ∧ announced ≤ st.log.length ∧
+      votes = highest st.votes first (votes.length / 2) then .ok s
+    else .error "the frame has the ballot, the chosen prefix and the votes of the model's member"
   | "applied", [n, slot, value] =>
     if (s.member n).memory.log[slot]? = some value then .ok s
     else .error "the model's member has that value in its log"
@@ -78,7 +89,10 @@ def main (arguments : List String) : IO UInt32 := do
   repeat
     let line := (← input.getLine).trimAsciiEnd.toString
     let word :: rest := line.splitOn " " | break
-    if word.isEmpty then break
+    if word = "end" then break
+    if word.isEmpty then
+      IO.eprintln "The trace is cut off."
+      return 1
     let result ← match word, rest.map number with
       | "run", [next, phase1, phase2] => do
         (seed, steps) := (next, 0)

@@ -160,6 +160,7 @@ impl Transceiver for Port {
 }
 
 /// One type for all links, so that the runner is compiled once.
+#[expect(clippy::large_enum_variant, reason = "a test has a handful of them")]
 pub(super) enum Stack {
     Whole(Addressed<Port, 255>),
     Can(Box<Can<Port, Hardware, 8, 260, 8>>),

@@ -23,5 +23,6 @@ pub(crate) fn main(arguments: &Arguments) -> ExitCode {
         print!("{text}");
         (seed, written) = (seed.wrapping_add(1), written + steps);
     }
+    println!("end");
     ExitCode::SUCCESS
 }

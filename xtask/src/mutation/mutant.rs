@@ -67,8 +67,6 @@ pub(crate) struct Mutant {
     /// The name of its file.
     pub(crate) name: String,
     pub(crate) title: String,
-    /// The rule that it removes.
-    pub(crate) rule: String,
     pub(crate) kind: Kind,
     /// The checkers that are to notice.
     pub(crate) expected: Vec<String>,
@@ -197,11 +195,11 @@ pub(super) fn parse(name: &str, text: &str) -> Result<(Mutant, Vec<Change>)> {
         field("Missed:").is_none_or(has_reason),
         "Missed without `{BECAUSE}`"
     );
+    field("Rule:").context("no Rule")?;
     let mutant = Mutant {
         number,
         name: name.to_owned(),
         title: header.lines().next().unwrap_or_default().to_owned(),
-        rule: field("Rule:").context("no Rule")?,
         kind: Kind::by_name(&kind).with_context(|| format!("there is no kind {kind}"))?,
         expected: field("Expected:")
             .context("no Expected")?
@@ -290,7 +288,6 @@ c/src/lib.rs, fn g
         let (mutant, changes) = parse("07-votes.mutant", MUTANT).unwrap();
         assert_eq!((mutant.number, mutant.kind), (7, Kind::Safety));
         assert_eq!(mutant.title, "Votes of anybody count");
-        assert_eq!(mutant.rule, "only votes of members count, [X §1]");
         assert_eq!(mutant.expected, ["worlds", "tests"]);
         assert_eq!(mutant.equivalent, None);
         let first = Change {

@@ -64,17 +64,20 @@ fn take<T: Canonical>(bytes: &mut &[u8]) -> T {
     field
 }
 
-/// A promise's first slot, base and end, and the slot after the last that it reports.
-fn promise(mut fields: &[u8]) -> [u64; 4] {
-    let [first, base, end] = [(); 3].map(|()| take::<u64>(&mut fields));
-    let mut next = first;
+/// A promise's first slot, base and end, and the ballot and value of each vote that it reports.
+fn promise(mut fields: &[u8]) -> ([u64; 3], Vec<[u64; 2]>) {
+    let head = [(); 3].map(|()| take::<u64>(&mut fields));
+    let mut votes = Vec::new();
     while !fields.is_empty() {
-        if take::<u64>(&mut fields) != 0 {
-            take::<Entry<u32>>(&mut fields);
-        }
-        next += 1;
+        votes.push(match u64::take(fields) {
+            Ok((0, rest)) => {
+                fields = rest;
+                [0, 0]
+            }
+            _ => [number(Some(take(&mut fields))), value(&take(&mut fields))],
+        });
     }
-    [first, base, end, next]
+    (head, votes)
 }
 
 impl Recorder {
@@ -158,12 +161,18 @@ impl Recorder {
         let fields = &mut &*fields;
         let ballot = number(Some(take(fields)));
         if *kind == PROMISE {
-            let [first, base, end, next] = promise(fields);
-            let range = [first.max(base), next];
+            let ([first, base, end], votes) = promise(fields);
+            let (next, kept) = (first + votes.len() as u64, first.max(base));
+            let votes = votes.get((kept - first) as usize..).unwrap_or_default();
+            let reported = [&[ballot, 0, kept], votes.as_flattened()].concat();
+            self.line("sent", me, &reported);
+            let range = [kept, next];
             return Some(self.promise(me, &range[..if next < end { 2 } else { 1 }]));
         }
         let (first, second) = (take::<u64>(fields), take::<u64>(fields));
         take::<u32>(fields);
+        let announced = if *kind == ACCEPTED { 0 } else { second };
+        self.line("sent", me, &[ballot, announced, 0]);
         if *kind == ACCEPTED {
             let beyond = (0..64).filter(|bit| second >> bit & 1 == 1);
             let beyond = beyond.map(|bit| first + 1 + bit);
@@ -198,12 +207,12 @@ impl Recorder {
             return;
         };
         let fields = &mut &packet.frame[1..];
-        let (ballot, [first, .., next]) = (number(Some(take(fields))), promise(fields));
+        let (ballot, ([first, ..], votes)) = (number(Some(take(fields))), promise(fields));
         let view = &mut self.views[packet.to.index()];
         let awaited = &mut view.awaited[packet.from.index()];
         if (view.role, view.ballot, *awaited) == (1, ballot, first) && node.role() != Role::Follower
         {
-            *awaited = next;
+            *awaited += votes.len() as u64;
             self.action("collect", packet.to, &[position]);
         }
     }
