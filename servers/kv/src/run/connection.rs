@@ -430,7 +430,9 @@ impl Connection {
                 let served = service.serve(request.args, bytes, self.forwarder.as_deref_mut());
                 latest = service.latest;
                 let began = core::mem::replace(&mut since, Instant::now());
-                service.note_time(request.args, since - began);
+                if !matches!(served, Served::NoRoom | Served::Behind | Served::Later) {
+                    service.note_time(request.args, since - began);
+                }
                 match served {
                     Served::Yes(Next::Continue) => {}
                     Served::Yes(Next::Close) => self.state = State::Closing,

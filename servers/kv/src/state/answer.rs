@@ -285,6 +285,7 @@ pub fn read(store: &Store, read: &Read<'_>, now: Now, encoder: &mut Encoder<'_>)
                 encoder.error(WRONG_TYPE);
             }
         }
+        Read::Dump(key) => store.dump(key, now, encoder),
         Read::Inspect(key, aspect) => aspect.answer(store, key, now, encoder),
         Read::Follow(ref follow, _) => Following::new(follow).answer(store, now, encoder),
         // Redis rounds to the nearest second, so that a TTL just set is the one that was set.

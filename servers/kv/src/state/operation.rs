@@ -39,6 +39,8 @@
 //! | 32 | `RaiseBounds` | nothing |
 //! | 33 | `Part` | a [`Part`] |
 //! | 34 | `Bits` | key with its length, a [`BitChange`] |
+//! | 35 | `Places` | key with its length, [`Places`] |
+//! | 36 | `Restore` | expiry as in kind 18, key with its length, a [`Dump`] |
 //! | 64, 65 | `Publish`, to a sharded channel | channel with its length, message to the end |
 //! | 254 | `Shard` | a [`ShardChange`] |
 //!
@@ -63,8 +65,10 @@ mod value;
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
 use crate::state::bits::BitChange;
+use crate::state::store::Dump;
 use crate::state::types::TypedChange;
 use crate::state::types::stream::GroupRead;
+use crate::state::types::zset::Places;
 
 pub use error::DecodeError;
 pub(crate) use layout::{Layout, layout};
@@ -164,6 +168,10 @@ pub enum Change<'a> {
     Value(&'a [u8], ValueChange<'a>),
     /// Changes the string of a key as a bitmap or a HyperLogLog.
     Bits(&'a [u8], BitChange<'a>),
+    /// Adds places to a sorted set.
+    Places(&'a [u8], Places<'a>),
+    /// Gives a key a dumped value, and perhaps an expiry.
+    Restore(&'a [u8], Option<Timestamp>, Dump<'a>),
     /// Does nothing but bring the log to [`Version::FOURTH`].
     EnforceBudget,
     /// Does nothing but bring the log to [`Version::SEVENTH`].
@@ -238,6 +246,8 @@ const TYPES_LAST: u8 = 31;
 const RAISE_BOUNDS: u8 = 32;
 const PART: u8 = 33;
 const BITS: u8 = 34;
+const PLACES: u8 = 35;
+const RESTORE: u8 = 36;
 const SEVENTH_LAST: u8 = 63;
 const PUBLISH: u8 = 64;
 const PUBLISH_SHARDED: u8 = 65;
@@ -300,6 +310,8 @@ impl<'a> Change<'a> {
             Change::ReadGroup(..) => READ_GROUP,
             Change::Value(..) => VALUE,
             Change::Bits(..) => BITS,
+            Change::Places(..) => PLACES,
+            Change::Restore(..) => RESTORE,
             Change::EnforceBudget => ENFORCE_BUDGET,
             Change::RaiseBounds => RAISE_BOUNDS,
             Change::Part(_) => PART,

@@ -18,6 +18,7 @@
 mod address;
 mod changes;
 mod cost;
+mod dump;
 mod entry;
 mod expiring;
 mod footprint;
@@ -54,6 +55,7 @@ pub(crate) use changes::count;
 pub use changes::{STRING_BYTES_MAX, VALUE_BYTES_MAX, string_bytes_max};
 pub use cost::Cost;
 pub(crate) use cost::{Estimate, ITEM_BYTES_MIN, is_long, total_len};
+pub use dump::Dump;
 use entry::Entry;
 use expiring::Expiring;
 pub(crate) use footprint::Footprint;
@@ -264,6 +266,8 @@ impl Store {
             Change::ReadGroup(now, ref read) => self.read_group(now, read, audience),
             Change::Value(key, change) => self.change_value(key, change),
             Change::Bits(key, change) => change.apply(self, key).unwrap_or(Outcome::WrongType),
+            Change::Places(key, places) => places.apply(self, key),
+            Change::Restore(key, at, dump) => self.restore(key, at, dump),
             Change::Shard(ref change) => self.change_shard(change),
             Change::EnforceBudget | Change::RaiseBounds => Outcome::Done,
             Change::Clear => {

@@ -161,3 +161,23 @@ fn keys_add_up_to_the_used_memory_and_the_slow_log_hides_passwords() {
     say(client, "SLOWLOG RESET");
     assert_eq!(say(client, "SLOWLOG LEN"), ":0");
 }
+
+#[test]
+fn the_quota_counts_a_hyperloglog_that_one_high_rank_makes_dense() {
+    let (mut store, entry) = (Store::default(), entry("PFADD k dUC5Cg7A"));
+    let operation = Operation::decode(&entry).unwrap();
+    let growth = store.cost(&operation).growth;
+    store.replay(&operation);
+    assert!((12_000..=growth).contains(&store.used_memory()), "{growth}");
+}
+
+#[test]
+fn a_request_that_is_put_off_enters_the_slow_log_once() {
+    let root = tempfile::tempdir().unwrap();
+    let node = Node::alone(root.path(), "raft");
+    let client = &mut node.connect();
+    say(client, "CONFIG SET slowlog-log-slower-than 0");
+    client.send(b"SET k v\r\nWAIT 0 0\r\n");
+    assert_eq!([client.answer(), client.answer()], ["+OK", ":0"]);
+    assert_eq!(say(client, "SLOWLOG GET -1").matches("WAIT").count(), 1);
+}

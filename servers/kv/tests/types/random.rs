@@ -1,8 +1,8 @@
-//! Random commands about lists, sets, sorted sets, bitmaps and HyperLogLogs get the replies of
-//! redis-server 7.0.
+//! Random commands about lists, sets, sorted sets, places, bitmaps and HyperLogLogs get the replies
+//! of redis-server 7.0.
 //!
 //! CI compares checksums of the replies with those that redis-server gave. This shows the requests
-//! whose replies differ, and prints the checksums after a change to `random.txt` or `bits.txt`:
+//! whose replies differ, and prints the checksums after a change to one of the `TEMPLATES`:
 //!
 //! `SEEDS=200 cargo test -p kv --test all types::random -- --ignored`
 
@@ -16,11 +16,12 @@ use crate::recorded::redis_server;
 use crate::support::{Client, Node};
 
 /// One for each seed from 0 on. They come from redis-server 7.0.15.
-const CHECKSUMS: [[u32; 4]; 2] = [
+const CHECKSUMS: [[u32; 4]; 3] = [
     [351599637, 820135875, 3186834846, 4253589403],
     [1561990689, 4196009193, 2706989255, 1438156419],
+    [1443040346, 145968997, 225966428, 3245125953],
 ];
-pub(super) const TEMPLATES: [&str; 2] = ["random.txt", "bits.txt"];
+pub(super) const TEMPLATES: [&str; 3] = ["random.txt", "bits.txt", "geo.txt"];
 const REQUESTS: usize = 600;
 
 /// The requests of one seed, as they are typed.
@@ -49,6 +50,12 @@ fn expand(word: &str, choices: &[&str], random: &mut Random) -> String {
     if let "%MANY" | "%SCORED" = word {
         let len = random.between(1, 150) * if word == "%MANY" { 1 } else { 2 };
         return Vec::from_iter((0..len).map(|_| random.below(300).to_string())).join(" ");
+    }
+    if word == "%SPOT" {
+        let [x, y] = random.pick(&[[10.0, 50.0], [0.0, 0.0], [180.0, -60.0], [-70.0, 75.0]]);
+        let spread = random.pick(&[0.001, 0.1, 5.0]);
+        let mut near = |at: f64| at + spread * (random.below(2_000_000) as f64 / 1e6 - 1.0);
+        return format!("{:.9} {:.9}", (near(x) + 540.0) % 360.0 - 180.0, near(y));
     }
     if word == "%CROWD" {
         let elements = (0..random.between(1, 700)).map(|_| random.below(1 << 40).to_string());
@@ -95,7 +102,7 @@ fn play(file: &str, seed: u64, client: &mut Client) -> Vec<String> {
     talk
 }
 
-fn checksums(client: &mut Client) -> [[u32; 4]; 2] {
+fn checksums(client: &mut Client) -> [[u32; 4]; 3] {
     TEMPLATES.map(|file| {
         [0, 1, 2, 3].map(|seed| crc32fast::hash(play(file, seed, client).join("\n").as_bytes()))
     })
@@ -110,7 +117,12 @@ fn every_command_of_these_types_is_drawn() {
     for row in table::commands() {
         let is_wanted = matches!(
             row.group,
-            Group::List | Group::Set | Group::SortedSet | Group::Bitmap | Group::HyperLogLog
+            Group::List
+                | Group::Set
+                | Group::SortedSet
+                | Group::Geo
+                | Group::Bitmap
+                | Group::HyperLogLog
         );
         assert!(
             !is_wanted || drawn.contains(&format!(" {} ", row.name)),

@@ -9,7 +9,7 @@ use super::random::{TEMPLATES, requests};
 #[test]
 fn after_random_commands_a_replica_a_snapshot_and_an_export_hold_the_same() {
     let (mut map, mut replica) = (Map::default(), Store::default());
-    for batch in [(0, 7), (0, 8), (1, 9)]
+    for batch in [(0, 7), (0, 8), (1, 9), (2, 10)]
         .map(|(text, seed)| requests(TEMPLATES[text], seed))
         .concat()
         .chunks(100)

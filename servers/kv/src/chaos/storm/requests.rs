@@ -231,7 +231,15 @@ mod tests {
     use crate::state::command::table::{Access, Group, commands};
 
     /// `FLUSHALL` is a fault, `FLUSHDB` the same, and `EVALSHA` is `EVAL` for scripts that the node happens to know.
-    const ELSEWHERE: [&str; 4] = ["flushall", "flushdb", "evalsha", "raft.trial"];
+    /// `GEOADD` is `ZADD` with computed scores, and the payload of `RESTORE` is no text.
+    const ELSEWHERE: [&str; 6] = [
+        "flushall",
+        "flushdb",
+        "evalsha",
+        "raft.trial",
+        "geoadd",
+        "restore",
+    ];
 
     #[test]
     fn every_command_that_changes_keys_is_asked_for() {

@@ -209,7 +209,12 @@ pub(super) fn estimate<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], change: B
     // A new rank splits a run into at most three, unless the string becomes dense.
     let (steps, growth) = match change {
         BitChange::Observe { elements } => {
-            (elements.len() * VISIT, HEADER_BYTES + 3 * elements.len())
+            let needs_dense = elements.iter().any(|it| place(it).1 > SPARSE_RANK_MAX);
+            let growth = HEADER_BYTES + 3 * elements.len();
+            (
+                elements.len() * VISIT,
+                if needs_dense { DENSE_BYTES } else { growth },
+            )
         }
         _ => ((1 + change.sources().len()) * PASS, DENSE_BYTES),
     };

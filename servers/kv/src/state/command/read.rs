@@ -20,6 +20,8 @@ pub enum Read<'a> {
     Length(&'a [u8]),
     /// `TYPE`.
     Type(&'a [u8]),
+    /// `DUMP`.
+    Dump(&'a [u8]),
     /// `MEMORY USAGE`, `OBJECT`.
     Inspect(&'a [u8], Aspect),
     /// A question about a bitmap or a HyperLogLog, given by its first key.
@@ -85,6 +87,7 @@ impl<'a> Read<'a> {
             Self::LifetimeSeconds(key) | Self::LifetimeMillis(key) => Some(key),
             Self::ExpirySeconds(key) | Self::ExpiryMillis(key) => Some(key),
             Self::Typed(key, _) | Self::Bits(key, _) | Self::Inspect(key, _) => Some(key),
+            Self::Dump(key) => Some(key),
             Self::Follow(follow, _) => follow.keys.at(0),
             Self::Size | Self::RandomKey | Self::Keys { .. } | Self::Scan { .. } => None,
             Self::GetMany(keys) | Self::Exists(keys) => keys.at(0),

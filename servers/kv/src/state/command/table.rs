@@ -56,6 +56,8 @@ pub enum Group {
     Set,
     /// Members in the order of their scores.
     SortedSet,
+    /// Places, as members of a sorted set.
+    Geo,
     /// Keys, whatever they hold.
     Generic,
     /// Several commands at once.
@@ -86,6 +88,7 @@ impl Group {
             Self::List => "list",
             Self::Set => "set",
             Self::SortedSet => "sorted-set",
+            Self::Geo => "geo",
             Self::Generic => "generic",
             Self::Transactions => "transactions",
             Self::Scripting => "scripting",
@@ -303,6 +306,8 @@ static GENERAL: &[Specification] = rows! {
     "rename" 3 Generic Write FirstTwo "" value::rename::<true>, "Moves a value to another key.";
     "renamenx" 3 Generic Write FirstTwo "" value::rename::<false>, "Moves a value to another key unless that has one.";
     "copy" -3 Generic Write FirstTwo "DB REPLACE" value::copy, "Copies a value to another key.";
+    "dump" 2 Generic ReadOnly First "" value::dump, "Returns the value of a key, encoded for RESTORE.";
+    "restore" -4 Generic Write First "REPLACE ABSTTL IDLETIME FREQ" value::restore, "Gives a key a value that DUMP returned.";
     "touch" -2 Generic ReadOnly All "" keys::exists, "Counts how many of the keys there are.";
     "object" -2 Generic ReadOnly Second "ENCODING FREQ IDLETIME REFCOUNT" inspect::object, "Describes the value of a key in the terms of Redis.";
     "memory" -2 Server ReadOnly Second "USAGE" inspect::memory, "Returns how many bytes a key takes.";
@@ -361,7 +366,8 @@ static GENERAL: &[Specification] = rows! {
 pub fn commands() -> &'static [&'static Specification] {
     static ALL: LazyLock<Vec<&Specification>> = LazyLock::new(|| {
         let typed = types::COMMANDS.iter().copied().flatten();
-        GENERAL.iter().chain(typed).chain(bits::COMMANDS).collect()
+        let others = bits::COMMANDS.iter().chain(types::zset::GEO_COMMANDS);
+        GENERAL.iter().chain(typed).chain(others).collect()
     });
     &ALL
 }

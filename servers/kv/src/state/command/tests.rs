@@ -322,7 +322,7 @@ fn every_row_of_the_table_is_found_and_describes_itself() {
 
 /// The commands as the manual has them.
 fn manual() -> String {
-    const TITLES: [(Group, &str); 16] = [
+    const TITLES: [(Group, &str); 17] = [
         (Group::String, "Strings"),
         (Group::Bitmap, "Bitmaps"),
         (Group::HyperLogLog, "HyperLogLog"),
@@ -331,6 +331,7 @@ fn manual() -> String {
         (Group::List, "Lists"),
         (Group::Set, "Sets"),
         (Group::SortedSet, "Sorted sets"),
+        (Group::Geo, "Geo"),
         (Group::Generic, "Keys"),
         (Group::Transactions, "Transactions"),
         (Group::Scripting, "Scripts"),

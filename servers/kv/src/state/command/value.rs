@@ -1,7 +1,8 @@
-//! `INCRBYFLOAT`, `GETRANGE`, `SETRANGE`, `RENAME`, `RENAMENX` and `COPY`.
+//! `INCRBYFLOAT`, `GETRANGE`, `SETRANGE`, `RENAME`, `RENAMENX`, `COPY`, `DUMP` and `RESTORE`.
 
-use super::{Command, CommandError, Parsed, Read, Words, Write};
+use super::{Command, CommandError, Parsed, Read, When, Words, Write};
 use crate::state::operation::ValueChange;
+use crate::state::store::Dump;
 
 fn change<'a>(key: &'a [u8], change: ValueChange<'a>) -> Parsed<'a> {
     Ok(Command::Write(Write::Value(key, change)))
@@ -41,4 +42,27 @@ pub(super) fn copy(mut words: Words<'_>) -> Parsed<'_> {
         }
     }
     change(key, ValueChange::Copy { to, replaces })
+}
+
+pub(super) fn dump(mut words: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Read(Read::Dump(words.word()?)))
+}
+
+pub(super) fn restore(mut words: Words<'_>) -> Parsed<'_> {
+    let (key, millis, payload) = (words.word()?, words.integer()?, words.word()?);
+    let (mut when, mut replaces) = (When::In(millis), false);
+    while let Some(option) = words.next() {
+        match option.to_ascii_uppercase().as_slice() {
+            b"REPLACE" => replaces = true,
+            b"ABSTTL" => when = When::At(millis),
+            // They are about eviction, which kv does not have.
+            b"IDLETIME" | b"FREQ" => _ = words.unsigned()?,
+            _ => return Err(CommandError::Syntax),
+        }
+    }
+    if millis < 0 {
+        return Err(CommandError::Other("Invalid TTL value, must be >= 0"));
+    }
+    let (at, dump) = ((millis > 0).then_some(when), Dump { payload, replaces });
+    Ok(Command::Write(Write::Restore(key, at, dump)))
 }

@@ -7,8 +7,10 @@ use crate::state::operation::{
     Answer, Change, Comparison, Condition, ExpireCondition, Expiry, Operation, Part, ShardChange,
     Strings, Transaction, ValueChange,
 };
+use crate::state::store::Dump;
 use crate::state::types::TypedChange;
 use crate::state::types::stream::GroupRead;
+use crate::state::types::zset::Places;
 
 /// A command that changes the map, with times as the client gave them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +85,10 @@ pub enum Write<'a> {
     Value(&'a [u8], ValueChange<'a>),
     /// A change to a bitmap or a HyperLogLog.
     Bits(&'a [u8], BitChange<'a>),
+    /// `GEOADD`.
+    Places(&'a [u8], Places<'a>),
+    /// `RESTORE`.
+    Restore(&'a [u8], Option<When>, Dump<'a>),
     /// What the leader writes before the first entry that could exceed its budget.
     EnforceBudget,
     /// What the leader writes before the first entry that could exceed the bounds of version 6.
@@ -212,6 +218,8 @@ impl<'a> Write<'a> {
             Self::ReadGroup(read, _) => Change::ReadGroup(now.time, read),
             Self::Value(key, change) => Change::Value(key, change),
             Self::Bits(key, change) => Change::Bits(key, change),
+            Self::Places(key, places) => Change::Places(key, places),
+            Self::Restore(key, at, dump) => Change::Restore(key, at.map(|at| at.since(now)), dump),
             Self::EnforceBudget => Change::EnforceBudget,
             Self::RaiseBounds => Change::RaiseBounds,
             Self::Part(_, part) => Change::Part(part),
@@ -240,7 +248,7 @@ impl<'a> Write<'a> {
                 ..
             } => Some(when),
             Self::Expire { at, .. } => Some(at),
-            Self::GetAndExpire { at, .. } => at,
+            Self::GetAndExpire { at, .. } | Self::Restore(_, at, _) => at,
             Self::Typed(_, change) if change.is_timed() => Some(When::In(0)),
             Self::ReadGroup(..) => Some(When::In(0)),
             _ => None,
@@ -256,6 +264,8 @@ impl<'a> Write<'a> {
             Self::Take(key)
             | Self::Persist(key)
             | Self::Bits(key, _)
+            | Self::Places(key, _)
+            | Self::Restore(key, ..)
             | Self::Typed(key, _)
             | Self::Blocking(key, ..) => Some(key),
             Self::ReadGroup(read, _) => read.keys.iter().next(),

@@ -5,8 +5,9 @@ use super::TRIAL;
 use super::options::{decode_set, expire_condition, expire_flags, set_flags};
 use super::{
     ADD, ADDRESS, APPEND, BITS, CLEAR, DELETE, DELETE_IF, ENFORCE_BUDGET, EXPIRE, EXPIRE_BOTH,
-    FORGET, GET_AND_EXPIRE, PART, PERSIST, PUBLISH, PUBLISH_SHARDED, RAISE_BOUNDS, READ_GROUP, SET,
-    SET_IF, SET_MANY, SET_MANY_NEW, SHARD, TAKE, TRANSACTION, VALUE, VOTE,
+    FORGET, GET_AND_EXPIRE, PART, PERSIST, PLACES, PUBLISH, PUBLISH_SHARDED, RAISE_BOUNDS,
+    READ_GROUP, RESTORE, SET, SET_IF, SET_MANY, SET_MANY_NEW, SHARD, TAKE, TRANSACTION, VALUE,
+    VOTE,
 };
 use super::{Change, Comparison, Condition, DecodeError, Expiry, Layout, Strings, Transaction};
 use super::{push_time, strings, take_array, take_byte, take_time};
@@ -76,6 +77,11 @@ impl<'a> Change<'a> {
             }
             Change::Value(key, change) => (key, change).put(out),
             Change::Bits(key, change) => (key, change).put(out),
+            Change::Places(key, places) => (key, places).put(out),
+            Change::Restore(key, at, dump) => {
+                place = at.map(|_| out.len() + 1);
+                (at, (key, dump)).put(out);
+            }
             Change::Shard(change) => change.put(out),
             Change::Part(part) => part.put(out),
             Change::Clear | Change::EnforceBudget | Change::RaiseBounds => {}
@@ -143,6 +149,11 @@ impl<'a> Change<'a> {
             READ_GROUP => Change::ReadGroup(Layout::take(&mut rest)?, Layout::take(&mut rest)?),
             VALUE => Change::Value(Layout::take(&mut rest)?, Layout::take(&mut rest)?),
             BITS => Change::Bits(Layout::take(&mut rest)?, Layout::take(&mut rest)?),
+            PLACES => Change::Places(Layout::take(&mut rest)?, Layout::take(&mut rest)?),
+            RESTORE => {
+                let (at, (key, dump)) = Layout::take(&mut rest)?;
+                Change::Restore(key, at, dump)
+            }
             ENFORCE_BUDGET => Change::EnforceBudget,
             RAISE_BOUNDS => Change::RaiseBounds,
             PART => Change::Part(Layout::take(&mut rest)?),

@@ -28,6 +28,8 @@ impl<'a> Change<'a> {
             | Change::Take { key }
             | Change::GetAndExpire { key, .. }
             | Change::Value(key, _)
+            | Change::Places(key, _)
+            | Change::Restore(key, ..)
             | Change::Typed(key, ..) => (Some(key), none, 1),
             Change::Bits(key, change) => (Some(key), change.sources(), 1),
             Change::ReadGroup(_, read) => (None, read.keys, 1),
@@ -74,6 +76,8 @@ impl<'a> Change<'a> {
             },
             Change::Typed(_, _, change) => change.event(),
             Change::Bits(_, change) => change.event(),
+            Change::Places(..) => "zadd",
+            Change::Restore(..) => "restore",
             Change::ReadGroup(..)
             | Change::Clear
             | Change::EnforceBudget

@@ -174,6 +174,8 @@ impl<'a> Estimate<'a> {
             Change::Take { key } | Change::GetAndExpire { key, .. } => self.return_string(key),
             Change::Value(key, change) => self.value(key, change),
             Change::Bits(key, change) => change.estimate(self, key),
+            Change::Places(key, places) => places.estimate(self, key),
+            Change::Restore(key, _, dump) => dump.estimate(self, key),
             Change::Typed(key, _, change) => change.estimate(self, key),
             Change::ReadGroup(_, read) => self.read_group(&read),
             Change::Clear => self.spend(CLEAR),
@@ -389,6 +391,11 @@ impl<'a> Estimate<'a> {
     pub(crate) fn inherit(&mut self, key: &'a [u8], from: &[u8]) {
         let (bytes, string_len) = (self.footprint(from), self.string_len(from));
         self.cost.moved = self.cost.moved.saturating_add(bytes);
+        self.replace(key, bytes, string_len);
+    }
+
+    /// A key may get a value of any type with this footprint.
+    pub(super) fn replace(&mut self, key: &'a [u8], bytes: usize, string_len: usize) {
         self.note(key, |added| {
             added.string_len = added.string_len.max(string_len);
             added.bytes = added.bytes.max(bytes);

@@ -9,6 +9,7 @@ mod command;
 mod cost;
 mod operation;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
@@ -124,6 +125,19 @@ impl Hash {
         let large = large.map(|(number, (field, value))| (*number, &**field, &**value));
         let small = unpack(small).map(|(field, value)| (0, field, value));
         small.chain(large)
+    }
+
+    /// Whether commands could have led to it. Loading does not check that.
+    pub(crate) fn is_valid(&self) -> bool {
+        let has_form = match &self.0 {
+            Form::Small(bytes) => bytes.len() <= SMALL_BYTES_MAX,
+            Form::Large(large) => {
+                let is_given = |(number, _): &(u64, _)| (1..=large.last).contains(number);
+                large.last < u64::MAX / 2 && large.pairs.iter().all(is_given)
+            }
+        };
+        let fields = BTreeSet::from_iter(self.iter().map(|(field, _)| field));
+        has_form && !fields.is_empty() && fields.len() == self.len()
     }
 
     /// Says whether the field is new.

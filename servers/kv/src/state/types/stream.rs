@@ -302,6 +302,15 @@ impl Entries {
         )
     }
 
+    /// Whether commands could have led to them. Loading does not check that.
+    pub(crate) fn is_valid(&self) -> bool {
+        let is_valid = |(id, fields): &(Id, Fields)| {
+            let len = fields.strings().len();
+            Id::ZERO < *id && *id <= self.last && len > 0 && len.is_multiple_of(2)
+        };
+        self.added >= self.len() as u64 && self.by_id.iter().all(is_valid)
+    }
+
     /// How many entries had been added up to an id, unless deletions leave that open.
     fn added_until(&self, id: Id) -> Option<u64> {
         let first = self.first();

@@ -7,6 +7,7 @@ use resp::encode::Encoder;
 use super::SortedSet;
 use super::combine::{Combination, Operands};
 use super::cost::SEARCH;
+use super::geo::GeoRead;
 use super::interval::{End, Interval, Selection};
 use super::members::Pair;
 use super::size::Size;
@@ -44,6 +45,8 @@ pub enum SortedSetRead<'a> {
     CountCommon(Combination<'a>, Option<u64>),
     /// `SORT` without `STORE`.
     Sort(Sort),
+    /// `GEOPOS`, `GEOHASH`, `GEODIST`, `GEOSEARCH`.
+    Geo(GeoRead<'a>),
 }
 
 /// Whether a reply has members, or both members and scores.
@@ -99,6 +102,7 @@ pub(super) fn read(
             let operands = combination.open(store, now)?;
             count_common(&operands, combination.keys.len(), limit, encoder);
         }
+        SortedSetRead::Geo(read) => read.answer(set?, encoder),
         SortedSetRead::Sort(sort) => sort.answer(store.held(key, now), encoder)?,
     }
     Ok(())

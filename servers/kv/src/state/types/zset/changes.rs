@@ -9,7 +9,6 @@ use super::interval::End;
 use super::members::Pair;
 use super::operation::{Rule, Shape};
 use super::{Score, SortedSet, SortedSetChange};
-use crate::state::operation::Strings;
 use crate::state::store::member::Member;
 use crate::state::store::{Audience, Effect, Outcome, Store, WrongType, count};
 
@@ -55,14 +54,12 @@ pub(super) fn apply(
             pairs,
             rule,
             counts_changes,
-        } => store.edit(key, |set: &mut SortedSet| {
-            let (before, changed) = (set.len(), add(set, pairs, rule));
-            let new = set.len() - before;
-            (
-                count(if counts_changes { changed } else { new }),
-                Effect::changed_if(changed > 0),
-            )
-        }),
+        } => {
+            let pairs = pairs
+                .pairs()
+                .filter_map(|(text, member)| Some((Score::parse(text)?, member)));
+            add(store, key, pairs, rule, counts_changes)
+        }
         SortedSetChange::Increment { pair, rule } => {
             store.edit(key, |set| increment(set, pair, rule))
         }
@@ -114,17 +111,24 @@ pub(super) fn apply(
     })
 }
 
-/// Returns how many members are new or have a new score.
-fn add(set: &mut SortedSet, pairs: Strings<'_>, rule: Rule) -> usize {
-    let mut changed = 0;
-    for (text, member) in pairs.pairs() {
-        let is_allowed =
-            |score: &Score| rule == Rule::ALWAYS || rule.allows(set.score(member), *score);
-        if let Some(score) = Score::parse(text).filter(is_allowed) {
-            changed += usize::from(set.insert((score, member)));
+pub(super) fn add<'a>(
+    store: &mut Store,
+    key: &[u8],
+    pairs: impl Iterator<Item = Pair<'a>>,
+    rule: Rule,
+    counts_changes: bool,
+) -> Outcome {
+    store.edit(key, |set: &mut SortedSet| {
+        let (before, mut changed) = (set.len(), 0);
+        for (score, member) in pairs {
+            if rule == Rule::ALWAYS || rule.allows(set.score(member), score) {
+                changed += usize::from(set.insert((score, member)));
+            }
         }
-    }
-    changed
+        let new = set.len() - before;
+        let outcome = count(if counts_changes { changed } else { new });
+        (outcome, Effect::changed_if(changed > 0))
+    })
 }
 
 fn increment(set: &mut SortedSet, (by, member): Pair<'_>, rule: Rule) -> (Outcome, Effect) {

@@ -55,7 +55,7 @@ pub(super) const COMMANDS: &[Specification] = commands! {
     "sort_ro" -2 Generic ReadOnly First "ASC DESC ALPHA LIMIT BY GET" sort::parse::<false>, "Is SORT without STORE.";
 };
 
-type Checked<T> = Result<T, CommandError>;
+pub(super) type Checked<T> = Result<T, CommandError>;
 
 /// What the ends of a range are.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,24 +65,29 @@ enum By {
     Name,
 }
 
-fn refuse_if(is_wrong: bool, error: &'static str) -> Checked<()> {
+pub(super) fn refuse_if(is_wrong: bool, error: &'static str) -> Checked<()> {
     (!is_wrong).then_some(()).ok_or(CommandError::Other(error))
 }
 
-fn float(word: &[u8]) -> Checked<Score> {
+pub(super) fn float(word: &[u8]) -> Checked<Score> {
     Score::parse(word).ok_or(CommandError::Other("value is not a valid float"))
 }
 
-fn add(mut words: Words<'_>) -> Parsed<'_> {
-    const OPTIONS: [&str; 6] = ["NX", "XX", "GT", "LT", "CH", "INCR"];
-    let (key, mut given) = (words.word()?, [false; OPTIONS.len()]);
+/// Takes the leading words that are among `names`, and says which were given.
+pub(super) fn flags<const N: usize>(words: &mut Words<'_>, names: [&str; N]) -> [bool; N] {
+    let mut given = [false; N];
     while let Some(word) = words.rest().at(0)
-        && let Some(option) = OPTIONS.iter().position(|option| is(word, option))
+        && let Some(option) = names.iter().position(|name| is(word, name))
     {
         given[option] = true;
         words.next();
     }
-    let [nx, xx, gt, lt, counts_changes, increments] = given;
+    given
+}
+
+fn add(mut words: Words<'_>) -> Parsed<'_> {
+    let (key, names) = (words.word()?, ["NX", "XX", "GT", "LT", "CH", "INCR"]);
+    let [nx, xx, gt, lt, counts_changes, increments] = flags(&mut words, names);
     let pairs = Strings::from(words.rest());
     if pairs.is_empty() || pairs.len() % 2 == 1 {
         return Err(CommandError::Syntax);

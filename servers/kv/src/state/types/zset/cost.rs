@@ -81,7 +81,7 @@ fn pop<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], count: u64) -> usize {
     size.len
 }
 
-fn insert<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], size: Size) {
+pub(super) fn insert<'a>(estimate: &mut Estimate<'a>, key: &'a [u8], size: Size) {
     let bytes = size.bytes + size.len * (MEMBER_BYTES - ITEM_BYTES_MIN);
     estimate.spend(size.insertion_steps());
     estimate.grow_collection(key, bytes, size.len);

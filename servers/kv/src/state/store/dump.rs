@@ -1,0 +1,114 @@
+//! `DUMP` and `RESTORE`: one value, encoded as in a [snapshot](super::snapshot).
+//!
+//! # Format
+//!
+//! The magic `kv-value` and the version byte, the value's footprint (8), whether it is a string
+//! (1), the string to the end or what `Value::save` writes, and the CRC-32 of all that (4).
+//!
+//! The footprint lets the quota count a payload without decoding it. A payload comes from a client,
+//! so its value has to encode to exactly the same bytes, which rules out a false footprint and
+//! items that are repeated or out of order. Replicas decode it, so what is accepted is part of the
+//! log's format.
+
+use resp::encode::Encoder;
+
+use super::entry::Entry;
+use super::{Estimate, Footprint, Input, Outcome, Store, VALUE_BYTES_MAX};
+use crate::base::timestamp::Timestamp;
+use crate::state::operation::{DecodeError, Layout, layout};
+use crate::state::types::{Collection, Value};
+
+const HEAD: &[u8] = b"kv-value\x01";
+const REFUSED: &str = "ERR DUMP payload version or checksum are wrong: RESTORE takes only what \
+     kv's DUMP returned; to copy keys from Redis or Valkey, use `kv import`";
+const TOO_LONG: &str = "ERR the payload would exceed the 1 MiB that RESTORE takes: use COPY, \
+     `kv backup`, or read the value in parts";
+
+/// `RESTORE`, without its key and its expiry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Dump<'a> {
+    pub(crate) payload: &'a [u8],
+    pub(crate) replaces: bool,
+}
+
+layout!(struct Dump<'a> { payload, replaces });
+
+/// The payload of a value, unless it is too long.
+fn encode(value: Value<'_>) -> Option<Vec<u8>> {
+    let mut out = HEAD.to_vec();
+    (value.footprint() as u64, value.string().is_some()).put(&mut out);
+    out.extend(
+        value
+            .string()
+            .unwrap_or_default()
+            .iter()
+            .take(VALUE_BYTES_MAX),
+    );
+    value.save(&mut out, &mut |out| out.truncate(VALUE_BYTES_MAX));
+    crc32fast::hash(&out).put(&mut out);
+    (out.len() <= VALUE_BYTES_MAX).then_some(out)
+}
+
+impl<'a> Dump<'a> {
+    /// The footprint, whether it is a string, and the encoded value.
+    fn open(self) -> Option<(u64, bool, &'a [u8])> {
+        let (summed, sum) = self.payload.split_last_chunk()?;
+        let mut rest = summed.strip_prefix(HEAD)?;
+        let (footprint, is_string) = Layout::take(&mut rest).ok()?;
+        (crc32fast::hash(summed).to_le_bytes() == *sum).then_some((footprint, is_string, rest))
+    }
+
+    fn decode(self, key: &[u8], expiry: Option<Timestamp>) -> Option<Entry> {
+        let (_, is_string, mut rest) = self.open()?;
+        let len = rest.len() as u64;
+        let entry = match is_string {
+            true => Entry::new(key, rest, expiry),
+            false => {
+                let collection = Collection::load(&mut Input::new(&[], &mut rest, len)).ok()?;
+                Entry::with(key, collection, expiry)
+            }
+        };
+        let is_valid = match entry.value() {
+            Value::Hash(hash) => hash.is_valid(),
+            Value::Stream(stream) => stream.entries().is_valid(),
+            Value::String(_) | Value::List(_) | Value::Set(_) | Value::SortedSet(_) => true,
+        };
+        (is_valid && encode(entry.value())? == self.payload).then_some(entry)
+    }
+
+    /// These numbers are part of the log's format.
+    pub(super) fn estimate(self, estimate: &mut Estimate<'a>, key: &'a [u8]) {
+        let (footprint, is_string, rest) = self.open().unwrap_or_default();
+        // No payload decodes to more, and the sum of many cannot overflow.
+        let bytes = footprint.min(128 * self.payload.len() as u64) as usize;
+        // An item of a list may take a single byte, so collections pay much for each.
+        estimate.spend_on_key(self.payload.len() * if is_string { 1 } else { 48 });
+        estimate.grow(key, bytes);
+        estimate.replace(key, bytes, if is_string { rest.len() } else { 0 });
+    }
+}
+
+impl Store {
+    pub(crate) fn dump(&self, key: &[u8], now: Timestamp, encoder: &mut Encoder<'_>) {
+        match self.held(key, now) {
+            None => encoder.null(),
+            Some(value) if !encoder.spend(value.footprint()) => {}
+            Some(value) => match encode(value) {
+                Some(payload) => encoder.bulk(&payload),
+                None => encoder.error(TOO_LONG),
+            },
+        }
+    }
+
+    pub(super) fn restore(&mut self, key: &[u8], at: Option<Timestamp>, dump: Dump<'_>) -> Outcome {
+        if !dump.replaces && self.contains(key, self.clock) {
+            return Outcome::Failed("BUSYKEY Target key name already exists.".into());
+        }
+        match dump.decode(key, at) {
+            None => return Outcome::Failed(REFUSED.into()),
+            Some(entry) if entry.is_live(self.clock) => self.put_entry(key, entry),
+            Some(_) => _ = self.remove(key),
+        }
+        Outcome::Done
+    }
+}
