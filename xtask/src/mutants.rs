@@ -224,7 +224,6 @@ fn parse(output: &str) -> Result<Vec<Mutant>> {
         mutants.push(Mutant {
             number: u32::try_from(place)? + 1,
             name: title.clone(),
-            rule: String::new(),
             kind: Kind::Safety,
             expected: Vec::new(),
             missed: None,
