@@ -166,6 +166,10 @@ impl Log {
             return;
         };
         self.saving = saved.map(Saving::Written).unwrap_or_else(|failure| {
+            if failure.kind() == io::ErrorKind::Interrupted {
+                info!("a move has overtaken the snapshot, which will begin again");
+                return Saving::Paused(Clock::now());
+            }
             error!("cannot save the map: {failure}");
             self.metrics.snapshots_failed.inc();
             Saving::Paused(Clock::now() + RETRY_DELAY + start.elapsed())

@@ -108,6 +108,19 @@ fn a_target_that_died_before_it_heard_the_decision_held_up_all_other_moves() {
     cluster(&one, "status");
 }
 
+#[test]
+fn a_repaired_target_was_reported_until_a_batch_was_complete() {
+    let root = tempfile::tempdir().unwrap();
+    let [one, mut two] = shards(root.path());
+    two.kill();
+    must(&one, "SHARD HOLD frozen");
+    must(&one, &format!("SHARD MOVE 2 {A} 0"));
+    await_field(&one, "trouble", "cannot reach shard 2");
+    two.start();
+    await_field(&one, "held", "frozen");
+    assert_eq!(field(&one, "trouble"), "");
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn a_move_took_three_times_its_size_and_the_default_quota_ignored_the_address_space() {

@@ -42,6 +42,28 @@ fn a_snapshot_has_the_pieces_as_they_were_sent_before_and_after_they_are_decoded
     );
 }
 
+#[test]
+fn a_stalled_snapshot_held_up_the_decoder_and_kept_the_pieces_beside_their_keys() {
+    let mut maps = super::filled();
+    for key in 0..5 {
+        maps.say(1, &format!("SETRANGE {{a}}{key} 1000000 x"));
+    }
+    let of = maps.freeze(1, slot("a"), 2);
+    for piece in &maps.pieces(of, PIECE_BYTES_MAX)[..9] {
+        maps.must(2, ShardChange::from_bytes(piece).unwrap());
+    }
+    let stalled = maps.stores[1].freeze();
+    maps.copy(of);
+    let error = stalled.save(&mut std::io::sink()).unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::Interrupted);
+    let mut next = Vec::new();
+    maps.stores[1].freeze().save(&mut next).unwrap();
+    maps.load(2, &next);
+    maps.give(of);
+    maps.finish(1);
+    assert_eq!(maps.say(2, "STRLEN {a}4"), ":1000001");
+}
+
 /// Shard 1 has given `a` to shard 2, which has not heard that, and has moved `b` to shard 3 since.
 fn parked(maps: &mut Maps) {
     maps.apply(1, Change::RaiseBounds);

@@ -29,7 +29,7 @@ const EXCHANGES_MAX: usize = 8;
 /// The nodes of a shard have failed when none has answered for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// Exchanges may fail for this long without a warning, as they do while a shard starts or elects.
-const QUIET_TIME: Duration = Duration::from_secs(10);
+pub(super) const QUIET_TIME: Duration = Duration::from_secs(10);
 
 /// The pause between two exchanges with one of the `others`, if nothing has changed.
 fn idle_interval(others: usize) -> Duration {

@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::arrivals::{is_refusal, outdated};
 use super::caller::Caller;
 use super::request::{Need, Request, UNREADABLE};
-use super::troubles::Troubles;
+use super::troubles::{Stage, Troubles};
 use super::{Answer, TICK, gossip, is_in_charge, propose, raise_version, view};
 use crate::base::version::Version;
 use crate::replicate::gate::WAITING_TIME_MAX;
@@ -40,6 +40,8 @@ struct Mover<'a> {
     is_target_old: bool,
     /// The move that this task has frozen and not yet begun to copy.
     frozen: Option<u64>,
+    /// How far the latest attempt has come.
+    stage: Stage,
     /// When the latest copy began, and its bytes.
     copied: Option<(Instant, u64)>,
     rests_until: Instant,
@@ -54,13 +56,14 @@ pub(super) async fn run(node: Rc<Node>) {
         target: None,
         is_target_old: false,
         frozen: None,
+        stage: Stage::Freeze,
         copied: None,
         avoided: Vec::new(),
         rests_until: Instant::now(),
     };
     loop {
         let pause = mover.step().await.unwrap_or_else(|why| {
-            report(&node, None, why);
+            report(&node, (None, Stage::Tell), why);
             TICK
         });
         if !pause.is_zero() {
@@ -81,26 +84,29 @@ pub(super) async fn tell_parked(node: &Node, caller: &mut Caller<'_>) {
         finish(node, of, change).await
     };
     if let Err(why) = told.await {
-        report(node, caller.shard, why);
+        report(node, (caller.shard, Stage::Tell), why);
     }
 }
 
 /// Ends a move whose decision the target has applied.
 async fn finish(node: &Node, of: Move, decision: ShardChange<'_>) -> Answer {
     propose(node, ShardChange::Done { number: of.number }).await?;
+    let troubles = &mut node.sharding.troubles.borrow_mut();
+    troubles.pass(of.target, Stage::Tell);
     if let ShardChange::Take { .. } = decision {
-        let troubles = &mut node.sharding.troubles.borrow_mut();
         troubles.end(|target| target == Some(of.target));
     }
     Ok(())
 }
 
-fn report(node: &Node, target: Option<u16>, why: String) {
+fn report(node: &Node, at: (Option<u16>, Stage), why: String) {
     let (sharding, now) = (&node.sharding, Instant::now());
-    sharding
-        .complaints
-        .report(now, &format!("a move is held up: {why}"));
-    sharding.troubles.borrow_mut().fail(target, why, now);
+    let text = format!("a move is held up: {why}");
+    if sharding.troubles.borrow_mut().fail(at, why, now) {
+        sharding.complaints.report(now, &text);
+    } else {
+        tracing::debug!("{text}");
+    }
 }
 
 impl<'a> Mover<'a> {
@@ -153,7 +159,7 @@ impl<'a> Mover<'a> {
             }
             Step::Tell { of, decision } => {
                 if let Err(why) = self.tell(of, decision).await {
-                    report(node, Some(of.target), why);
+                    report(node, (Some(of.target), Stage::Tell), why);
                     self.park(of).await?;
                     pause = TICK;
                 }
@@ -181,6 +187,7 @@ impl<'a> Mover<'a> {
 
     async fn freeze(&mut self, number: u64, slots: Slots, target: u16) -> Answer {
         let node = self.node;
+        self.stage = Stage::Freeze;
         // No write should wait for a target that is down, full, or does not know this shard.
         self.avoided.retain(|other| *other != target);
         self.avoided.push(target);
@@ -205,6 +212,7 @@ impl<'a> Mover<'a> {
         freezing(None);
         proposed?;
         self.frozen = Some(number);
+        self.advance(target, Stage::Copy(0));
         self.reach("frozen").await;
         Ok(())
     }
@@ -233,13 +241,23 @@ impl<'a> Mover<'a> {
         }
     }
 
+    /// The current stage has succeeded.
+    fn advance(&mut self, target: u16, next: Stage) {
+        let passed = core::mem::replace(&mut self.stage, next);
+        self.node
+            .sharding
+            .troubles
+            .borrow_mut()
+            .pass(target, passed);
+    }
+
     /// Notes why a batch did not move. A refusal ends its plan.
     async fn fail(&self, batch: Slots, target: u16, why: String) -> Answer {
         let node = self.node;
         let mut plans = view(node)?.plans.into_iter();
         let plan = plans.find(|plan| plan.target == target && plan.slots.contains(batch.first));
         let Some(Plan { slots, .. }) = plan.filter(|_| is_refusal(&why)) else {
-            report(node, Some(target), why);
+            report(node, (Some(target), self.stage), why);
             return Ok(());
         };
         tracing::warn!(
@@ -327,6 +345,7 @@ impl<'a> Mover<'a> {
             let offer = async |mover: &mut Self| mover.offer(of.target, need, piece).await;
             self.ask(of, retry_time, offer).await?;
             offset += bytes.len() as u64;
+            self.advance(of.target, Stage::Copy(offset));
             retry_time = RETRY_TIME_MAX.min(retry_time + RETRY_TIME_PER_PIECE);
             self.reach("piece").await;
         }

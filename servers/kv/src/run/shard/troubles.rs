@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use hashring::handoff::Slots;
 
+use super::gossip::QUIET_TIME;
 use crate::io::slots::spell;
 
 /// Moves count as stuck once all attempts have failed for this long.
@@ -21,26 +22,51 @@ pub(super) struct Troubles {
     refusals: Vec<(Slots, String)>,
 }
 
-/// The failures since the last progress.
+/// How far an attempt has come. To pass a stage shows that the earlier ones work too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    /// The target hears how the previous attempt has ended.
+    Tell,
+    Freeze,
+    /// This many bytes have arrived.
+    Copy(u64),
+}
+
+/// The failures since the last complete batch.
 #[derive(Debug)]
 struct Failures {
     first_at: Instant,
     last_at: Instant,
     why: String,
+    /// Where the latest happened, until an attempt passes that stage.
+    stage: Option<Stage>,
 }
 
 impl Troubles {
-    pub(super) fn fail(&mut self, target: Option<u16>, why: String, now: Instant) {
+    /// Notes a failure, and says whether it has lasted long enough for a warning.
+    pub(super) fn fail(
+        &mut self,
+        (target, stage): (Option<u16>, Stage),
+        why: String,
+        now: Instant,
+    ) -> bool {
         let first_at = self.failures.get(&target).map_or(now, |it| it.first_at);
-        let last_at = now;
-        self.failures.insert(
-            target,
-            Failures {
-                first_at,
-                last_at,
-                why,
-            },
-        );
+        let failures = Failures {
+            first_at,
+            last_at: now,
+            why,
+            stage: Some(stage),
+        };
+        let earlier = self.failures.insert(target, failures);
+        earlier.is_some_and(|it| it.stage.is_some()) && now - first_at > QUIET_TIME
+    }
+
+    /// Stops reporting a failure at this stage or an earlier one. Its time still counts if the
+    /// batch fails again, so that a move that never completes is found to be stuck.
+    pub(super) fn pass(&mut self, target: u16, stage: Stage) {
+        if let Some(failures) = self.failures.get_mut(&Some(target)) {
+            failures.stage.take_if(|failed| *failed <= stage);
+        }
     }
 
     /// Forgets the failures that are over.
@@ -68,7 +94,7 @@ impl Troubles {
 
     /// The fields of `SHARD STATUS`.
     pub(super) fn fields(&self) -> [(&'static str, String); 3] {
-        let failures = self.failures.values();
+        let failures = self.failures.values().filter(|it| it.stage.is_some());
         let is_stuck = failures
             .clone()
             .any(|it| it.last_at - it.first_at >= STUCK_AFTER);
@@ -87,10 +113,31 @@ fn moves_are_stuck_once_one_target_has_failed_for_long_without_progress() {
     let (mut troubles, start) = (Troubles::default(), Instant::now());
     let is_stuck = |troubles: &mut Troubles, target, seconds| {
         let now = start + Duration::from_secs(seconds);
-        troubles.fail(Some(target), "ERR no".into(), now);
+        troubles.fail((Some(target), Stage::Freeze), "ERR no".into(), now);
         troubles.fields()[1].1 == "1"
     };
     assert!(!is_stuck(&mut troubles, 2, 0) && !is_stuck(&mut troubles, 3, 40));
     troubles.end(|target| target == Some(3));
     assert!(!is_stuck(&mut troubles, 3, 80) && is_stuck(&mut troubles, 2, 80));
+}
+
+#[test]
+fn the_first_retry_after_an_election_logged_a_warning() {
+    let (mut troubles, start) = (Troubles::default(), Instant::now());
+    let mut warns = |after| troubles.fail((None, Stage::Tell), "MOVED 0".into(), start + after);
+    assert!(!warns(Duration::ZERO) && !warns(QUIET_TIME) && warns(2 * QUIET_TIME));
+}
+
+#[test]
+fn a_failure_is_reported_until_an_attempt_gets_further() {
+    let (mut troubles, start) = (Troubles::default(), Instant::now());
+    for (now, stuck) in [(start, "0"), (start + STUCK_AFTER, "1")] {
+        assert!(!troubles.fail((Some(2), Stage::Copy(9)), "ERR no".into(), now));
+        for stage in [Stage::Tell, Stage::Freeze, Stage::Copy(0)] {
+            troubles.pass(2, stage);
+        }
+        assert_eq!(troubles.fields().map(|it| it.1), ["ERR no", stuck, ""]);
+        troubles.pass(2, Stage::Copy(9));
+        assert_eq!(troubles.fields().map(|it| it.1), ["", "0", ""]);
+    }
 }

@@ -111,7 +111,7 @@ impl Frozen {
     /// Writes the map, sorted by key. Takes time in proportion to the map, and 16 bytes per key.
     ///
     /// # Errors
-    /// Those of `out`.
+    /// Those of `out`, and `Interrupted` if a move has freed pieces that were still to be written.
     pub fn save(&self, out: &mut impl Write) -> io::Result<()> {
         save(
             self.entries.iter(),
@@ -137,7 +137,7 @@ impl Store {
             state,
             0,
             &self.addresses,
-            self.shard.clone().as_deref(),
+            self.shard.as_deref(),
             &self.staged,
             out,
         )
@@ -148,7 +148,7 @@ impl Store {
     pub fn freeze(&mut self) -> Frozen {
         Frozen {
             entries: self.entries.freeze(),
-            shard: self.shard.clone(),
+            shard: self.shard().map(|shard| Box::new(shard.for_snapshot())),
             clock: self.clock,
             version: self.version,
             addresses: self.addresses.clone(),
@@ -249,6 +249,19 @@ pub(super) fn save<'a>(
     staged: &[u8],
     out: &mut impl Write,
 ) -> io::Result<()> {
+    let mut sink = Sink::new(out);
+    sink.push(&[MAGIC])?;
+    if version >= Version::FIFTH {
+        sink.push(&[&[VERSION_LATEST, version.number()]])?;
+    }
+    // Before the slow sort, because a move does not wait for its pieces to be written.
+    if version >= Version::SIXTH {
+        let relays = shard.and_then(|shard| shard.relays.to_bytes());
+        sink.push(&[&[u8::from(shard.is_some()) + u8::from(relays.is_some())]])?;
+        let write = &mut |bytes: &[u8]| sink.push(&[bytes]);
+        shard.map_or(Ok(()), |shard| shard.save(version, write))?;
+        sink.push(&[&relays.unwrap_or_default()])?;
+    }
     let live = entries.filter(|entry| entry.is_live(clock));
     let mut sorted = order::by_key(live);
     let is_collection = |(_, entry): &mut (_, &Entry)| matches!(entry, Entry::Collection(_));
@@ -256,21 +269,11 @@ pub(super) fn save<'a>(
         .extract_if(.., is_collection)
         .map(|(_, entry)| entry)
         .collect();
-
-    let mut sink = Sink::new(out);
-    sink.push(&[MAGIC])?;
     match version {
-        later if later >= Version::FIFTH => sink.push(&[&[VERSION_LATEST, later.number()]])?,
+        later if later >= Version::FIFTH => {}
         Version::FIRST if collections.is_empty() => sink.push(&[&[VERSION]])?,
         later if collections.is_empty() => sink.push(&[&[VERSION_LATER, later.number()]])?,
         later => sink.push(&[&[VERSION_TYPES, later.number()]])?,
-    }
-    if version >= Version::SIXTH {
-        let relays = shard.and_then(|shard| shard.relays.to_bytes());
-        sink.push(&[&[u8::from(shard.is_some()) + u8::from(relays.is_some())]])?;
-        let write = &mut |bytes: &[u8]| sink.push(&[bytes]);
-        shard.map_or(Ok(()), |shard| shard.save(version, write))?;
-        sink.push(&[&relays.unwrap_or_default()])?;
     }
     sink.push(&[&clock.saturating_add(shift).0.to_le_bytes()])?;
     sink.push(&[&length::<u64>(sorted.len())?.to_le_bytes()])?;

@@ -3,9 +3,10 @@
 //! It never holds both. The bytes gather in blocks, and the decoder frees each block as it goes, so
 //! a move takes the size of its keys and a few blocks. A snapshot that is saved after the last
 //! piece encodes the keys again, and so it does not show how far this node's decoder was.
+//!
+//! An earlier snapshot does not keep the blocks in memory, and the decoder does not wait for it. If
+//! a block is freed before it is written, that snapshot is abandoned and the node begins another.
 
-use core::cell::RefCell;
-use core::time::Duration;
 use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -25,9 +26,6 @@ use crate::state::store::table::Table;
 const BLOCK_BYTES: usize = 8 * PIECE_BYTES_MAX;
 /// A larger cargo is decoded on a thread of its own.
 const DECODED_HERE_MAX: usize = 1024 * 1024;
-const SNAPSHOT_POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// The decoder stops waiting for a snapshot that has written no block during this many polls.
-const SNAPSHOT_POLLS_MAX: usize = 1000;
 
 type Block = Arc<Vec<u8>>;
 
@@ -47,9 +45,9 @@ pub enum Arrival {
 pub(super) struct Pieces {
     first_at: Timestamp,
     len: usize,
-    blocks: RefCell<Vec<Block>>,
-    /// The blocks that a clone has let go by being saved. A full disk makes it save them again.
-    saved: RefCell<Vec<Weak<Vec<u8>>>>,
+    /// In a [snapshot's copy](Shard::for_snapshot), the full blocks that precede `blocks`.
+    lent: Vec<Weak<Vec<u8>>>,
+    blocks: Vec<Block>,
     /// It has the blocks once all are there.
     decoder: Option<Arc<Decoder>>,
 }
@@ -81,7 +79,7 @@ impl Pieces {
 
     /// Appends some of the `total` bytes.
     pub(super) fn push(&mut self, mut bytes: &[u8], total: u64) {
-        let blocks = self.blocks.get_mut();
+        let blocks = &mut self.blocks;
         while !bytes.is_empty() {
             let (index, used) = (self.len / BLOCK_BYTES, self.len % BLOCK_BYTES);
             blocks.resize_with(index + 1, Block::default);
@@ -101,7 +99,7 @@ impl Pieces {
         }
         let decoder = self.decoder.insert(Arc::new(Decoder {
             first_at: self.first_at,
-            blocks: Mutex::new(self.blocks.take()),
+            blocks: Mutex::new(core::mem::take(&mut self.blocks)),
             result: OnceLock::new(),
         }));
         let shared = Arc::clone(decoder);
@@ -124,21 +122,15 @@ impl Pieces {
         }
     }
 
-    /// Writes the pieces, and lets go of each block that is written: call it on a clone.
+    /// Writes the pieces, or fails with `Interrupted` if a lent block has been freed.
     pub(super) fn save(&self, write: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
-        let mut blocks = self.blocks.take();
-        if blocks.is_empty() {
-            let saved = Option::from_iter(self.saved.borrow().iter().map(Weak::upgrade));
-            blocks = saved.ok_or_else(|| io::Error::other("a move has gone on meanwhile"))?;
-        }
-        self.saved
-            .replace(blocks.iter().map(Arc::downgrade).collect());
         let cargo = self
             .finish()
             .map(|it| Cargo::arrived(&it.entries, self.first_at, it.shift));
         let len = match &cargo {
             Some(cargo) => cargo.encoded_len()?,
-            None => blocks.iter().map(|block| block.len() as u64).sum(),
+            None if self.decoder.is_some() => 0,
+            None => self.len as u64,
         };
         let out = &mut Vec::new();
         (self.first_at, len.div_ceil(PIECE_BYTES_MAX as u64)).put(out);
@@ -148,7 +140,9 @@ impl Pieces {
             piece.put(out);
             write(out)
         };
-        for block in blocks {
+        let lent = self.lent.iter().map(Weak::upgrade);
+        for block in lent.chain(self.blocks.iter().cloned().map(Some)) {
+            let block = block.ok_or(io::ErrorKind::Interrupted)?;
             block.chunks(PIECE_BYTES_MAX).try_for_each(&mut emit)?;
         }
         cargo.map_or(Ok(()), |cargo| cargo.encode(&mut emit))
@@ -177,16 +171,6 @@ impl Decoder {
 
     fn decode(&self, blocks: Vec<Block>, is_wanted: &dyn Fn() -> bool) -> Option<Decoded> {
         let len: usize = blocks.iter().map(|block| block.len()).sum();
-        // A block that a snapshot has yet to write would stay in memory beside its keys.
-        let (mut released, mut polls) = (0, 0);
-        while released + 1 < blocks.len() && polls < SNAPSHOT_POLLS_MAX {
-            if Arc::strong_count(&blocks[released]) == 1 {
-                (released, polls) = (released + 1, 0);
-            } else {
-                thread::sleep(SNAPSHOT_POLL_INTERVAL);
-                polls += 1;
-            }
-        }
         let mut source = Drain {
             blocks: blocks.into(),
             used: 0,
@@ -277,6 +261,16 @@ impl Shard {
     /// For each source, the memory that its open move takes here.
     pub fn staged(&self) -> impl Iterator<Item = (u16, usize)> {
         self.pieces.iter().map(|(id, it)| (*id, it.memory()))
+    }
+
+    /// A copy that keeps only the last block of each move in memory, and must not be changed.
+    pub(in crate::state::store) fn for_snapshot(&self) -> Self {
+        let mut copy = self.clone();
+        for pieces in copy.pieces.values_mut() {
+            let full = pieces.blocks.drain(..pieces.blocks.len().saturating_sub(1));
+            pieces.lent = full.map(|block| Arc::downgrade(&block)).collect();
+        }
+        copy
     }
 
     /// A copy that holds no memory for moves, and must not be saved or changed.
