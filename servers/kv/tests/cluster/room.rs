@@ -82,8 +82,9 @@ fn arriving_keys_count_against_other_moves_and_against_clients() {
     await_field(&two, "trouble", "reserved its memory for other moves");
     load(&three, "c", 2);
     assert!(call(&three, &["SET", "c", "1"]).starts_with("-OOM"));
+    // The clients' keys alone leave too little, so the waiting move is refused.
+    await_field(&two, "refused", "has room for 1049622 more bytes");
     must(&one, "SHARD HOLD none");
-    await_field(&two, "refused", "has room for 0 more bytes");
     await_field(&three, "slots", A);
 }
 
