@@ -19,7 +19,7 @@ chain of calls, where a pointer may lead to any callback that is not in the chai
 node and seals the link. The executor, the drivers and the link's constructor are not counted. No program links a panic, except
 the compiler's own for polling a finished future. `cargo xtask size-report --runner` measures only this table.
 
-The last row is the second one without the feature `witnesses`, with `--cfg raft_core_no_lanes` and with `opt-level = \"z\"`;
+The last row is the second one without the feature `witnesses`, and with `--cfg raft_core_no_lanes`;
 [Sizing](sizing.md#code) says what that gives up.";
 
 const MANIFEST: &str = r#"[package]
@@ -34,7 +34,7 @@ default = ["raft-driver/default"]
 "#;
 
 /// The most flash that the first runner may take. `--write` refuses more, so growth is a decision.
-const BUDGET_BYTES: u64 = 116_000;
+const BUDGET_BYTES: u64 = 114_000;
 
 /// The name of each row, and what its program does. The others are compared with the first.
 const PROGRAMS: [(&str, &str); 4] = [
@@ -132,8 +132,11 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         "the runner takes {flash} bytes of flash, and its budget is {BUDGET_BYTES}"
     );
     let smallest = ["--no-default-features", "--bin", "runner-1"];
-    build(&smallest, ", '--cfg=raft_core_no_lanes', '-Copt-level=z'")?;
-    let (name, panic) = ("the same radio, built for size", read(1)?.2);
+    build(&smallest, ", '--cfg=raft_core_no_lanes'")?;
+    let (name, panic) = (
+        "the same radio, without witnesses and the fast path",
+        read(1)?.2,
+    );
     ensure!(panic.is_none(), "{name} can panic: {panic:#?}");
     let flash = figure(Size::of(&path(1))?.flash);
     rows.push([name, &flash, "-", "-", "-"].map(str::to_owned).to_vec());
