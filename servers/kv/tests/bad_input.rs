@@ -184,14 +184,9 @@ fn strangers_on_either_port_are_sent_away_and_the_node_goes_on() {
         assert_eq!(client.answer(), "", "the connection stays open");
     }
     let mut client = node.connect();
-    let refused = client.call(&[
-        "MSET",
-        "a",
-        &"x".repeat(1_000_000),
-        "b",
-        &"x".repeat(1_000_000),
-    ]);
-    check(&refused, "a payload has at most");
+    let value = "x".repeat(9_000_000);
+    let refused = client.call(&["MSET", "a", &value, "b", &value]);
+    check(&refused, "the write is too large");
     assert_eq!(client.call(&["PING"]), "+PONG");
 
     // Garbage, another group, another node, and a frame without end.

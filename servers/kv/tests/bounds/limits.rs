@@ -22,6 +22,8 @@ fn a_costly_request_is_refused_before_the_log_on_every_path(protocol: &str) {
         "XADD s 1 f x^1000000",
         "XGROUP CREATE s g 0",
         "XREADGROUP GROUP g c STREAMS s >",
+        // Raises the log's version, which would otherwise take an entry below.
+        "SETBIT b 0 1",
     ] {
         say(client, text);
     }
