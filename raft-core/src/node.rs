@@ -72,6 +72,8 @@ pub(crate) struct Node<S: ?Sized = Slots> {
     /// The group has agreed to quiesce, and no timer runs.
     pub(crate) is_quiet: bool,
     pub(crate) write: PendingWrite,
+    /// Identifies the current pre-vote. In [`Election`] it would add eight bytes of padding.
+    pub(crate) pre_vote_attempt: u32,
     pub(crate) sending: Sending,
     pub(crate) now: Instant,
     pub(crate) commit: LogIndex,
@@ -85,6 +87,8 @@ pub(crate) struct Node<S: ?Sized = Slots> {
     pub(crate) timers: TimerTable<Timer, TIMERS>,
     pub(crate) leader: Option<NodeId>,
     pub(crate) election: Election,
+    /// Since when there is unpersisted state. No write is offered while this is `None`.
+    pub(crate) dirty_since: Option<Instant>,
     /// A reading far before `now`, which suggests that the clock was set back. It is kept until
     /// [`clock_correction`] confirms it, and ignored once `now` advances.
     pub(crate) clock_check: Latest,
@@ -189,7 +193,7 @@ impl Node {
     /// leadership if the call woke a quiescent leader.
     fn finish_untimed_call(&mut self) {
         self.write.awaits_clock_reading = false;
-        if let Some(since) = &mut self.write.dirty_since {
+        if let Some(since) = &mut self.dirty_since {
             *since = self.now;
         }
         // A leader that was not quiescent already has this timer.
@@ -239,8 +243,8 @@ impl Node {
     /// quiescent node arms the timer when it wakes.
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(crate) fn mark_dirty(&mut self) {
-        if self.write.dirty_since.is_none() {
-            self.write.dirty_since = Some(self.now);
+        if self.dirty_since.is_none() {
+            self.dirty_since = Some(self.now);
             if !self.is_quiet() && !self.timers.is_set(Timer::Disk) {
                 self.arm_disk();
             }
@@ -250,14 +254,14 @@ impl Node {
     /// `mark_dirty` for calls without a `now` argument. `self.now` may be old and would make the
     /// write look late, so the timeout starts at the next call with a time.
     pub(crate) fn mark_dirty_untimed(&mut self) {
-        if self.write.dirty_since.is_none() {
+        if self.dirty_since.is_none() {
             self.mark_dirty();
             self.write.awaits_clock_reading = true;
         }
     }
 
     fn arm_disk(&mut self) {
-        if let Some(since) = self.write.dirty_since {
+        if let Some(since) = self.dirty_since {
             self.timers.set(
                 Timer::Disk,
                 since.saturating_add(self.config.persist_timeout),

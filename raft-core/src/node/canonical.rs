@@ -24,7 +24,7 @@ impl Node {
         form.index(self.delivered);
         form.deadline(self.election.sticky_until, self.now);
         form.flag(self.is_sticky_by_old_clock());
-        form.flag(self.write.dirty_since.is_some());
+        form.flag(self.dirty_since.is_some());
         form.flag(self.write.is_stalled);
         form.flag(self.is_quiet());
         form.option(self.leader, Form::node);
@@ -37,7 +37,7 @@ impl Node {
         let is_pre_candidate = matches!(self.role, Role::PreCandidate(_));
         form.put(u64::from(
             form.names
-                .own_attempt(self.election.attempt, is_pre_candidate),
+                .own_attempt(self.pre_vote_attempt, is_pre_candidate),
         ));
         form.option(self.incoming.as_ref(), |form, incoming| {
             incoming.canonical(form);

@@ -59,7 +59,7 @@ impl Node {
         self.clear_timers();
         self.become_follower();
         self.mark_heard();
-        if let Some(since) = &mut self.write.dirty_since {
+        if let Some(since) = &mut self.dirty_since {
             *since = now;
         }
         self.arm_disk();

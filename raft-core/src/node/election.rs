@@ -163,7 +163,7 @@ impl Node {
         if !self.may_become_leader() {
             return;
         }
-        self.election.attempt = self.election.attempt.wrapping_add(1);
+        self.pre_vote_attempt = self.pre_vote_attempt.wrapping_add(1);
         self.become_follower();
         let granted = self
             .membership
@@ -326,7 +326,7 @@ impl Node {
         let removed_at = removed_at.filter(|removal| !last.is_up_to_date_with(*removal));
         let is_following = self.is_following(sender);
         match &mut self.role {
-            Role::PreCandidate(votes) if reply.attempt == self.election.attempt => {
+            Role::PreCandidate(votes) if reply.attempt == self.pre_vote_attempt => {
                 if let Some(removal) = removed_at {
                     self.become_removed(removal);
                 } else {

@@ -236,7 +236,7 @@ impl Node {
         self.observe_again(now);
         self.write.is_stalled = false;
         // Restart the write timeout for the changes that accumulated during this write.
-        self.write.dirty_since = None;
+        self.dirty_since = None;
         if self.storage.is_dirty(self.window.last().index) {
             self.mark_dirty();
         }

@@ -45,7 +45,7 @@ impl Node {
             "a witness never campaigns",
         )?;
         check(
-            self.write.dirty_since.is_some()
+            self.dirty_since.is_some()
                 || self.storage.is_settled(last.index)
                 || self.fault.is_some(),
             "what is not durable is offered as a write",

@@ -178,7 +178,7 @@ impl Node {
         out.message.body = match self.role {
             Role::PreCandidate(_) => Body::PreVote(PreVote {
                 last,
-                attempt: self.election.attempt,
+                attempt: self.pre_vote_attempt,
             }),
             Role::Candidate(ref votes) => Body::Vote(Vote {
                 last,
@@ -367,7 +367,7 @@ impl Node {
     #[inline]
     pub(crate) fn poll_persist<'m>(&'m mut self, memory: &'m [u8]) -> Option<Write<'m>> {
         // Most calls end here: every change that needs a write calls `mark_dirty`.
-        self.write.dirty_since?;
+        self.dirty_since?;
         let last = self.window.last().index;
         if self.storage.has_outstanding() || self.fault.is_some() || !self.storage.is_dirty(last) {
             return None;

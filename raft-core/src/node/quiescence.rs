@@ -299,7 +299,7 @@ impl Node {
     fn is_idle(&self, last: LogIndex) -> bool {
         self.commit == last
             && self.window.last().index == last
-            && self.write.dirty_since.is_none()
+            && self.dirty_since.is_none()
             && !self.membership.voters.is_joint()
             && self.reads.batches().is_empty()
     }

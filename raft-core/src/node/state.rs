@@ -117,8 +117,6 @@ pub(crate) struct Election {
     pub(crate) started: Instant,
     pub(crate) timeout: Duration,
     pub(crate) jitter: Jitter,
-    /// Identifies the current pre-vote attempt.
-    pub(crate) attempt: u32,
 }
 
 impl Election {
@@ -130,7 +128,6 @@ impl Election {
             started: now,
             timeout: Duration::ZERO,
             jitter,
-            attempt: 0,
         }
     }
 }
@@ -160,11 +157,9 @@ impl Sending {
     }
 }
 
-/// The age of the state that is not durable yet.
+/// What is known of the timeout of the pending write.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct PendingWrite {
-    /// Since when there is unpersisted state. No write is offered while this is `None`.
-    pub(crate) dirty_since: Option<Instant>,
     /// `dirty_since` is provisional: it was set by a call without a `now` argument, such as
     /// `propose`. The next call with a time corrects it.
     pub(crate) awaits_clock_reading: bool,

@@ -45,7 +45,7 @@ impl Node {
     /// Handles a stalled disk. A leader steps down, because its heartbeats would otherwise keep the
     /// group from replacing it.
     pub(super) fn on_disk_timeout(&mut self) {
-        let Some(since) = self.write.dirty_since else {
+        let Some(since) = self.dirty_since else {
             return;
         };
         if self.now < since.saturating_add(self.config.persist_timeout) {

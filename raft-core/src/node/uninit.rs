@@ -48,6 +48,8 @@ pub(crate) fn vacant<const N: usize>() -> Node<Vec<Slot, N>> {
         reads: Reads::new(),
         events: Events::default(),
         fault: None,
+        pre_vote_attempt: 0,
+        dirty_since: None,
         election: Election::new(Jitter::new(0), now),
         sending: Sending::default(),
         write: PendingWrite::default(),
