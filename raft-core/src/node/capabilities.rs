@@ -11,7 +11,7 @@
 //!
 //! The log must suit every member that may become leader:
 //!
-//! - No entry is longer than the smallest frame or window ([`Node::entry_bytes_max`]).
+//! - No entry is longer than the smallest frame or window ([`super::Limits::entry_bytes_max`]).
 //! - The uncommitted entries fit in the smallest window.
 //! - A membership change is checked against its voters' limits (`change.rs`), and no member is
 //!   added while a voter's member limit is unknown.
