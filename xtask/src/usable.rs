@@ -22,7 +22,11 @@ pub(crate) const CONFORMANCE: &str = "test-support/conformance/src/lib.rs";
 const STANDARD: [&str; 3] = ["core", "alloc", "std"];
 
 /// Crates that define items, each with the crate through which programs name those items.
-const FACADES: [(&str, &str); 2] = [("serde_core", "serde"), ("clap_builder", "clap")];
+const FACADES: [(&str, &str); 3] = [
+    ("serde_core", "serde"),
+    ("clap_builder", "clap"),
+    ("rustls_pki_types", "rustls"),
+];
 
 /// Implementing a trait of these crates asks nothing of a program that does not use them itself.
 const OPTIONAL: [&str; 2] = ["serde", "defmt"];
