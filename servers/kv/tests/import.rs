@@ -209,7 +209,7 @@ fn the_check_names_every_obstacle_before_any_write_and_counts_memory_as_kv_does(
             "fields, which 1 hashes use",
             "database 3 has 1 keys",
             "its --max-memory is 1048576",
-            "served GEOADD, HSETEX, which kv lacks",
+            "served HSETEX, which kv lacks",
             "BullMQ cannot use \"bull:mail\"",
         ],
     );
