@@ -152,7 +152,7 @@ mod tests {
     fn one_script() {
         let context = Context::from_environment(true).unwrap();
         let variables =
-            ["PYTHON", "NODE_PATH"].map(|it| (it, std::env::var(it).unwrap_or_default()));
+            ["PYTHON", "NODE_PATH", "VALKEY"].map(|it| (it, std::env::var(it).unwrap_or_default()));
         let variables = variables
             .each_ref()
             .map(|(name, path)| (*name, Path::new(path)));
