@@ -85,7 +85,7 @@ impl Ballot {
     #[inline]
     #[must_use]
     pub const fn first(epoch: Epoch, member: Member) -> Self {
-        Self::of(epoch, 0, member)
+        Self::after_round(epoch, 0, member)
     }
 
     /// The ballot of `member` in the next round, which is higher than every ballot of this round.
@@ -97,24 +97,25 @@ impl Ballot {
     pub const fn next(self, member: Member) -> Option<Self> {
         match self.round() {
             ROUND_MAX => None,
-            round => Some(Self::of(self.epoch(), round, member)),
+            round => Some(Self::after_round(self.epoch(), round, member)),
         }
     }
 
-    /// The ballot in round `before + 1`. Rounds start at 1, so that no ballot is zero.
-    pub(crate) const fn of(epoch: Epoch, before: u64, member: Member) -> Self {
-        let round = (before + 1) << MEMBER_BITS;
+    /// The ballot of `member` in round `previous_round + 1`. Rounds start at 1, so no ballot is
+    /// zero.
+    pub(crate) const fn after_round(epoch: Epoch, previous_round: u64, member: Member) -> Self {
+        let round = (previous_round + 1) << MEMBER_BITS;
         let epoch = (epoch.0 as u64) << (ROUND_BITS + MEMBER_BITS);
         // The result is nonzero because the round is.
         match NonZeroU64::new(epoch | round | member.index() as u64) {
-            Some(word) => Self(word),
+            Some(bits) => Self(bits),
             None => Self(NonZeroU64::MAX),
         }
     }
 
     /// The ballot as an integer, which is never zero and has the same order.
     #[inline]
-    pub(crate) const fn word(self) -> u64 {
+    pub(crate) const fn to_u64(self) -> u64 {
         self.0.get()
     }
 
@@ -132,7 +133,7 @@ impl Ballot {
     #[inline]
     pub(crate) const fn unpack(bytes: [u8; 8]) -> Option<Self> {
         match NonZeroU64::new(u64::from_ne_bytes(bytes)) {
-            Some(word) => Some(Self(word)),
+            Some(bits) => Some(Self(bits)),
             None => None,
         }
     }
@@ -155,6 +156,7 @@ impl Ballot {
     #[inline]
     #[must_use]
     pub const fn member(self) -> Member {
+        // Member indexes are below 64, so six bits hold them and the `None` arm is never taken.
         match Member::new((self.0.get() & 0x3f) as usize) {
             Some(member) => member,
             None => Member::FIRST,
@@ -180,9 +182,10 @@ impl Canonical for Ballot {
 
     #[inline]
     fn take(bytes: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
-        let (word, rest) = u64::take(bytes)?;
-        let ballot = NonZeroU64::new(word).map(Self);
-        let ballot = ballot.filter(|ballot| ballot.round() > 0 && word & 0xff < 64);
+        let (bits, rest) = u64::take(bytes)?;
+        let ballot = NonZeroU64::new(bits).map(Self);
+        // The lowest byte is the member's index, which must be below 64.
+        let ballot = ballot.filter(|ballot| ballot.round() > 0 && bits & 0xff < 64);
         ballot
             .map(|ballot| (ballot, rest))
             .ok_or(DecodeError::NotCanonical)

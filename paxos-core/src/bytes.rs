@@ -7,8 +7,8 @@ use clocks::{BufferTooSmall, Canonical, DecodeError};
 
 /// Up to `L` bytes, as the value of a log or a register. `L` is at most 65,535.
 ///
-/// It takes `L + 2` bytes in memory, and two more than its length in a frame or a record. Encode a
-/// command with any serialiser, such as postcard, and propose its bytes.
+/// It takes `L + 2` bytes in memory. Its encoding is a two-byte length followed by the contents.
+/// Encode a command with any serialiser, such as postcard, and propose its bytes.
 ///
 /// ```
 /// use paxos_core::Bytes;
@@ -21,7 +21,7 @@ use clocks::{BufferTooSmall, Canonical, DecodeError};
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Bytes<const L: usize> {
     len: u16,
-    /// Zero after `len`.
+    /// The contents, padded with zeros after the first `len` bytes.
     bytes: [u8; L],
 }
 

@@ -25,17 +25,17 @@ pub struct Config<P, A> {
     /// This member. It must be a voter or a learner, or the others drop its messages.
     /// [`new`](Self::new) checks that.
     pub me: Member,
-    /// The configuration number. All members must agree on the membership of each epoch.
+    /// The configuration number, which grows with each change of membership. All members must agree
+    /// on the membership of each epoch.
     pub epoch: Epoch,
-    /// The quorums of phase 1 (`read`) and phase 2 (`write`). The type guarantees that they
-    /// intersect, `[Howard16]`.
+    /// The quorum system: the quorums of phase 1 (`read`) and phase 2 (`write`). The type
+    /// guarantees that they intersect, `[Howard16]`.
     pub rule: ReadWrite<P, A>,
     /// Non-voting members that learn the decisions, such as read replicas or members that are
-    /// catching up. Like the rule, the set must be the same on all members and can change only with
+    /// catching up. Like `rule`, the set must be the same on all members and can change only with
     /// the epoch.
     pub learners: MemberSet,
-    /// The timeout after which an unanswered request is repeated: a few round trips with a write
-    /// each.
+    /// The retransmission timeout. Allow for a few round trips, each including a write to storage.
     #[doc(alias = "timeout")]
     pub patience: Duration,
 }
@@ -118,35 +118,39 @@ impl<P: System, A: System> Config<P, A> {
     /// Whether `ballot` is of this epoch and at most `ROUND_JUMP_MAX` rounds ahead of `latest`, the
     /// highest known ballot.
     #[inline]
-    pub(crate) fn is_in_range(&self, latest: Option<Ballot>, ballot: Ballot) -> bool {
+    pub(crate) fn is_within_jump_limit(&self, latest: Option<Ballot>, ballot: Ballot) -> bool {
         let latest = latest.map_or(0, Ballot::round);
         ballot.epoch() == self.epoch && ballot.round() <= latest.saturating_add(ROUND_JUMP_MAX)
     }
 
     /// `latest`, if it is of this epoch.
     #[inline]
-    pub(crate) fn of_epoch(&self, latest: Option<Ballot>) -> Option<Ballot> {
+    pub(crate) fn if_current_epoch(&self, latest: Option<Ballot>) -> Option<Ballot> {
         latest.filter(|latest| latest.epoch() == self.epoch)
     }
 
-    /// The ballot to record on seeing `ballot`: the ballot itself, or one `ROUND_JUMP_MAX` rounds
-    /// after `latest` if it is too far ahead. `None` if it is of another epoch.
-    pub(crate) fn step_toward(&self, latest: Option<Ballot>, ballot: Ballot) -> Option<Ballot> {
-        if self.is_in_range(latest, ballot) {
+    /// Limits how far one message can raise the highest known ballot, `latest`. Returns `ballot`
+    /// itself or, if that is too far ahead, the ballot `ROUND_JUMP_MAX` rounds after `latest`.
+    /// Returns `None` if `ballot` is of another epoch.
+    pub(crate) fn cap_jump(&self, latest: Option<Ballot>, ballot: Ballot) -> Option<Ballot> {
+        if self.is_within_jump_limit(latest, ballot) {
             return Some(ballot);
         }
-        let before = latest.map_or(0, Ballot::round) + (ROUND_JUMP_MAX - 1);
-        (ballot.epoch() == self.epoch).then(|| Ballot::of(self.epoch, before, ballot.member()))
+        let previous_round = latest.map_or(0, Ballot::round) + (ROUND_JUMP_MAX - 1);
+        (ballot.epoch() == self.epoch)
+            .then(|| Ballot::after_round(self.epoch, previous_round, ballot.member()))
     }
 }
 
-/// Whether a timer that was set for at most `longest` must come from a wrong clock reading.
+/// Whether `timer` is so far ahead of `now` that it must have been set from a wrong clock reading.
+/// `wait_max` is the longest wait that it can have been set for.
 ///
-/// This is the threshold of [`Latest`], for state machines whose only time is a single timer. They
-/// need not wait for a second reading, because an early timer only repeats a request.
+/// The margin is the one that [`Latest`] uses to detect a clock that was set back. `Latest` waits
+/// for a second reading to confirm that. A node with only a retransmission timer need not, because
+/// firing early only repeats a request.
 #[inline]
-pub(crate) fn is_far_ahead(timer: Instant, now: Instant, longest: Duration) -> bool {
-    timer.saturating_since(now) > longest.saturating_add(Latest::FAR)
+pub(crate) fn is_far_ahead(timer: Instant, now: Instant, wait_max: Duration) -> bool {
+    timer.saturating_since(now) > wait_max.saturating_add(Latest::FAR)
 }
 
 /// The timer for retransmissions, and for randomised exponential backoff.
@@ -192,24 +196,24 @@ impl Backoff {
     }
 
     #[inline]
-    pub(crate) fn is_due(&self, now: Instant) -> bool {
+    pub(crate) fn has_expired(&self, now: Instant) -> bool {
         self.timer.is_some_and(|timer| timer <= now)
     }
 
-    /// Restarts a timer that was set from a reading far in the future.
+    /// Restarts the timer if it was set from a wrong clock reading far in the future.
     #[inline]
-    pub(crate) fn correct(&mut self, now: Instant, timeout: Duration) {
+    pub(crate) fn correct_clock(&mut self, now: Instant, timeout: Duration) {
         // The first comparison avoids the multiplication in nearly all calls.
         if let Some(timer) = self.timer
             && is_far_ahead(timer, now, Duration::ZERO)
-            && is_far_ahead(timer, now, self.longest(timeout))
+            && is_far_ahead(timer, now, self.wait_max(timeout))
         {
-            self.repeat(now, timeout);
+            self.schedule_retransmit(now, timeout);
         }
     }
 
-    /// The upper bound of the next random wait, and of the current one.
-    fn longest(&self, timeout: Duration) -> Duration {
+    /// The upper bound of the random wait: twice the timeout, doubled again for each conflict.
+    fn wait_max(&self, timeout: Duration) -> Duration {
         timeout.saturating_mul(2 << self.conflicts.min(DOUBLINGS_MAX))
     }
 
@@ -218,12 +222,12 @@ impl Backoff {
     }
 
     /// Schedules a retransmission after one timeout.
-    pub(crate) fn repeat(&mut self, now: Instant, timeout: Duration) {
+    pub(crate) fn schedule_retransmit(&mut self, now: Instant, timeout: Duration) {
         self.timer = Some(now.saturating_add(timeout));
     }
 
     /// Stops the timer and resets the backoff, after a successful attempt.
-    pub(crate) const fn succeed(&mut self) {
+    pub(crate) const fn reset(&mut self) {
         self.conflicts = 0;
         self.timer = None;
     }
@@ -231,12 +235,12 @@ impl Backoff {
     /// Doubles the backoff and waits, after a preempted attempt.
     pub(crate) fn back_off(&mut self, now: Instant, timeout: Duration) {
         self.conflicts = self.conflicts.saturating_add(1);
-        self.wait(now, timeout);
+        self.wait_random(now, timeout);
     }
 
     /// Waits for a random time, so that another proposer can finish.
-    pub(crate) fn wait(&mut self, now: Instant, timeout: Duration) {
-        let longest = self.longest(timeout);
-        self.timer = Some(now.saturating_add(self.jitter.between(timeout, longest)));
+    pub(crate) fn wait_random(&mut self, now: Instant, timeout: Duration) {
+        let wait_max = self.wait_max(timeout);
+        self.timer = Some(now.saturating_add(self.jitter.between(timeout, wait_max)));
     }
 }

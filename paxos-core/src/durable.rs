@@ -1,4 +1,4 @@
-//! Tracks which acceptor state is durable. Only this module creates a [`Durable`] or a [`Ticket`].
+//! Tracks which acceptor state is durable.
 //!
 //! An acceptor that forgets a promise in a crash can cause two values to be chosen. So promises and
 //! votes are built from a [`Durable`] value, which exists only after the driver has returned the
@@ -24,20 +24,21 @@ impl<'a, F> Durable<'a, F> {
     }
 }
 
-/// Identifies a write that the driver has taken. Return it to report the result of the write.
+/// Identifies a write that the driver (the caller's I/O loop) has started. Return it to report the
+/// result of the write.
 ///
 /// A ticket may be cloned, and returning it twice has no further effect. It cannot be constructed
 /// outside this crate:
 ///
 /// ```compile_fail
-/// let ticket = paxos_core::Ticket { start: 1, write: 1 };
+/// let ticket = paxos_core::Ticket { incarnation: 1, write: 1 };
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "hand it back with handle_persisted or handle_persist_failed"]
 pub struct Ticket {
-    /// Identifies the incarnation that issued the ticket.
-    pub(crate) start: u32,
+    /// Identifies the run of the node, between two restarts, that issued the ticket.
+    pub(crate) incarnation: u32,
     /// The number of the write within that incarnation.
     pub(crate) write: u32,
 }
@@ -78,10 +79,10 @@ impl<F> Write<'_, F> {
     pub const fn into_ticket(self) -> Ticket {
         let storage = self.storage;
         storage.durability = Durability::Writing;
-        storage.writes = storage.writes.wrapping_add(1);
+        storage.write_count = storage.write_count.wrapping_add(1);
         Ticket {
-            start: storage.start,
-            write: storage.writes,
+            incarnation: storage.incarnation,
+            write: storage.write_count,
         }
     }
 }
@@ -96,8 +97,8 @@ enum Durability {
     Dirty,
     /// The outstanding write has the current fact.
     Writing,
-    /// The fact has changed since the outstanding write started.
-    WritingEarlier,
+    /// A write is outstanding, but the fact has changed since that write started.
+    WritingStale,
 }
 
 /// A fact in memory, and whether it is durable.
@@ -107,19 +108,19 @@ pub(crate) struct StorageState<F> {
     fact: F,
     durability: Durability,
     /// Identifies this incarnation in tickets.
-    start: u32,
+    incarnation: u32,
     /// Numbers the tickets. It is compared only for equality, so it may wrap.
-    writes: u32,
+    write_count: u32,
 }
 
 impl<F> StorageState<F> {
     /// Starts with `fact` as durable: it was read from storage, or is the empty state.
-    pub(crate) const fn new(fact: F, start: u32) -> Self {
+    pub(crate) const fn new(fact: F, incarnation: u32) -> Self {
         Self {
             fact,
             durability: Durability::Durable,
-            start,
-            writes: 0,
+            incarnation,
+            write_count: 0,
         }
     }
 
@@ -134,16 +135,16 @@ impl<F> StorageState<F> {
     pub(crate) const fn durable(&self) -> Option<Durable<'_, F>> {
         match self.durability {
             Durability::Durable => Some(Durable(&self.fact)),
-            Durability::Dirty | Durability::Writing | Durability::WritingEarlier => None,
+            Durability::Dirty | Durability::Writing | Durability::WritingStale => None,
         }
     }
 
     /// Mutable access to the fact, which marks it as not durable.
     #[inline]
-    pub(crate) const fn change(&mut self) -> &mut F {
+    pub(crate) const fn fact_mut(&mut self) -> &mut F {
         self.durability = match self.durability {
             Durability::Durable | Durability::Dirty => Durability::Dirty,
-            Durability::Writing | Durability::WritingEarlier => Durability::WritingEarlier,
+            Durability::Writing | Durability::WritingStale => Durability::WritingStale,
         };
         &mut self.fact
     }
@@ -153,7 +154,7 @@ impl<F> StorageState<F> {
     pub(crate) const fn poll_persist(&mut self) -> Option<Write<'_, F>> {
         match self.durability {
             Durability::Dirty => Some(Write { storage: self }),
-            Durability::Durable | Durability::Writing | Durability::WritingEarlier => None,
+            Durability::Durable | Durability::Writing | Durability::WritingStale => None,
         }
     }
 
@@ -162,13 +163,14 @@ impl<F> StorageState<F> {
         if self.is_outstanding(ticket)? {
             self.durability = match self.durability {
                 Durability::Writing | Durability::Durable => Durability::Durable,
-                Durability::WritingEarlier | Durability::Dirty => Durability::Dirty,
+                Durability::WritingStale | Durability::Dirty => Durability::Dirty,
             };
         }
         Ok(())
     }
 
-    /// After a failed write the contents of storage are unknown, so the fact is written again.
+    /// Reports that the write of this ticket failed. The contents of storage are then unknown, so
+    /// the fact is written again.
     pub(crate) fn persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.is_outstanding(ticket)? {
             self.durability = Durability::Dirty;
@@ -176,11 +178,11 @@ impl<F> StorageState<F> {
         Ok(())
     }
 
-    /// The outstanding write, if there is one, will never be reported. It counts as failed.
+    /// Treats the outstanding write, if any, as failed, because its result will never be reported.
     pub(crate) const fn persist_abandoned(&mut self) {
         if matches!(
             self.durability,
-            Durability::Writing | Durability::WritingEarlier
+            Durability::Writing | Durability::WritingStale
         ) {
             self.durability = Durability::Dirty;
         }
@@ -188,14 +190,14 @@ impl<F> StorageState<F> {
 
     /// Whether the ticket is that of the outstanding write, not an earlier one of this incarnation.
     fn is_outstanding(&self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
-        if ticket.start != self.start {
+        if ticket.incarnation != self.incarnation {
             return Err(ForeignTicket);
         }
         let is_writing = matches!(
             self.durability,
-            Durability::Writing | Durability::WritingEarlier
+            Durability::Writing | Durability::WritingStale
         );
-        Ok(is_writing && ticket.write == self.writes)
+        Ok(is_writing && ticket.write == self.write_count)
     }
 }
 
@@ -218,7 +220,7 @@ impl<F: Hash> Hash for StorageState<F> {
 mod tests {
     use super::{ForeignTicket, StorageState, Ticket};
 
-    fn taken(storage: &mut StorageState<u8>) -> Ticket {
+    fn take_ticket(storage: &mut StorageState<u8>) -> Ticket {
         storage
             .poll_persist()
             .expect("something to write")
@@ -229,13 +231,13 @@ mod tests {
     fn a_fact_is_durable_once_its_latest_change_is_written() {
         let mut storage = StorageState::new(1, 7);
         assert!(storage.durable().is_some());
-        *storage.change() = 2;
-        let first = taken(&mut storage);
+        *storage.fact_mut() = 2;
+        let first = take_ticket(&mut storage);
         assert!(storage.poll_persist().is_none(), "one write at a time");
-        *storage.change() = 3;
+        *storage.fact_mut() = 3;
         assert_eq!(storage.persisted(&first), Ok(()));
         assert!(storage.durable().is_none(), "3 was never written");
-        let second = taken(&mut storage);
+        let second = take_ticket(&mut storage);
         assert_eq!(storage.persisted(&first), Ok(()));
         assert!(storage.durable().is_none(), "an old ticket proves nothing");
         assert_eq!(storage.persisted(&second), Ok(()));
@@ -245,9 +247,9 @@ mod tests {
     #[test]
     fn a_write_that_failed_or_was_not_taken_is_offered_again() {
         let mut storage = StorageState::new(1, 7);
-        *storage.change() = 2;
+        *storage.fact_mut() = 2;
         assert!(storage.poll_persist().is_some());
-        let ticket = taken(&mut storage);
+        let ticket = take_ticket(&mut storage);
         assert_eq!(storage.persist_failed(&ticket), Ok(()));
         assert_eq!(storage.persisted(&ticket), Ok(()));
         assert!(storage.durable().is_none(), "a write ends once");
@@ -258,9 +260,9 @@ mod tests {
     fn tickets_of_another_incarnation_are_refused() {
         let mut storage = StorageState::new(1, 7);
         let mut later = StorageState::new(1, 8);
-        (*storage.change(), *later.change()) = (2, 2);
-        let ticket = taken(&mut storage);
-        let _ = taken(&mut later);
+        (*storage.fact_mut(), *later.fact_mut()) = (2, 2);
+        let ticket = take_ticket(&mut storage);
+        let _ = take_ticket(&mut later);
         assert_eq!(later.persisted(&ticket), Err(ForeignTicket));
         assert_eq!(later.persist_failed(&ticket), Err(ForeignTicket));
         assert!(later.durable().is_none());

@@ -1,17 +1,19 @@
 //! Egalitarian Paxos (EPaxos): state machine replication without a leader.
 //!
-//! Any member can propose. A command that conflicts with no concurrent one commits after one round
-//! trip to the nearest fast quorum: 2 of 3, 3 of 5, or 5 of 7 members. Others take two round trips.
-//! So can a command whose owner has missed an earlier conflicting one, or a no-op. The group goes
-//! on while a majority is up, and there is no election.
+//! Any member can propose, and is then the command's *owner*. A command that conflicts with no
+//! concurrent one commits after one round trip to the nearest fast quorum: 2 of 3, 3 of 5, or 5 of
+//! 7 members. Other commands take two round trips. A command may also take two if its owner has
+//! missed an earlier conflicting command or a no-op. The group stays available while a majority is
+//! up, and there is no election.
 //!
 //! ```sh
 //! cargo add --path "$QUORATE/paxos-core" --features egalitarian
 //! ```
 //!
-//! The member owns the replicated state, and takes care of snapshots, compaction and catching up.
-//! The state is divided into *parts*, and two commands conflict if one writes a part that the other
-//! uses. This is a complete driver, for three members that replicate four counters, one per part:
+//! Each node holds the replicated state itself, and takes care of snapshots, compaction and
+//! catching up. The state is divided into *parts*, and two commands conflict if one writes a part
+//! that the other uses. This is a complete driver (I/O loop), for three members that replicate four
+//! counters, one per part:
 //!
 //! ```
 //! use paxos_core::clocks::{BufferTooSmall, Canonical, DecodeError, Duration, Instant};
@@ -106,8 +108,8 @@
 //!
 //! The rules of the README hold here too: report a write only when it is durable, never start a
 //! member from a lost, older or damaged journal, never run two copies of a member at once, and pass
-//! the true sender. Replay only what is durable: after a kill or a failed sync, the last record may
-//! be in the system's cache only, so store it again before the start.
+//! the true sender. Replay only what is durable. After a kill or a failed sync, the last record may
+//! be in the OS page cache only, so write and sync it again before you start the member.
 //!
 //! After every call, poll writes, then frames, then outcomes. Answer a client only from an
 //! [`Outcome`]; histories are then linearizable, reads included. Even a running member gets
@@ -138,20 +140,20 @@
 //! | Change | Why it should be safe |
 //! |---|---|
 //! | Dependencies are a number per owner, and include the owner's earlier instances. | Further dependencies only add order. A command can wait for one that it does not conflict with. |
-//! | Members restart. | A slot is stored before any message about it is sent, and a fast commit before it is executed or announced. |
-//! | A validation is repeated until its rivals are decided, and there is no `Waiting` message. | With at most seven members, one of two rivals is always decided without waiting. |
-//! | The window: a member takes part in `W` unexecuted instances per owner, and forgets executed ones. | It never votes in a forgotten instance, and remembers the latest instances that used each part instead of the slots. An owner executes an instance before it proposes the one `W` later, so every cycle fits the window. |
-//! | Execution takes the smallest closure under the dependencies, without recursion. | That closure is a strongly connected component that depends on no other. |
-//! | Snapshots are merged part by part. | The writers of one part have one order, of which each snapshot holds a prefix. |
+//! | Members restart. | An instance's state is stored before any message about it is sent. A fast-path commit is stored before it is executed or announced. |
+//! | A validation is repeated until its rivals are decided. The paper's `Waiting` message, which breaks cycles of recoveries, is left out. | With at most seven members, one of two rivals is always decided without waiting. |
+//! | A member takes part in a *window* of `W` unexecuted instances per owner, and forgets executed ones. | It never votes in a forgotten instance. To compute dependencies, it remembers the latest instances that used each part. An owner executes instance `i` before it proposes `i + W`, so every dependency cycle fits the window. |
+//! | Execution picks the instance with the fewest transitive dependencies, and runs them together, without recursion. | They form a strongly connected component that depends on no other. |
+//! | Snapshots are merged part by part. | All members execute the writes to one part in the same order, so each snapshot reflects a prefix of that order. |
 //!
 //! The README says what the tests cover.
 //!
 //! # Limits
 //!
 //! - The members are fixed. One that has lost its journal cannot return.
-//! - The state must be small. It is in memory, a snapshot is one frame, and it is stored whole
-//!   about once per `W` commands of the busiest member, and up to once per command while that
-//!   member keeps its window full.
+//! - The state must be small. It is kept in memory, and a snapshot must fit one frame. The whole
+//!   state is written about once per `W` commands of the busiest member, and up to once per command
+//!   while that member keeps its window full.
 //! - The fast path has three writes in sequence: the proposal, the answers and the commit.
 //! - A command waits for the earlier commands of its owner, so under load a few conflicts delay
 //!   many commands. `docs/latency.md` in the repository has figures.

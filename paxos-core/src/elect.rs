@@ -39,9 +39,9 @@
 //!
 //! # Deviations
 //!
-//! The paper elects the highest ballot among the quorum-connected members, and looks only at the
-//! leader's flag. Here followers also report whether they are content, which keeps a member that
-//! cannot hear the leader from deposing it.
+//! The paper elects the highest ballot among the quorum-connected members, and checks only whether
+//! the leader itself is quorum-connected. Here followers also report whether they are content,
+//! which keeps a member that cannot hear the leader from deposing it.
 
 mod elector;
 mod node;
@@ -123,7 +123,7 @@ impl Canonical for Message {
                 is_content,
             } => {
                 let rest = u8::from(*is_content).put(round.put(ANSWER.put(buffer)?)?)?;
-                leader.map_or(0, Ballot::word).put(rest)
+                leader.map_or(0, Ballot::to_u64).put(rest)
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The check that a member enters each epoch only once.
+//! The check that a member enters each *epoch* (period of fixed membership) only once.
 //!
 //! A member can receive the final state of an epoch several times: from several members, or as a
 //! retransmission. The first copy replaces the member's acceptor state. A later copy would
@@ -18,9 +18,9 @@ pub enum EnterError {
     /// The member has already taken part in that epoch or a later one. Keep its current state,
     /// which is newer.
     Entered,
-    /// The state is not the final state of an epoch.
+    /// The state passed in is not the final state of an epoch.
     NotLast,
-    /// The state ended the last possible epoch.
+    /// The state passed in ended the last possible epoch, so there is no next one.
     NoEpoch,
 }
 

@@ -1,4 +1,8 @@
 //! `Display` and `Error` for the error types.
+//!
+//! `Stranger` means a non-member (for a witness, a non-voter). `ForeignBallot` is a ballot that the
+//! sender cannot own. An *epoch* is a period of fixed membership, and the *window* holds the
+//! uncompacted log slots.
 
 use core::error::Error;
 use core::fmt;

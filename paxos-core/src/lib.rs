@@ -81,9 +81,10 @@
 //! | the roles, to build another protocol | | [`synod::Acceptor`], [`synod::Proposer`], [`synod::Learner`] |
 //!
 //! Each node takes a [`Config`] with an [`Epoch`], which numbers the configurations, and any quorum
-//! system of the re-exported [`quorum`] crate, including flexible quorums. A message that rests on
-//! a [`Write`] is offered only after its [`Ticket`] is returned. Before you write an event loop,
-//! read "The driver's contract" in the README.
+//! system of the re-exported [`quorum`] crate, including flexible quorums. A node asks for storage
+//! with a [`Write`], and holds back the messages that depend on it until you confirm the write by
+//! returning its [`Ticket`]. Before you write an event loop (a *driver*), read "The driver's
+//! contract" in the README.
 //!
 //! # Features
 //!
@@ -99,7 +100,8 @@
 //!   Multi-Paxos. For the other algorithms they are yours to write.
 //! - Paxos tolerates crashes, not Byzantine members. A member that restarts with empty or older
 //!   storage, such as a backup, can break agreement, and the library does not detect that.
-//! - Frames carry no cluster id. The transport must authenticate senders and keep other groups out.
+//! - Messages carry no cluster id. The transport must authenticate senders and keep other groups
+//!   out.
 //! - A Multi-Paxos leader whose disk stalls pauses its group for the
 //!   [persist timeout](multi::Multi::with_persist_timeout), and then steps down.
 //! - A group has at most 64 members, which change only from one epoch to the next.

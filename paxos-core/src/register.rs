@@ -31,31 +31,32 @@
 //!
 //! # Reconfiguration
 //!
-//! [`Turn::stop`] writes the final state of the epoch, which names the next members in the
-//! application's own format. Every later request in the old epoch ends with [`Outcome::Stopped`].
-//! Each member of the next epoch [enters](crate::synod::Memory::enter) it with that state, and so
-//! has the value from the start.
+//! An *epoch* is a period of fixed membership. [`Turn::stop`] writes the final state of the epoch,
+//! which names the next members in the application's own format. Every later request in the old
+//! epoch ends with [`Outcome::Stopped`]. Each member of the next epoch
+//! [enters](crate::synod::Memory::enter) it with that state, and so has the value from the start.
 //!
-//! The driver must:
+//! The driver (the application's I/O loop) must:
 //!
 //! 1. Send the state to the members of the next epoch. Each durably replaces its stored state with
-//!    the result of `enter`, and starts with the new epoch and rule. A member refuses a second
+//!    the result of `enter`, and starts with the new epoch and quorums. A member refuses a second
 //!    copy.
 //! 2. Fetch the state from the sender when a message is dropped with
 //!    [`Dropped::LaterEpoch`](crate::synod::Dropped::LaterEpoch).
 //! 3. Keep removed members running for a while, for members that have not learned of the stop.
 //!
-//! Each register is stopped separately, and one that was never created has no stop. It must not be
-//! created in the next epoch until enough members have left the old one that the rest are not a
-//! quorum.
+//! Each register is stopped separately, so nothing stops one that does not exist yet. Do not create
+//! such a register in the next epoch while the members still in the old epoch form a quorum: they
+//! could create it there too.
 //!
 //! # Deletion
 //!
 //! [`Turn::delete`] removes the value for all later requests. Once all members have accepted the
-//! deletion, any of them can [forget](crate::synod::Memory::forget) the register. A member keeps a
-//! single [`Floor`] for all the registers that it has forgotten in an epoch, and a register that is
-//! needed again starts [above](crate::synod::Memory::above_in) that floor. While a member is down,
-//! no deletion can be forgotten.
+//! deletion, any of them can [forget](crate::synod::Memory::forget) the register, that is, remove
+//! it from storage. For all the registers that it has forgotten in an epoch, a member keeps a
+//! single ballot, the [`Floor`]: the highest that it had promised in any of them. A register that
+//! is needed again [starts](crate::synod::Memory::above_in) with that promise. While a member is
+//! down, no deletion can be forgotten.
 //!
 //! # Many registers
 //!

@@ -1,5 +1,5 @@
-//! `Deserialize` for the types that have invariants. Each refuses what its constructor or its
-//! [`Canonical`] form refuses.
+//! `Deserialize` for the types that have invariants. Each rejects the values that its constructor
+//! or its binary decoder ([`Canonical`]) rejects.
 
 use core::fmt;
 
@@ -23,14 +23,16 @@ impl<'de> Deserialize<'de> for Epoch {
 
 impl<'de> Deserialize<'de> for Ballot {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let word = u64::deserialize(deserializer)?;
+        let bits = u64::deserialize(deserializer)?;
         let mut bytes = [0; Self::LEN_MAX];
-        word.put(&mut bytes).map_err(D::Error::custom)?;
+        bits.put(&mut bytes).map_err(D::Error::custom)?;
         let ballot = Self::take(&bytes).ok().map(|(ballot, _)| ballot);
-        ballot.ok_or_else(|| D::Error::invalid_value(Unexpected::Unsigned(word), &"a ballot"))
+        ballot.ok_or_else(|| D::Error::invalid_value(Unexpected::Unsigned(bits), &"a ballot"))
     }
 }
 
+/// The fields of a [`Config`] before validation. `rule` is the quorum system, and `patience` the
+/// timeout.
 #[derive(Deserialize)]
 #[serde(rename = "Config")]
 #[serde(bound = "ReadWrite<P, A>: Deserialize<'de>")]
@@ -53,6 +55,7 @@ where
     }
 }
 
+/// The fields of a [`Memory`], an acceptor's stable storage, before validation.
 #[derive(Deserialize)]
 #[serde(rename = "Memory")]
 struct UncheckedMemory<V> {

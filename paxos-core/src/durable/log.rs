@@ -1,8 +1,10 @@
 //! A Multi-Paxos acceptor's votes, in a ring buffer of `W` slots, and which of them are durable.
 //!
-//! Slots are accepted in any order and written in batches, so each record tracks its own
-//! durability. Each write also notes the range of slots that it covers, so that a call scans only
-//! that range and not the whole window.
+//! The slots that fit the buffer are the *window*. They are accepted in any order and written in
+//! batches, so each vote tracks its own durability. Each write also notes the range of slots that
+//! it covers, so that a call scans only that range and not the whole window.
+//!
+//! A *stop* is the log entry that ends an *epoch*, a period of fixed membership.
 
 mod stall;
 mod write;
@@ -30,7 +32,7 @@ enum Durability {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct SlotVote<V> {
-    /// The [packed](Ballot::pack) ballot of the vote, or `None` if the slot is empty.
+    /// The ballot of the vote as [unaligned bytes](Ballot::pack). All zeros if the slot is empty.
     ballot: [u8; 8],
     entry: Entry<V>,
     durability: Durability,
@@ -52,18 +54,20 @@ impl<V> SlotVote<V> {
 /// A half-open range of slots.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-struct Span(u64, u64);
+struct SlotRange(u64, u64);
 
-impl Span {
+impl SlotRange {
+    /// Widens the range to include `slot`.
     fn add(&mut self, slot: u64) {
-        let Span(from, to) = *self;
+        let SlotRange(from, to) = *self;
         *self = if from < to {
-            Span(from.min(slot), to.max(slot + 1))
+            SlotRange(from.min(slot), to.max(slot + 1))
         } else {
-            Span(slot, slot + 1)
+            SlotRange(slot, slot + 1)
         };
     }
 
+    /// Widens the range to include `other`.
     fn join(&mut self, other: Self) {
         if other.0 < other.1 {
             self.add(other.0);
@@ -81,7 +85,7 @@ impl Span {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct Log<V, const W: usize> {
     promised: Option<Ballot>,
-    promise: Durability,
+    promise_durability: Durability,
     /// The first slot of the window.
     base: u64,
     /// Every slot before this one is chosen, and durable here.
@@ -90,47 +94,50 @@ pub(crate) struct Log<V, const W: usize> {
     /// ballot. This member may not have them yet.
     leader_chosen: u64,
     /// All earlier slots are durable here, and are chosen or accepted in the promised ballot.
-    stored: u64,
+    durable_end: u64,
     /// This slot and all later ones are empty.
     end: u64,
-    records: [SlotVote<V>; W],
-    /// The slots for the next write. `writing` has those of the outstanding one.
-    dirty: Span,
-    writing: Span,
+    votes: [SlotVote<V>; W],
+    /// The slots that the next write must store.
+    dirty: SlotRange,
+    /// The slots that the outstanding write stores.
+    writing: SlotRange,
     is_writing: bool,
-    /// Election rounds that have ended with unwritten changes since the last successful write.
-    /// `rounds_waited_max` is the persist timeout, in rounds.
+    /// Election rounds (heartbeat periods) that have ended with unwritten changes since the last
+    /// successful write.
     rounds_waited: u16,
+    /// The number of such rounds after which storage counts as stalled.
     rounds_waited_max: u16,
-    /// A random incarnation number that differs at each restart, so that older tickets are
-    /// recognised.
-    start: u32,
-    writes: u32,
+    /// A random number that differs at each restart, so that older tickets are recognised.
+    incarnation: u32,
+    /// The number of the latest write, which its ticket carries.
+    write_count: u32,
 }
 
 impl<V: Clone + Eq, const W: usize> Log<V, W> {
+    /// Maps a slot number to its index in the ring buffer.
     const MASK: u64 = {
         assert!(W.is_power_of_two(), "a window has 1, 2, 4, 8 ... slots");
         W as u64 - 1
     };
 
-    pub(crate) const fn blank(start: u32) -> Self {
+    pub(crate) const fn empty(incarnation: u32) -> Self {
         Self {
             promised: None,
-            promise: Durability::Durable,
+            promise_durability: Durability::Durable,
             base: 0,
             chosen: 0,
             leader_chosen: 0,
-            stored: 0,
+            durable_end: 0,
             end: 0,
-            records: [const { SlotVote::EMPTY }; W],
-            dirty: Span(0, 0),
-            writing: Span(0, 0),
+            votes: [const { SlotVote::EMPTY }; W],
+            dirty: SlotRange(0, 0),
+            writing: SlotRange(0, 0),
             is_writing: false,
             rounds_waited: 0,
             rounds_waited_max: u16::MAX,
-            start,
-            writes: 0,
+            incarnation,
+            write_count: 0,
         }
     }
 
@@ -151,43 +158,43 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     }
 
     /// Hashes the observable state, without fields that depend only on history.
-    pub(crate) fn canonical(&self, hasher: &mut impl Hasher)
+    pub(crate) fn hash_state(&self, hasher: &mut impl Hasher)
     where
         V: Hash,
     {
         // Exhaustive, so that a new field does not compile until it is considered here.
         let Self {
             promised,
-            promise,
+            promise_durability,
             base,
             chosen,
             leader_chosen,
-            stored,
+            durable_end,
             end,
-            records: _,
+            votes: _,
             dirty,
             writing: _,
             is_writing,
             rounds_waited,
             rounds_waited_max: _,
-            start: _,
-            writes: _,
+            incarnation: _,
+            write_count: _,
         } = self;
         (
             promised,
-            promise,
+            promise_durability,
             is_writing,
             rounds_waited,
             dirty.is_empty(),
         )
             .hash(hasher);
         // `leader_chosen` matters only if it is ahead of `chosen`, for entries that arrive later.
-        (base, chosen, leader_chosen.max(chosen), stored, end).hash(hasher);
-        (*base..*end).for_each(|slot| self.record(slot).hash(hasher));
-        // The record after the last slot may hold a stop command that `park_stop` parked.
+        (base, chosen, leader_chosen.max(chosen), durable_end, end).hash(hasher);
+        (*base..*end).for_each(|slot| self.slot_vote(slot).hash(hasher));
+        // The position after the last slot may hold a stop that `park_stop` put there.
         let parked = usize::try_from(*end & Self::MASK);
-        let parked = parked.ok().and_then(|index| self.records.get(index));
-        parked.map(|record| &record.entry).hash(hasher);
+        let parked = parked.ok().and_then(|index| self.votes.get(index));
+        parked.map(|vote| &vote.entry).hash(hasher);
     }
 
     /// The first slot of the window.
@@ -210,31 +217,31 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
 
     /// The first slot beyond the window.
     #[inline]
-    pub(crate) const fn limit(&self) -> Slot {
+    pub(crate) const fn window_end(&self) -> Slot {
         Slot::new(self.base.saturating_add(W as u64))
     }
 
     #[inline]
-    fn record(&self, slot: u64) -> Option<&SlotVote<V>> {
+    fn slot_vote(&self, slot: u64) -> Option<&SlotVote<V>> {
         let index = usize::try_from(slot & Self::MASK).ok()?;
-        let record = self.records.get(index)?;
-        (self.base <= slot && slot < self.end).then_some(record)
+        let vote = self.votes.get(index)?;
+        (self.base <= slot && slot < self.end).then_some(vote)
     }
 
     /// What was accepted in a slot of the window, and in which ballot.
     #[inline]
     pub(crate) fn vote(&self, slot: Slot) -> Option<(Ballot, &Entry<V>)> {
-        let record = self.record(slot.number())?;
-        Some((record.ballot()?, &record.entry))
+        let vote = self.slot_vote(slot.number())?;
+        Some((vote.ballot()?, &vote.entry))
     }
 
     /// Promises to reject ballots below `ballot`.
     pub(crate) fn promise(&mut self, ballot: Ballot) {
         if self.promised < Some(ballot) {
             self.promised = Some(ballot);
-            self.promise = Durability::Dirty;
+            self.promise_durability = Durability::Dirty;
             // Earlier votes, and the earlier leader's reports, do not count for the new ballot.
-            (self.stored, self.leader_chosen) = (self.chosen, self.chosen);
+            (self.durable_end, self.leader_chosen) = (self.chosen, self.chosen);
         }
     }
 
@@ -249,16 +256,17 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         if slot < self.chosen {
             return true;
         }
-        // Appending leaves no gap to clear, and the record is overwritten below.
-        let is_next = slot == self.end;
-        self.end += u64::from(is_next);
+        // An append skips no slots, so there is nothing for `extend_to` to clear. The slot itself
+        // is overwritten below.
+        let is_append = slot == self.end;
+        self.end += u64::from(is_append);
         self.extend_to(slot);
-        let Some(record) = record_at(&mut self.records, slot & Self::MASK) else {
+        let Some(vote) = vote_at(&mut self.votes, slot & Self::MASK) else {
             return false;
         };
         // A ballot has only one value, so a second entry in the same ballot is ignored.
-        if is_next || record.ballot() != Some(ballot) {
-            *record = SlotVote {
+        if is_append || vote.ballot() != Some(ballot) {
+            *vote = SlotVote {
                 ballot: Ballot::pack(Some(ballot)),
                 entry,
                 durability: Durability::Dirty,
@@ -268,40 +276,40 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         true
     }
 
-    /// Parks a stop command in the free record after the last slot, until all earlier slots are
-    /// chosen. That is not a vote: it is neither stored nor sent.
+    /// Keeps a stop in the free position after the last slot, where it waits until all earlier
+    /// slots are chosen. A parked stop is not a vote: it is neither stored nor sent.
     pub(crate) fn park_stop(&mut self, entry: Entry<V>) {
-        if let Some(record) = record_at(&mut self.records, self.end & Self::MASK) {
-            record.entry = entry;
+        if let Some(vote) = vote_at(&mut self.votes, self.end & Self::MASK) {
+            vote.entry = entry;
         }
     }
 
     /// Removes and returns the entry that `park_stop` parked.
     pub(crate) fn take_parked_stop(&mut self) -> Entry<V> {
-        record_at(&mut self.records, self.end & Self::MASK).map_or(Entry::Noop, |record| {
-            core::mem::replace(&mut record.entry, Entry::Noop)
+        vote_at(&mut self.votes, self.end & Self::MASK).map_or(Entry::Noop, |vote| {
+            core::mem::replace(&mut vote.entry, Entry::Noop)
         })
     }
 
-    /// Extends the used part of the window to include `slot`, and clears the new records.
+    /// Extends the used part of the window to include `slot`, and marks the added slots as empty.
     #[inline]
     fn extend_to(&mut self, slot: u64) {
         while self.end <= slot {
-            if let Some(record) = record_at(&mut self.records, self.end & Self::MASK) {
-                *record = SlotVote::EMPTY;
+            if let Some(vote) = vote_at(&mut self.votes, self.end & Self::MASK) {
+                *vote = SlotVote::EMPTY;
             }
             self.end += 1;
         }
     }
 
-    /// Advances `stored` over the durable votes of the promised ballot.
+    /// Advances `durable_end` over the durable votes of the promised ballot.
     #[inline]
-    fn advance(&mut self) {
-        while let Some(record) = self.record(self.stored)
-            && record.ballot() == self.promised
-            && record.durability == Durability::Durable
+    fn advance_durable_end(&mut self) {
+        while let Some(vote) = self.slot_vote(self.durable_end)
+            && vote.ballot() == self.promised
+            && vote.durability == Durability::Durable
         {
-            self.stored += 1;
+            self.durable_end += 1;
         }
     }
 
@@ -309,18 +317,18 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     /// The chosen prefix grows only over slots that are durable here; a later call covers the rest.
     /// Returns whether it grew.
     #[inline]
-    pub(crate) fn learn(&mut self, chosen: Slot) -> bool {
+    pub(crate) fn learn_chosen(&mut self, chosen: Slot) -> bool {
         self.leader_chosen = self.leader_chosen.max(chosen.number());
-        let known = self.leader_chosen.min(self.stored);
-        let is_progress = known > self.chosen;
-        self.chosen = self.chosen.max(known);
+        let new_chosen = self.leader_chosen.min(self.durable_end);
+        let is_progress = new_chosen > self.chosen;
+        self.chosen = self.chosen.max(new_chosen);
         is_progress
     }
 
     /// The promised ballot, if it is durable.
     #[inline]
     pub(crate) fn durable_promise(&self) -> Option<Durable<'_, Ballot>> {
-        match (&self.promised, self.promise) {
+        match (&self.promised, self.promise_durability) {
             (Some(ballot), Durability::Durable) => Some(Durable(ballot)),
             _ => None,
         }
@@ -328,20 +336,20 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
 
     /// The first slot neither known to be chosen nor durably accepted in the promised ballot.
     #[inline]
-    pub(crate) const fn stored(&self) -> Slot {
-        Slot::new(self.stored)
+    pub(crate) const fn durable_end(&self) -> Slot {
+        Slot::new(self.durable_end)
     }
 
-    /// A bitmap of the 64 slots after [`stored`](Self::stored), set where the slot is durably
-    /// accepted in the promised ballot.
+    /// A bitmap of the 64 slots after [`durable_end`](Self::durable_end). A bit is set if its slot
+    /// is durably accepted in the promised ballot.
     pub(crate) fn accepted_bitmap(&self) -> u64 {
-        let first = self.stored.saturating_add(1);
+        let first = self.durable_end.saturating_add(1);
         let last = self.end.min(first.saturating_add(64));
-        (first..last).fold(0, |beyond, slot| {
-            let has = self.record(slot).is_some_and(|record| {
-                record.ballot() == self.promised && record.durability == Durability::Durable
+        (first..last).fold(0, |bitmap, slot| {
+            let is_accepted = self.slot_vote(slot).is_some_and(|vote| {
+                vote.ballot() == self.promised && vote.durability == Durability::Durable
             });
-            beyond | u64::from(has) << (slot - first)
+            bitmap | u64::from(is_accepted) << (slot - first)
         })
     }
 
@@ -351,9 +359,10 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     pub(crate) fn compact(&mut self, slot: Slot) -> Slot {
         let base = slot.number().min(self.chosen);
         if base > self.base {
-            self.forget(base);
-            // Time spent waiting for a snapshot does not count against the next write.
-            if self.promise == Durability::Durable && !self.has_unstored() {
+            self.advance_base(base);
+            // A leader with a full window also counts rounds while it waits for the application's
+            // snapshot. That wait is over, so do not count it as a stalled write.
+            if self.promise_durability == Durability::Durable && !self.has_unwritten_votes() {
                 self.rounds_waited = 0;
             }
         }
@@ -361,10 +370,10 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     }
 
     /// Advances the base. The entries before it are dropped now, because they may own heap memory.
-    fn forget(&mut self, base: u64) {
+    fn advance_base(&mut self, base: u64) {
         for slot in self.base..base.min(self.end) {
-            if let Some(record) = record_at(&mut self.records, slot & Self::MASK) {
-                *record = SlotVote::EMPTY;
+            if let Some(vote) = vote_at(&mut self.votes, slot & Self::MASK) {
+                *vote = SlotVote::EMPTY;
             }
         }
         self.base = self.base.max(base);
@@ -374,19 +383,19 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     pub(crate) fn install(&mut self, slot: Slot) {
         let slot = slot.number();
         if slot > self.chosen {
-            self.forget(slot);
+            self.advance_base(slot);
             self.chosen = slot;
-            self.stored = self.stored.max(slot);
+            self.durable_end = self.durable_end.max(slot);
             self.end = self.end.max(slot);
-            self.promise = Durability::Dirty;
-            self.advance();
+            self.promise_durability = Durability::Dirty;
+            self.advance_durable_end();
         }
     }
 
     /// The next write, if one is needed and none is in flight.
     #[inline]
     pub(crate) fn poll_persist(&mut self) -> Option<Write<'_, V, W>> {
-        let is_dirty = self.promise == Durability::Dirty || !self.dirty.is_empty();
+        let is_dirty = self.promise_durability == Durability::Dirty || !self.dirty.is_empty();
         (is_dirty && !self.is_writing).then_some(Write { log: self })
     }
 
@@ -401,62 +410,62 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
         if !self.finish_write(ticket)? {
             return Ok(false);
         }
-        self.settle(Durability::Durable);
+        self.set_written_to(Durability::Durable);
         self.rounds_waited = 0;
-        let votes = core::mem::take(&mut self.writing);
-        self.advance();
-        Ok(!votes.is_empty())
+        let written = core::mem::take(&mut self.writing);
+        self.advance_durable_end();
+        Ok(!written.is_empty())
     }
 
     /// Whether some votes are not durable yet.
     #[inline]
-    pub(crate) const fn has_unstored(&self) -> bool {
+    pub(crate) const fn has_unwritten_votes(&self) -> bool {
         !self.dirty.is_empty() || !self.writing.is_empty()
     }
 
     /// Queues the contents of a failed write for the next one.
     pub(crate) fn persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.finish_write(ticket)? {
-            self.settle(Durability::Dirty);
+            self.set_written_to(Durability::Dirty);
             self.dirty.join(core::mem::take(&mut self.writing));
         }
         Ok(())
     }
 
-    /// The outstanding write, if there is one, will never be reported. It counts as failed.
+    /// Treats the outstanding write, if any, as failed, because its result will never be reported.
     pub(crate) fn persist_abandoned(&mut self) {
-        let (start, write) = (self.start, self.writes);
-        // Its own ticket is never foreign.
-        let _ = self.persist_failed(&Ticket { start, write });
+        let (incarnation, write) = (self.incarnation, self.write_count);
+        // Cannot fail: the ticket has this log's own incarnation.
+        let _ = self.persist_failed(&Ticket { incarnation, write });
     }
 
     /// Recovery only: advances the window to at least `base`.
-    fn move_to(&mut self, base: Slot) {
+    fn advance_window(&mut self, base: Slot) {
         let base = base.number();
-        self.forget(base);
+        self.advance_base(base);
         self.chosen = self.chosen.max(base);
         self.end = self.end.max(base);
     }
 
-    /// Recovery only: drops the promise and the votes of an epoch that has ended. Slots after its
-    /// stop are decided again in the next epoch, even those that were chosen.
+    /// Recovery only: drops the promise and the votes of an epoch that has ended. The slots after
+    /// the epoch's stop are decided again in the next epoch, even those that were chosen.
     pub(crate) fn forget_epoch(&mut self) {
         let base = self.base;
-        self.forget(self.end);
+        self.advance_base(self.end);
         (self.promised, self.base, self.end) = (None, base, base);
-        (self.chosen, self.stored) = (base, base);
+        (self.chosen, self.durable_end) = (base, base);
     }
 
     /// Recovery only: restores a vote, which replaces any with the same or a lower ballot. The
     /// caller has checked that the slot fits the window.
-    fn restore(&mut self, slot: Slot, ballot: Ballot, entry: Entry<V>) {
+    fn restore_vote(&mut self, slot: Slot, ballot: Ballot, entry: Entry<V>) {
         let slot = slot.number();
         if slot >= self.base {
             self.extend_to(slot);
-            if let Some(record) = record_at(&mut self.records, slot & Self::MASK)
-                && record.ballot() <= Some(ballot)
+            if let Some(vote) = vote_at(&mut self.votes, slot & Self::MASK)
+                && vote.ballot() <= Some(ballot)
             {
-                *record = SlotVote {
+                *vote = SlotVote {
                     ballot: Ballot::pack(Some(ballot)),
                     entry,
                     durability: Durability::Durable,
@@ -466,41 +475,42 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
     }
 
     /// Recovery only: starts a new incarnation, whose tickets differ from earlier ones.
-    pub(crate) fn begin(&mut self, start: u32) {
-        self.start = start;
-        self.advance();
+    pub(crate) fn start_incarnation(&mut self, incarnation: u32) {
+        self.incarnation = incarnation;
+        self.advance_durable_end();
     }
 
     /// Ends the outstanding write if the ticket belongs to it, and returns whether it does.
     fn finish_write(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
-        if ticket.start != self.start {
+        if ticket.incarnation != self.incarnation {
             return Err(ForeignTicket);
         }
-        let finish_write = self.is_writing && ticket.write == self.writes;
-        self.is_writing &= !finish_write;
-        Ok(finish_write)
+        let is_outstanding = self.is_writing && ticket.write == self.write_count;
+        self.is_writing &= !is_outstanding;
+        Ok(is_outstanding)
     }
 
-    /// Gives the new status to everything in the outstanding write that has not changed since.
-    fn settle(&mut self, durability: Durability) {
-        if self.promise == Durability::Writing {
-            self.promise = durability;
+    /// Sets the durability of everything in the outstanding write that has not changed since the
+    /// write started.
+    fn set_written_to(&mut self, durability: Durability) {
+        if self.promise_durability == Durability::Writing {
+            self.promise_durability = durability;
         }
-        let Span(from, to) = self.writing;
+        let SlotRange(from, to) = self.writing;
         for slot in from.max(self.base)..to {
-            if let Some(record) = record_at(&mut self.records, slot & Self::MASK)
-                && record.durability == Durability::Writing
+            if let Some(vote) = vote_at(&mut self.votes, slot & Self::MASK)
+                && vote.durability == Durability::Writing
             {
-                record.durability = durability;
+                vote.durability = durability;
             }
         }
     }
 }
 
 #[inline]
-fn record_at<V, const W: usize>(
-    records: &mut [SlotVote<V>; W],
+fn vote_at<V, const W: usize>(
+    votes: &mut [SlotVote<V>; W],
     index: u64,
 ) -> Option<&mut SlotVote<V>> {
-    records.get_mut(usize::try_from(index).ok()?)
+    votes.get_mut(usize::try_from(index).ok()?)
 }

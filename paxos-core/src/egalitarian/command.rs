@@ -26,8 +26,9 @@ pub trait Command: Canonical + Clone {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Access {
+    /// A bit for each part that is read or written.
     uses: u64,
-    /// A subset of `uses`.
+    /// A bit for each part that is written. This is a subset of `uses`.
     writes: u64,
 }
 
@@ -61,19 +62,21 @@ impl Access {
         self.writes & other.uses | self.uses & other.writes != 0
     }
 
+    /// Whether all parts used exist in a state with this number of parts.
     #[inline]
-    pub(super) const fn is_below(self, parts: usize) -> bool {
+    pub(super) const fn fits_in(self, parts: usize) -> bool {
         self.uses < bit(parts)
     }
 
     /// Each part that is used, and whether it is written.
     #[inline]
     pub(super) fn parts(self) -> impl Iterator<Item = (usize, bool)> {
-        ones(self.uses).map(move |part| (part, self.writes & bit(part) != 0))
+        set_bits(self.uses).map(move |part| (part, self.writes & bit(part) != 0))
     }
 }
 
-/// All indexes that are out of range share the last bit, which belongs to no part.
+/// The mask bit of a part. All indexes that are out of range share the last bit, which belongs to
+/// no part.
 #[inline]
 const fn bit(part: usize) -> u64 {
     match part {
@@ -84,9 +87,10 @@ const fn bit(part: usize) -> u64 {
 
 /// The positions of the set bits, lowest first.
 #[inline]
-pub(super) fn ones(mut bits: u64) -> impl Iterator<Item = usize> {
+pub(super) fn set_bits(mut bits: u64) -> impl Iterator<Item = usize> {
     core::iter::from_fn(move || {
         let position = bits.trailing_zeros() as usize;
+        // Clears the lowest set bit, or ends the iteration if none is left.
         bits &= bits.checked_sub(1)?;
         Some(position)
     })

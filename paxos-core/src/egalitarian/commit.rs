@@ -4,7 +4,8 @@
 //! the vote is durable, and every quorum needs a reply to that request.
 //!
 //! An *instance* is one position in the command sequence of one member, its *owner*. A *slot* holds
-//! this member's state for one instance.
+//! this member's state for one instance. Each handler returns a `Step`, which tells the node what
+//! to store and which members to send the slot's message to.
 
 use quorum::{Member, MemberSet};
 
@@ -22,10 +23,10 @@ pub(super) const fn others<const N: usize>(me: Member) -> MemberSet {
 impl<C: Command, const N: usize> Slot<C, N> {
     /// Starts the pre-accept phase for this member's own command.
     pub(super) fn propose(&mut self, me: Member, value: Value<'_, C, N>) -> Step {
-        let deps = self.learn(&value);
+        let deps = self.record_command(&value);
         self.proposed = Some(*deps);
-        self.set(Phase::PreAccepted, Some(deps));
-        self.role = Role::PreAccepts {
+        self.set_value(Phase::PreAccepted, Some(deps));
+        self.role = Role::PreAccepting {
             answered: MemberSet::single(me),
             agreed: MemberSet::single(me),
             union: *deps,
@@ -33,7 +34,8 @@ impl<C: Command, const N: usize> Slot<C, N> {
         Step::Store(others::<N>(me))
     }
 
-    /// `conflicts` covers the instances that conflict with the command, as far as known here.
+    /// Handles `PreAccept`. `conflicts` holds, for each owner, the latest instance that this member
+    /// knows to conflict with the command. They are added to the proposed dependencies.
     pub(super) fn on_pre_accept(
         &mut self,
         from: MemberSet,
@@ -43,17 +45,19 @@ impl<C: Command, const N: usize> Slot<C, N> {
         if self.promised != Ballot::INITIAL || self.phase == Phase::Accepted {
             return Step::Nothing;
         }
-        self.role = Role::AnswersPreAccept;
+        self.role = Role::ReplyingToPreAccept;
         if self.phase == Phase::PreAccepted {
             return Step::Send(from);
         }
         conflicts.join(value.deps);
-        self.proposed = Some(*self.learn(value));
-        self.set(Phase::PreAccepted, Some(conflicts));
+        self.proposed = Some(*self.record_command(value));
+        self.set_value(Phase::PreAccepted, Some(conflicts));
         Step::Store(from)
     }
 
-    /// Handles a reply to `PreAccept`. The fast path does not wait for the `silent` members.
+    /// Handles a reply to `PreAccept`. `amended` has the sender's dependencies if they differ from
+    /// the proposal. The fast path does not wait for the `silent` members, which have not been
+    /// heard from for a timeout.
     pub(super) fn on_pre_accepted(
         &mut self,
         me: Member,
@@ -61,7 +65,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
         amended: Option<&Vector<N>>,
         silent: MemberSet,
     ) -> Step {
-        let Role::PreAccepts {
+        let Role::PreAccepting {
             answered,
             agreed,
             union,
@@ -75,9 +79,11 @@ impl<C: Command, const N: usize> Slot<C, N> {
             None => _ = agreed.insert(from),
         }
         if agreed.len() >= N - fast_path_faults(N) {
+            // A fast quorum agrees. `Decided` becomes `Committed` once it is durable.
             (self.phase, self.role) = (Phase::Decided, Role::Idle);
             return Step::Store(MemberSet::EMPTY);
         }
+        // Take the slow path if too many members disagree or are silent to leave a fast quorum.
         if answered.len() >= quorum(N)
             && ((*answered | silent) - *agreed).len() > fast_path_faults(N)
         {
@@ -91,9 +97,9 @@ impl<C: Command, const N: usize> Slot<C, N> {
     /// no-op.
     pub(super) fn begin_accept(&mut self, me: Member, deps: Option<Vector<N>>) -> Step {
         self.voted = self.promised;
-        self.set(Phase::Accepted, deps.as_ref());
+        self.set_value(Phase::Accepted, deps.as_ref());
         let answered = MemberSet::single(me);
-        self.role = Role::Accepts { answered };
+        self.role = Role::Accepting { answered };
         Step::Store(others::<N>(me))
     }
 
@@ -106,19 +112,19 @@ impl<C: Command, const N: usize> Slot<C, N> {
         if ballot < self.promised {
             return Step::Nothing;
         }
-        self.role = Role::AnswersAccept;
+        self.role = Role::ReplyingToAccept;
         if self.phase == Phase::Accepted && self.voted == ballot {
             return Step::Send(from);
         }
         (self.promised, self.voted) = (ballot, ballot);
-        let deps = value.map(|value| self.learn(&value));
-        self.set(Phase::Accepted, deps);
+        let deps = value.map(|value| self.record_command(&value));
+        self.set_value(Phase::Accepted, deps);
         Step::Store(from)
     }
 
-    /// Handles an answer in the promised ballot.
+    /// Handles an `Accepted` reply in the promised ballot, and commits once a majority has replied.
     pub(super) fn on_accepted(&mut self, me: Member, from: Member) -> Step {
-        if let Role::Accepts { answered } = &mut self.role
+        if let Role::Accepting { answered } = &mut self.role
             && answered.insert(from)
             && answered.len() >= quorum(N)
         {
@@ -130,30 +136,31 @@ impl<C: Command, const N: usize> Slot<C, N> {
 
     /// Records a commit. It needs no write, because a member that forgets it will learn it again.
     pub(super) fn on_commit(&mut self, value: Option<Value<'_, C, N>>) -> Step {
-        let deps = value.map(|value| self.learn(&value));
-        self.set(Phase::Committed, deps);
+        let deps = value.map(|value| self.record_command(&value));
+        self.set_value(Phase::Committed, deps);
         self.role = Role::Idle;
         Step::Commit(MemberSet::EMPTY)
     }
 
     /// Retransmits a request that timed out, or falls back to the slow path.
-    pub(super) fn repeat(&mut self, me: Member) -> Step {
+    pub(super) fn retransmit(&mut self, me: Member) -> Step {
         match self.role {
-            Role::PreAccepts {
+            Role::PreAccepting {
                 answered, union, ..
             } if answered.len() >= quorum(N) => self.begin_accept(me, Some(union)),
-            Role::PreAccepts { answered, .. } | Role::Accepts { answered } => {
+            Role::PreAccepting { answered, .. } | Role::Accepting { answered } => {
                 Step::Send(others::<N>(me) - answered)
             }
-            Role::Recovers(recovery) => {
-                let finished = recovery.answered - (recovery.validators - recovery.cleared);
+            Role::Recovering(recovery) => {
+                // Skip the members that have promised, unless they still have to validate.
+                let finished = recovery.answered - (recovery.validators - recovery.found_no_rival);
                 Step::Send(others::<N>(me) - finished)
             }
             Role::Idle
-            | Role::AnswersPreAccept
-            | Role::AnswersAccept
-            | Role::AnswersRecover
-            | Role::AnswersValidate => Step::Nothing,
+            | Role::ReplyingToPreAccept
+            | Role::ReplyingToAccept
+            | Role::ReplyingToRecover
+            | Role::ReplyingToValidate => Step::Nothing,
         }
     }
 }

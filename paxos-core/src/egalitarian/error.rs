@@ -1,4 +1,7 @@
 //! The errors of Egalitarian Paxos.
+//!
+//! `N` is the number of members, and `W` the number of commands that each may have pending. `K` is
+//! the number of *parts*, the independent pieces of the replicated state.
 
 use core::error::Error;
 use core::fmt;

@@ -1,22 +1,22 @@
 //! Sending and receiving frames, and catching up.
 //!
-//! A frame holds a status, a snapshot, or as many messages for one member as fit. A status reports
-//! what its sender has executed, and the owners for which it has made no progress for a timeout.
-//! The receiver replies with the missing commits of those owners, or with a snapshot if it no
-//! longer has them.
+//! A frame is one network packet. It holds a status, a snapshot, or as many messages for one member
+//! as fit. A *status* reports what its sender has executed, and the owners whose instances it has
+//! made no progress in executing for a timeout. The receiver replies with the missing commits of
+//! those owners, or with a snapshot if it no longer has them.
 //!
 //! An *instance* is one position in the command sequence of one member, its *owner*. A *slot* holds
-//! this member's state for one instance.
+//! this member's state for one instance, and each owner has a *ring* (buffer) of `W` slots.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError, Instant};
 use quorum::{Member, MemberSet};
 
 use super::Frame;
-use super::command::{Command, ones};
+use super::command::{Command, set_bits};
 use super::commit::others;
 use super::error::InputError;
 use super::instance::{Instance, Vector, members};
-use super::node::{Egalitarian, count};
+use super::node::{Egalitarian, increment};
 use super::slot::{Phase, Slot, Step};
 use super::state::State;
 use super::window::{Ring, Window};
@@ -31,8 +31,9 @@ pub(super) struct Peers<const N: usize> {
     needs_status: MemberSet,
     needs_snapshot: MemberSet,
     /// The peers that have sent no frame since the last timeout.
-    unheard: MemberSet,
-    /// The peers that have sent no frame since the timeout before that.
+    silent_this_period: MemberSet,
+    /// The peers that sent no frame in the whole previous period, and none since. The fast path
+    /// does not wait for them.
     silent: MemberSet,
     /// What this member had executed at the last timeout.
     executed: Vector<N>,
@@ -45,7 +46,7 @@ impl<const N: usize> Peers<N> {
         Self {
             needs_status: others::<N>(me),
             needs_snapshot: MemberSet::EMPTY,
-            unheard: MemberSet::EMPTY,
+            silent_this_period: MemberSet::EMPTY,
             silent: MemberSet::EMPTY,
             executed: Vector::ZERO,
             stalled: MemberSet::first(N),
@@ -56,7 +57,7 @@ impl<const N: usize> Peers<N> {
         let is_stalled = |owner: &Member| self.executed.at(*owner) == executed.at(*owner);
         self.stalled = members(N).filter(is_stalled).collect();
         self.executed = *executed;
-        (self.silent, self.unheard) = (self.unheard, others::<N>(me));
+        (self.silent, self.silent_this_period) = (self.silent_this_period, others::<N>(me));
         self.needs_status = others::<N>(me);
     }
 }
@@ -74,7 +75,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             }
     };
 
-    /// A frame has arrived. A late or repeated one is `Ok` and does no harm.
+    /// Handles a received frame. A late or duplicate one is harmless and returns `Ok`.
     ///
     /// # Errors
     ///
@@ -98,7 +99,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             _ => self.on_messages(from, reader)?,
         }
         let sender = MemberSet::single(from);
-        self.peers.unheard = self.peers.unheard - sender;
+        self.peers.silent_this_period = self.peers.silent_this_period - sender;
         self.peers.silent = self.peers.silent - sender;
         self.read_clock(now);
         Ok(())
@@ -106,16 +107,16 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
 
     #[inline]
     fn on_messages(&mut self, from: Member, mut reader: Reader<'_>) -> Result<(), InputError> {
-        let mut is_checked = false;
+        let mut is_rest_validated = false;
         loop {
             let (mut deps, mut command) = (Vector::ZERO, None);
             let message = Message::read(&mut reader, from, &mut deps, &mut command)?;
             // A frame is applied entirely or not at all, so validate the rest before any change.
             let mut rest = reader;
-            while !is_checked && !rest.0.is_empty() {
+            while !is_rest_validated && !rest.0.is_empty() {
                 Message::<C, N>::read(&mut rest, from, &mut Vector([0; N]), &mut None)?;
             }
-            is_checked = true;
+            is_rest_validated = true;
             self.on_message(from, message);
             if reader.0.is_empty() {
                 return Ok(());
@@ -133,20 +134,21 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             }
             return;
         }
-        // A member that has forgotten an instance must not answer as if it had never seen it.
-        if !Window::<C, N, W>::admits(&self.state.executed, instance) {
+        // Ignore instances outside the window. In particular, a member that has executed and
+        // dropped an instance must not answer as if it had never seen it.
+        if !Window::<C, N, W>::is_in_window(&self.state.executed, instance) {
             return;
         }
         if let (Kind::PreAccept, Some(value)) = (kind, &message.value) {
             return self.on_pre_accept(sender, instance, value);
         }
-        let Some(slot) = self.window.open(instance) else {
+        let Some(slot) = self.window.get_or_create(instance) else {
             return;
         };
         let silent = self.peers.silent;
         let step = match (kind, message.value) {
             (Kind::Commit, value) => slot.on_commit(value),
-            // The commit is broadcast once the decision is durable.
+            // A fast-path decision is being written. The commit is broadcast once it is durable.
             _ if slot.phase == Phase::Decided => Step::Nothing,
             (Kind::Agreed, _) => slot.on_pre_accepted(me, from, None, silent),
             (Kind::Amended(deps), _) => slot.on_pre_accepted(me, from, Some(deps), silent),
@@ -161,52 +163,55 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             (Kind::Validated(verdict), _) => slot.on_validated(me, from, *verdict),
             (Kind::PreAccept, _) | (Kind::Validate, None) => Step::Nothing,
         };
-        let validates = matches!(step, Step::Validate(_));
+        let must_validate = matches!(step, Step::Validate(_));
         if matches!((kind, &step), (Kind::Accepted, Step::Commit(_))) {
-            count(&mut self.counters.slow_commits);
+            increment(&mut self.counters.slow_commits);
         }
         self.apply_step(instance, step);
-        if validates {
-            count(&mut self.counters.validations);
-            self.validate_own(instance);
+        if must_validate {
+            increment(&mut self.counters.validations);
+            self.validate_locally(instance);
         }
     }
 
-    /// The only message whose answer depends on other slots. It comes from the owner, so the slot
-    /// here is never `Decided`.
+    /// Handles `PreAccept`, whose reply needs the conflicts in other slots. No check for `Decided`
+    /// is needed: only an owner's slot has that phase, and the owner is the sender.
     #[inline]
     fn on_pre_accept(&mut self, owner: MemberSet, instance: Instance, value: &Value<'_, C, N>) {
         let mut conflicts = (self.window).conflicts(&self.state, instance, value.command.access());
-        if let Some(slot) = self.window.open(instance) {
+        if let Some(slot) = self.window.get_or_create(instance) {
             let step = slot.on_pre_accept(owner, value, &mut conflicts);
             self.apply_step(instance, step);
         }
     }
 
-    /// Validates locally, and passes the verdict to the recovery that this member coordinates, if
-    /// any.
-    pub(super) fn validate_own(&mut self, instance: Instance) {
+    /// Checks this member's own slots for conflicts that rule out a fast-path commit of `instance`.
+    /// Passes the verdict to the recovery that this member coordinates, if any.
+    pub(super) fn validate_locally(&mut self, instance: Instance) {
         let verdict = self.window.validate(&self.state, instance);
-        if let Some(slot) = self.window.open(instance) {
+        if let Some(slot) = self.window.get_or_create(instance) {
             let step = slot.on_validated(self.me, self.me, verdict);
             self.apply_step(instance, step);
         }
     }
 
+    /// Handles a peer's status, and queues the commits or the snapshot that the peer needs.
     fn on_status(&mut self, from: Member, mut reader: Reader<'_>) -> Result<(), DecodeError> {
         let (stalled, executed) = (reader.members::<N>()?, reader.read::<Vector<N>>()?);
         let known = Vector::from_bytes(reader.0)?;
-        self.window.learn_of(&known, &self.state.executed);
+        self.window.note_existing(&known, &self.state.executed);
         for owner in stalled {
-            // After a snapshot is merged, an instance can be missing although an earlier commit is
-            // still held. A ring holds `W` commits, so this ends after at most `W + 1` steps.
-            let mut missing = (executed.at(owner)..self.state.executed.at(owner)).map(|it| it + 1);
+            // Check every missing instance, not just the first: merging a snapshot can leave gaps
+            // between the commits that are held. A ring holds `W` commits, so the search ends after
+            // at most `W + 1` steps.
+            let mut missing =
+                (executed.at(owner)..self.state.executed.at(owner)).map(|previous| previous + 1);
             let is_forgotten = |number| self.window.committed(Instance { owner, number }).is_none();
             if missing.any(is_forgotten) {
                 self.peers.needs_snapshot.insert(from);
             }
         }
-        // The commits that follow a snapshot let its receiver keep up from there.
+        // Along with a snapshot, send all later commits, so that the peer can continue from it.
         let needs_snapshot = self.peers.needs_snapshot.contains(from);
         for (owner, ring) in members(N).zip(&mut self.window.rings) {
             let mut first = executed.at(owner);
@@ -219,7 +224,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
                 |slot: &Slot<C, N>| slot.phase == Phase::Committed && slot.number > first;
             for index in 0..W {
                 if ring.slots.get(index).is_some_and(is_missing) {
-                    ring.add_due(index, member_bit(from));
+                    ring.add_recipients(index, member_bit(from));
                 }
             }
         }
@@ -227,13 +232,15 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     }
 
     fn on_snapshot(&mut self, mut reader: Reader<'_>) -> Result<(), DecodeError> {
+        // Decode once without merging, so that a malformed snapshot changes nothing.
         let (mut rest, before) = (reader, self.state.executed);
         State::<C::Part, N, K>::read(&mut rest, None)?;
+        // Fails if there are trailing bytes.
         <[u8; 0]>::from_bytes(rest.0)?;
         State::read(&mut reader, Some(&mut self.state))?;
         if self.state.executed != before {
-            count(&mut self.counters.merges);
-            self.skip_merged();
+            increment(&mut self.counters.merges);
+            self.on_snapshot_merged();
         }
         Ok(())
     }
@@ -254,20 +261,26 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         }
         let waiting = self.peers.needs_snapshot | self.peers.needs_status;
         let mut waiting = members_byte(waiting);
-        for ring in self.window.rings.iter().filter(|ring| ring.has_due()) {
-            for index in ones(ring.sendable()) {
+        for ring in self
+            .window
+            .rings
+            .iter()
+            .filter(|ring| ring.has_recipients())
+        {
+            for index in set_bits(ring.sendable()) {
                 waiting |= ring.recipients(index);
             }
         }
+        // `waiting` has a bit for each member with something to receive. Pick the lowest.
         let (1.., Some(to)) = (waiting, Member::new(waiting.trailing_zeros() as usize)) else {
             return Ok(None);
         };
-        let left = self.put_frame(to, self.header.put(buffer)?)?;
-        let bytes = buffer.get(..buffer.len().saturating_sub(left));
+        let unused = self.put_frame(to, self.header.put(buffer)?)?;
+        let bytes = buffer.get(..buffer.len().saturating_sub(unused));
         Ok(bytes.map(|bytes| Frame { to, bytes }))
     }
 
-    /// Returns how much of `body` is left.
+    /// Encodes the body of the next frame for `to`, and returns the unused length of `body`.
     fn put_frame(&mut self, to: Member, body: &mut [u8]) -> Result<usize, BufferTooSmall> {
         let bit = member_bit(to);
         if members_byte(self.peers.needs_snapshot) & bit != 0 {
@@ -278,9 +291,9 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             self.peers.needs_status.remove(to);
             let rest = [STATUS, members_byte(self.peers.stalled)].put(body)?;
             let rest = self.state.executed.put(rest)?;
-            return Ok(self.window.known().put(rest)?.len());
+            return Ok(self.window.highest_known().put(rest)?.len());
         }
-        let (size, mut left) = (body.len(), body.len());
+        let (size, mut unused) = (body.len(), body.len());
         for owner in members(N) {
             let mut mask = self
                 .window
@@ -300,18 +313,18 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
                 if let Some(slot) = ring.slots.get(index)
                     && let Some(message) = slot.message(owner, to, validate)
                 {
-                    let rest = body.get_mut(size.saturating_sub(left)..);
+                    let rest = body.get_mut(size.saturating_sub(unused)..);
                     match message.put(rest.unwrap_or_default()) {
-                        Ok(rest) => left = rest.len(),
-                        Err(_) if left < size => return Ok(left),
+                        Ok(rest) => unused = rest.len(),
+                        Err(_) if unused < size => return Ok(unused),
                         Err(error) => return Err(error),
                     }
                 }
                 if let Some(ring) = self.window.rings.get_mut(owner.index()) {
-                    ring.set_due(index, recipients & !bit);
+                    ring.set_recipients(index, recipients & !bit);
                 }
             }
         }
-        Ok(left)
+        Ok(unused)
     }
 }

@@ -25,13 +25,14 @@ pub(super) const fn quorum(members: usize) -> usize {
     members / 2 + 1
 }
 
-/// How many failures the fast path tolerates: the largest e ≤ f with n ≥ 2e + f − 1.
+/// How many failures the fast path tolerates: the largest e ≤ f with n ≥ 2e + f − 1. Groups have 3,
+/// 5 or 7 members.
 pub(super) const fn fast_path_faults(members: usize) -> usize {
     if members < 5 { 1 } else { 2 }
 }
 
-/// A vector clock, with one instance number per owner. It *covers* each owner's instances up to
-/// that number.
+/// A set of instances in the form of a vector clock, with one instance number per owner. It
+/// *covers* (contains) each owner's instances up to that number.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Vector<const N: usize>(pub(super) [u64; N]);
@@ -63,11 +64,13 @@ impl<const N: usize> Vector<N> {
         instance.number <= self.at(instance.owner)
     }
 
+    /// Whether this vector covers everything that `other` covers.
     #[inline]
     pub(super) fn includes(&self, other: &Self) -> bool {
         self.0.iter().zip(&other.0).all(|(own, other)| own >= other)
     }
 
+    /// The union: takes the higher number for each owner.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn join(&mut self, other: &Self) {
         for (own, other) in self.0.iter_mut().zip(&other.0) {
@@ -123,6 +126,7 @@ impl Ballot {
     /// The ballot of `member` in the next round, unless the rounds are used up.
     pub(super) fn next(self, member: Member) -> Option<Self> {
         let index = u32::try_from(member.index()).ok()?;
+        // `| 7` gives the last ballot of this round, so adding 1 gives the first of the next.
         (self.0 | 7).checked_add(1 + index).map(Self)
     }
 }

@@ -1,14 +1,15 @@
 //! The EPaxos node: proposals, execution and accessors.
 //!
 //! An *instance* is one position in the command sequence of one member, its *owner*. A *part* is an
-//! independent piece of the replicated state, the unit of conflict.
+//! independent piece of the replicated state, the unit of conflict. A *slot* holds this member's
+//! state for one instance. The *window* has a *ring* (buffer) of `W` slots for each owner.
 
 use core::hash::{Hash, Hasher};
 
 use clocks::{Duration, Instant, Latest};
 use quorum::Member;
 
-use super::command::{Command, ones};
+use super::command::{Command, set_bits};
 use super::commit::others;
 use super::error::{InputError, ProposeError};
 use super::frame::Peers;
@@ -28,9 +29,9 @@ pub struct Config {
     pub me: Member,
     /// The same for all members, and different for each group. Frames and journals carry it.
     pub cluster: u32,
-    /// A few round trips, each including a write. A request is repeated after one to two timeouts,
-    /// and another member recovers the instance after three or more. Each member sends its status
-    /// to the others once per timeout.
+    /// The timer period. Allow for a few round trips, each including a write to storage. A request
+    /// is repeated after one to two timeouts, and another member recovers the instance after three
+    /// or more. Each member reports its progress to the others once per timeout.
     pub timeout: Duration,
 }
 
@@ -43,8 +44,8 @@ pub enum Outcome<C, O> {
     Executed(O),
     /// A recovery replaced it by a no-op, so no member ever executes it. It can be proposed again.
     Dropped(C),
-    /// This member caught up from a snapshot that covers the instance. The command was executed
-    /// or dropped, and that will not change.
+    /// This member caught up from a snapshot that covers the instance. The command was either
+    /// executed or dropped, for good, but the snapshot does not show which.
     Unknown,
 }
 
@@ -65,24 +66,24 @@ pub struct Decision<'a, C> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[non_exhaustive]
 pub struct Counters {
-    /// Own commands that it committed in one round trip.
+    /// This member's commands that committed in one round trip.
     pub fast_commits: u32,
-    /// Instances that it committed on the slow path, as their owner or in a recovery.
+    /// Instances that this member committed on the slow path, as their owner or in a recovery.
     pub slow_commits: u32,
-    /// Recoveries that it began.
+    /// Recoveries that this member began.
     pub recoveries: u32,
     /// Recoveries that had to validate the owner's proposal.
     pub validations: u32,
-    /// Snapshots from which it caught up.
+    /// Snapshots that this member merged into its state to catch up.
     pub merges: u32,
 }
 
 #[inline]
-pub(super) const fn count(counter: &mut u32) {
+pub(super) const fn increment(counter: &mut u32) {
     *counter = counter.wrapping_add(1);
 }
 
-/// A command of this incarnation whose outcome has not been polled.
+/// A command that this member has proposed since it started, and whose outcome has not been polled.
 #[derive(Clone, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Pending<C, O> {
@@ -107,8 +108,8 @@ struct Pending<C, O> {
 /// - *Queries*: [`parts`](Self::parts), [`executed`](Self::executed),
 ///   [`decision`](Self::decision), [`counters`](Self::counters).
 ///
-/// Committed commands are executed within the call that makes them ready: at most `N · W` for each
-/// message, after a search of at most `N² · W` slots for each.
+/// Committed commands are executed within the call that makes them ready. One message can make at
+/// most `N · W` commands ready, and finding each of them visits at most `N² · W` slots.
 #[doc(alias("EPaxos", "Replica"))]
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -119,13 +120,14 @@ pub struct Egalitarian<C: Command, const N: usize, const W: usize, const K: usiz
     pub(super) state: State<C::Part, N, K>,
     pub(super) journal: Journal<N>,
     pub(super) peers: Peers<N>,
-    /// This member's pending commands, indexed by instance number modulo `W`. `finished` has a bit
-    /// for each that has an outcome.
+    /// This member's pending commands, indexed by instance number modulo `W`.
     pending: [Option<Pending<C, C::Output>>; W],
-    finished: u64,
+    /// A bit for each element of `pending` that has an outcome.
+    has_outcome: u64,
     pub(super) timeout: Duration,
     /// `None` if the next deadline would overflow.
     pub(super) deadline: Option<Instant>,
+    /// The latest clock reading, with detection of a clock that was set back.
     pub(super) clock: Latest,
     pub(super) counters: Counters,
 }
@@ -153,7 +155,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             window: recovered.window,
             state: recovered.state,
             pending: [const { None }; W],
-            finished: 0,
+            has_outcome: 0,
             timeout,
             deadline: now.checked_add(timeout),
             clock: Latest::new(now),
@@ -171,22 +173,24 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     /// [`ProposeError`], with the command.
     pub fn propose(&mut self, command: C) -> Result<Instance, ProposeError<C>> {
         let access = command.access();
-        if !access.is_below(K) {
+        if !access.fits_in(K) {
             return Err(ProposeError::NoSuchPart(command));
         }
-        let instance = self.window.known().next(self.me);
+        let instance = self.window.highest_known().next(self.me);
         let index = Ring::<C, N, W>::index(instance.number);
-        // The commit in this ring slot must be sent first, or the others would need a snapshot.
+        // The new instance reuses the slot of an earlier one. That one's commit must be sent first,
+        // or the other members would need a snapshot.
         let ring = self.window.rings.get(self.me.index());
-        let is_due = ring.is_some_and(|ring| ring.recipients(index) != 0);
-        let has_room = Window::<C, N, W>::admits(&self.state.executed, instance) && !is_due;
+        let has_unsent_commit = ring.is_some_and(|ring| ring.recipients(index) != 0);
+        let has_room =
+            Window::<C, N, W>::is_in_window(&self.state.executed, instance) && !has_unsent_commit;
         let (true, Some(pending @ None)) = (has_room, self.pending.get_mut(index)) else {
             return Err(ProposeError::WindowFull(command));
         };
         let (number, outcome) = (instance.number, None);
         *pending = Some(Pending { number, outcome });
         let deps = self.window.conflicts(&self.state, instance, access);
-        if let Some(slot) = self.window.open(instance) {
+        if let Some(slot) = self.window.get_or_create(instance) {
             let step = slot.propose(
                 self.me,
                 Value {
@@ -207,8 +211,8 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             .window
             .rings
             .get(owner.index())?
-            .oldest(self.finished)?;
-        self.finished &= !(1 << index);
+            .oldest(self.has_outcome)?;
+        self.has_outcome &= !(1 << index);
         let Pending { number, outcome } = self.pending.get_mut(index)?.take()?;
         Some((Instance { owner, number }, outcome?))
     }
@@ -216,14 +220,14 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     /// Takes over an instance now, for example because its owner is known to be down. Timeouts do
     /// the same, so this is never necessary. The instance may end as a no-op.
     ///
-    /// Returns `false`, and does nothing, if it is committed or outside the window.
+    /// Returns `false`, and does nothing, if the instance is committed or outside the window.
     pub fn recover(&mut self, instance: Instance) -> bool {
-        if Window::<C, N, W>::admits(&self.state.executed, instance)
-            && let Some(slot) = self.window.open(instance)
+        if Window::<C, N, W>::is_in_window(&self.state.executed, instance)
+            && let Some(slot) = self.window.get_or_create(instance)
             && !matches!(slot.phase, Phase::Decided | Phase::Committed)
         {
             let step = slot.begin_recovery(self.me);
-            count(&mut self.counters.recoveries);
+            increment(&mut self.counters.recoveries);
             self.apply_step(instance, step);
             return true;
         }
@@ -262,7 +266,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         self.counters
     }
 
-    /// Applies the step that the slot of `instance` returned.
+    /// Does what a slot's handler asked for: queues messages, schedules a write, or executes.
     pub(super) fn apply_step(&mut self, instance: Instance, step: Step) {
         let Some(ring) = self.window.rings.get_mut(instance.owner.index()) else {
             return;
@@ -270,23 +274,24 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         let index = Ring::<C, N, W>::index(instance.number);
         match step {
             Step::Nothing => {}
-            Step::Send(members) => ring.add_due(index, members_byte(members)),
+            Step::Send(members) => ring.add_recipients(index, members_byte(members)),
             Step::Store(members) | Step::Validate(members) => {
                 ring.changed |= 1 << index;
-                ring.set_due(index, members_byte(members));
+                ring.set_recipients(index, members_byte(members));
                 if let Some(slot) = ring.slots.get_mut(index) {
                     slot.age = 0;
                 }
                 self.journal.note_change::<W>(instance);
             }
             Step::Commit(members) => {
-                ring.set_due(index, members_byte(members));
+                ring.set_recipients(index, members_byte(members));
                 self.execute();
             }
         }
     }
 
-    /// Executes every component that is ready, each ordered by instance number and then by owner.
+    /// Executes every strongly connected component of the dependency graph that is ready. Within a
+    /// component, instances run in the order of their numbers, and then of their owners.
     pub(super) fn execute(&mut self) {
         while let Some(end) = self.window.next_component(&self.state.executed) {
             while let Some(instance) = members(N)
@@ -324,14 +329,14 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
                 (None, Some(command)) => pending.outcome = Some(Outcome::Dropped(command.clone())),
                 (None, None) => pending.outcome = Some(Outcome::Unknown),
             }
-            self.finished |= 1 << index;
+            self.has_outcome |= 1 << index;
         }
     }
 
     /// After a snapshot is merged: drops the instances that it covers, and executes what follows.
-    pub(super) fn skip_merged(&mut self) {
+    pub(super) fn on_snapshot_merged(&mut self) {
         let executed = self.state.executed;
-        self.window.learn_of(&executed, &executed);
+        self.window.note_existing(&executed, &executed);
         for (ring, executed) in self.window.rings.iter_mut().zip(executed.0) {
             for index in 0..W {
                 if let Some(slot) = ring.slots.get(index)
@@ -347,24 +352,24 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
                 && pending.number <= executed.at(self.me)
             {
                 pending.outcome.get_or_insert(Outcome::Unknown);
-                self.finished |= 1 << index;
+                self.has_outcome |= 1 << index;
             }
         }
         self.execute();
     }
 
-    /// Turns fast-path decisions into commits. `stored` marks this member's slots that are now
-    /// durable.
+    /// Turns fast-path decisions into commits once they are durable. `stored` has a bit for each
+    /// slot of this member's ring that has just been written.
     pub(super) fn commit_decided(&mut self, stored: u64) {
         let (owner, others) = (self.me, others::<N>(self.me));
-        for index in ones(stored) {
+        for index in set_bits(stored) {
             if let Some(ring) = self.window.rings.get_mut(owner.index())
                 && let Some(slot) = ring.slots.get_mut(index)
                 && slot.phase == Phase::Decided
             {
                 slot.phase = Phase::Committed;
                 let number = slot.number;
-                count(&mut self.counters.fast_commits);
+                increment(&mut self.counters.fast_commits);
                 self.apply_step(Instance { owner, number }, Step::Commit(others));
             }
         }

@@ -1,7 +1,7 @@
 //! The state of one instance at one member, and the message that it has to send.
 //!
-//! Messages are not queued. The window records which members are due a message about a slot, and
-//! the message is built from the slot once that is durable.
+//! Messages are not queued. The node only records which members are to be sent a message about a
+//! slot, and builds the message from the slot once the slot is durable.
 //!
 //! An *instance* is one position in the command sequence of one member, its *owner*. A *rival* of a
 //! proposal is a conflicting instance that neither depends on it nor is among its dependencies.
@@ -13,6 +13,7 @@ use super::command::{Access, Command};
 use super::instance::{Ballot, Instance, Vector};
 use super::wire::{Kind, Message, Reader, Value, Verdict, require};
 
+/// How far the instance has got at this member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Phase {
@@ -30,35 +31,40 @@ pub(super) enum Phase {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Role<const N: usize> {
     Idle,
-    AnswersPreAccept,
-    AnswersAccept,
-    AnswersRecover,
-    AnswersValidate,
+    /// This and the next three: an acceptor whose message is the reply to that request.
+    ReplyingToPreAccept,
+    ReplyingToAccept,
+    ReplyingToRecover,
+    ReplyingToValidate,
     /// The owner, collecting replies to `PreAccept`. `union` joins the dependencies of all replies.
-    PreAccepts {
+    PreAccepting {
         answered: MemberSet,
         agreed: MemberSet,
         union: Vector<N>,
     },
-    Accepts {
+    /// The coordinator of the slow path, collecting replies to `Accept`.
+    Accepting {
         answered: MemberSet,
     },
-    Recovers(Recovery<N>),
+    /// The coordinator of a recovery.
+    Recovering(Recovery<N>),
 }
 
 /// What the coordinator of a recovery has learnt.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Recovery<const N: usize> {
+    /// The members that have promised the recovery's ballot.
     pub(super) answered: MemberSet,
     /// The members that had agreed to the owner's proposal.
     pub(super) supporters: MemberSet,
     /// The latest vote: its ballot, and its dependencies unless it is for the no-op.
     pub(super) vote: Option<(Ballot, Option<Vector<N>>)>,
-    /// The members that are asked to validate the proposal; empty before that step.
+    /// The members that are asked to validate the proposal, that is, to look for rivals. Empty
+    /// until validation starts.
     pub(super) validators: MemberSet,
     /// The validators that have found no rival.
-    pub(super) cleared: MemberSet,
+    pub(super) found_no_rival: MemberSet,
 }
 
 /// What the node must do after a slot has handled an event.
@@ -75,10 +81,11 @@ pub(super) enum Step {
     Commit(MemberSet),
 }
 
+/// This member's state for one instance.
 #[derive(Clone, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Slot<C, const N: usize> {
-    /// The instance that it holds. No instance has the number 0.
+    /// The number of the instance, or 0 if the slot is unused.
     pub(super) number: u64,
     pub(super) promised: Ballot,
     /// The ballot of the accepted value. Using `promised` for this is the bug of `[Sutra20]`.
@@ -88,6 +95,7 @@ pub(super) struct Slot<C, const N: usize> {
     pub(super) is_noop: bool,
     /// The owner's command, once known. There is only one for each instance.
     pub(super) command: Option<C>,
+    /// The parts of the replicated state that `command` reads and writes.
     pub(super) access: Access,
     pub(super) deps: Vector<N>,
     /// The dependencies that the owner proposed, once known.
@@ -118,7 +126,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
 
     /// Records the command of `value`, and returns its dependencies.
     #[inline]
-    pub(super) fn learn<'a>(&mut self, value: &Value<'a, C, N>) -> &'a Vector<N> {
+    pub(super) fn record_command<'a>(&mut self, value: &Value<'a, C, N>) -> &'a Vector<N> {
         // There is only one command for each instance.
         if self.command.is_none() {
             self.access = value.command.access();
@@ -129,7 +137,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
 
     /// Sets the value to the command with these dependencies, or to the no-op.
     #[inline]
-    pub(super) fn set(&mut self, phase: Phase, deps: Option<&Vector<N>>) {
+    pub(super) fn set_value(&mut self, phase: Phase, deps: Option<&Vector<N>>) {
         self.phase = phase;
         self.is_noop = deps.is_none();
         self.deps = *deps.unwrap_or(&Vector::ZERO);
@@ -141,22 +149,27 @@ impl<C: Command, const N: usize> Slot<C, N> {
         (!self.is_noop).then_some(&self.deps)
     }
 
-    /// A no-op conflicts with everything. Other members may still hold the command that it
-    /// replaces, and a recovery there concludes that this member knew that command.
+    /// Whether a new command with `access` must depend on this instance.
+    ///
+    /// A no-op conflicts with everything. Other members may still hold the command that the no-op
+    /// replaced, and their recoveries assume that this member took that command into account.
     #[inline]
     pub(super) const fn conflicts_with(&self, access: Access) -> bool {
         self.is_noop || self.access.conflicts_with(access)
     }
 
-    /// Whether this member may be part of a fast quorum.
+    /// Whether this member pre-accepted the owner's proposal unchanged, and so may be part of a
+    /// fast quorum.
     #[inline]
     pub(super) fn is_supporter(&self) -> bool {
-        // With `==`, a microcontroller would compare byte by byte.
+        // Compare the numbers one by one: `==` on the arrays would compare byte by byte on a
+        // microcontroller.
         let is_unchanged = |proposed: &Vector<N>| proposed.0.iter().eq(&self.deps.0);
         self.phase == Phase::PreAccepted && self.proposed.as_ref().is_some_and(is_unchanged)
     }
 
-    /// The message about this slot for `to`, if there is one.
+    /// The message about this slot for `to`, if there is one. `validate` looks for rivals, and is
+    /// called only for a reply to `Validate`.
     #[inline]
     pub(super) fn message(
         &self,
@@ -172,17 +185,17 @@ impl<C: Command, const N: usize> Slot<C, N> {
                 (Kind::Commit, self.deps())
             }
             Role::Idle => return None,
-            Role::AnswersPreAccept if self.is_supporter() => (Kind::Agreed, None),
-            Role::AnswersPreAccept => (Kind::Amended(&self.deps), None),
-            Role::AnswersAccept => (Kind::Accepted, None),
-            Role::AnswersRecover => self.promise(),
-            Role::AnswersValidate => (Kind::Validated(validate(instance)), None),
-            Role::PreAccepts { .. } => (Kind::PreAccept, self.proposed.as_ref()),
-            Role::Accepts { .. } => (Kind::Accept, self.deps()),
-            Role::Recovers(recovery) if recovery.validators.contains(to) => {
+            Role::ReplyingToPreAccept if self.is_supporter() => (Kind::Agreed, None),
+            Role::ReplyingToPreAccept => (Kind::Amended(&self.deps), None),
+            Role::ReplyingToAccept => (Kind::Accepted, None),
+            Role::ReplyingToRecover => self.recover_reply(),
+            Role::ReplyingToValidate => (Kind::Validated(validate(instance)), None),
+            Role::PreAccepting { .. } => (Kind::PreAccept, self.proposed.as_ref()),
+            Role::Accepting { .. } => (Kind::Accept, self.deps()),
+            Role::Recovering(recovery) if recovery.validators.contains(to) => {
                 (Kind::Validate, self.proposed.as_ref())
             }
-            Role::Recovers(_) => (Kind::Recover, None),
+            Role::Recovering(_) => (Kind::Recover, None),
         };
         let value = self.command.as_ref().zip(deps);
         Some(Message {
@@ -194,7 +207,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
     }
 
     /// The answer to `Recover`, with the dependencies of its value.
-    pub(super) fn promise(&self) -> (Kind<'_, N>, Option<&Vector<N>>) {
+    pub(super) fn recover_reply(&self) -> (Kind<'_, N>, Option<&Vector<N>>) {
         if self.phase == Phase::Accepted {
             return (Kind::Voted(self.voted), self.deps());
         }
@@ -228,6 +241,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
         }
     }
 
+    /// Decodes what [`put`](Self::put) writes.
     pub(super) fn read(number: u64, reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let mut slot = Self::empty(number);
         (slot.promised, slot.voted) = (reader.ballot::<N>()?, reader.ballot::<N>()?);
@@ -247,12 +261,12 @@ impl<C: Command, const N: usize> Slot<C, N> {
         if has_command {
             slot.access = slot.command.insert(reader.read()?).access();
         }
-        let is_whole = match slot.phase {
+        let is_consistent = match slot.phase {
             Phase::Empty => !slot.is_noop,
             Phase::PreAccepted => !slot.is_noop && has_proposed,
             Phase::Accepted | Phase::Decided | Phase::Committed => slot.is_noop || has_command,
         };
-        require(is_whole && (has_command || !has_proposed) && slot.voted <= slot.promised)?;
+        require(is_consistent && (has_command || !has_proposed) && slot.voted <= slot.promised)?;
         Ok(slot)
     }
 }

@@ -14,26 +14,30 @@ use super::command::{Access, Command, Parts};
 use super::instance::{Instance, Vector};
 use super::wire::{Reader, require};
 
-/// No real instance number gets this high. Rejecting higher ones means that adding `W` cannot
-/// overflow.
+/// An upper bound on instance numbers that is never reached in practice. Snapshots with higher
+/// numbers are rejected, so that adding the window size to a number cannot overflow.
 const NUMBER_MAX: u64 = 1 << 62;
 
-/// The latest executed instances that have used one part of the state. They provide dependencies
-/// once their slots are reused.
+/// For one part, each owner's latest executed instance that used it. Executed instances are soon
+/// dropped from memory, so new commands take their dependencies on them from here.
 #[derive(Clone, Copy, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-struct Users<const N: usize> {
+struct LatestUsers<const N: usize> {
+    /// The latest instances that read or wrote the part.
     all: Vector<N>,
+    /// The latest instances that wrote it.
     writers: Vector<N>,
 }
 
+/// The `K` parts of the state, and the instances of the `N` owners that they reflect.
 #[derive(Clone, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct State<P, const N: usize, const K: usize> {
+    /// For each owner, the number up to which its instances have been executed.
     pub(super) executed: Vector<N>,
-    /// The latest executed no-ops.
+    /// Each owner's latest executed no-op.
     pub(super) noops: Vector<N>,
-    users: [Users<N>; K],
+    users: [LatestUsers<N>; K],
     pub(super) parts: [P; K],
 }
 
@@ -45,12 +49,12 @@ impl<P: Canonical + Default, const N: usize, const K: usize> State<P, N, K> {
         Self {
             executed: Vector::ZERO,
             noops: Vector::ZERO,
-            users: [Users { all, writers }; K],
+            users: [LatestUsers { all, writers }; K],
             parts: core::array::from_fn(|_| P::default()),
         }
     }
 
-    /// Covers the executed commands that conflict with `access`.
+    /// Each owner's latest executed instance that conflicts with `access`.
     #[inline]
     pub(super) fn conflicts(&self, access: Access) -> Vector<N> {
         let mut conflicts = Vector::ZERO;
@@ -64,6 +68,8 @@ impl<P: Canonical + Default, const N: usize, const K: usize> State<P, N, K> {
         conflicts
     }
 
+    /// Executes `command`, and records its instance as the latest user of the parts that it
+    /// accesses.
     #[inline]
     pub(super) fn apply<C: Command<Part = P>>(
         &mut self,
@@ -91,8 +97,8 @@ impl<P: Canonical + Default, const N: usize, const K: usize> State<P, N, K> {
         Ok(rest)
     }
 
-    /// Decodes a snapshot, and merges it into `state` if there is one. An error can leave a merge
-    /// unfinished, so bytes that may be wrong are first read without a state.
+    /// Decodes a snapshot, and merges it into `state` if one is given. An error can leave a merge
+    /// unfinished, so first validate untrusted bytes by passing `None`.
     pub(super) fn read(
         reader: &mut Reader<'_>,
         mut state: Option<&mut Self>,
@@ -106,6 +112,7 @@ impl<P: Canonical + Default, const N: usize, const K: usize> State<P, N, K> {
                 && let Some(users) = state.users.get_mut(index)
                 && let Some(own) = state.parts.get_mut(index)
             {
+                // The snapshot has a write to this part that the local state lacks.
                 if !users.writers.includes(&writers) {
                     *own = part;
                 }

@@ -1,8 +1,9 @@
 //! The journal: what is stored, and what a restart reads back.
 //!
 //! A record holds the slots that have changed. A *full* record holds a snapshot of the state and
-//! all slots after it, and replaces the earlier records. One is written when a changed slot lies
-//! beyond the window of the stored snapshot, so the window advances without a call to compact it.
+//! all unexecuted slots, and replaces the earlier records. A replay has room for `W` instances per
+//! owner after the snapshot (the *window*), so a full record is written whenever a changed slot
+//! lies beyond that. The application therefore never has to ask for compaction.
 //!
 //! An *instance* is one position in the command sequence of one member, its *owner*. A *slot* holds
 //! this member's state for one instance.
@@ -11,7 +12,7 @@ use core::hash::{Hash, Hasher};
 
 use clocks::{BufferTooSmall, Canonical, Instant};
 
-use super::command::{Access, Command, ones};
+use super::command::{Access, Command, set_bits};
 use super::error::InputError;
 use super::instance::{Instance, Vector, members};
 use super::node::{Config, Egalitarian};
@@ -26,7 +27,7 @@ use crate::durable::{ForeignTicket, Ticket};
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Journal<const N: usize> {
-    /// What the snapshot of the latest full record covers.
+    /// The instances that the snapshot in the latest full record covers.
     base: Vector<N>,
     needs_full: bool,
     /// Records since the latest full one.
@@ -39,13 +40,17 @@ pub(super) struct Journal<const N: usize> {
 impl<const N: usize> Journal<N> {
     #[expect(clippy::cast_possible_truncation, reason = "both halves are used")]
     pub(super) const fn new(seed: u64) -> Self {
-        let start = (seed ^ seed >> 32) as u32;
+        // Fold the seed into 32 bits.
+        let incarnation = (seed ^ seed >> 32) as u32;
         Self {
             base: Vector::ZERO,
             needs_full: true,
             appended: 0,
             is_writing: false,
-            ticket: Ticket { start, write: 0 },
+            ticket: Ticket {
+                incarnation,
+                write: 0,
+            },
         }
     }
 
@@ -59,7 +64,7 @@ impl<const N: usize> Journal<N> {
     /// Whether the ticket is that of the outstanding write.
     #[inline]
     fn is_outstanding(&self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
-        if ticket.start != self.ticket.start {
+        if ticket.incarnation != self.ticket.incarnation {
             return Err(ForeignTicket);
         }
         Ok(self.is_writing && *ticket == self.ticket)
@@ -97,6 +102,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         if self.journal.is_outstanding(ticket)? {
             self.journal.is_writing = false;
             let own = self.window.rings.get(self.me.index());
+            // This member's own slots that were in the write and have not changed since.
             let stored = own.map_or(0, |ring| ring.writing & !ring.changed);
             (self.window.rings.iter_mut()).for_each(|ring| ring.writing = 0);
             self.commit_decided(stored);
@@ -166,16 +172,16 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Write<'_, C, N,
         for (owner, ring) in members(N).zip(&node.window.rings) {
             let mut mask = ring.changed;
             if is_full {
-                let slots = node.window.after(owner, &node.state.executed);
+                let slots = node.window.slots_after(owner, &node.state.executed);
                 mask = slots.fold(0, |mask, slot| mask | Ring::<C, N, W>::bit(slot.number));
             }
-            for slot in ones(mask).filter_map(|index| ring.slots.get(index)) {
+            for slot in set_bits(mask).filter_map(|index| ring.slots.get(index)) {
                 let number = slot.number;
                 rest = slot.put(put_instance(Instance { owner, number }, rest)?)?;
             }
         }
-        let left = rest.len();
-        let record = buffer.get(..buffer.len().saturating_sub(left));
+        let unused = rest.len();
+        let record = buffer.get(..buffer.len().saturating_sub(unused));
         record.ok_or(BufferTooSmall)
     }
 
@@ -220,9 +226,9 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> defmt::Format
 pub struct Recovered<C: Command, const N: usize, const W: usize, const K: usize> {
     pub(super) window: Window<C, N, W>,
     pub(super) state: State<C::Part, N, K>,
-    /// The header and the member index that all records so far carry, or the reason why one was
-    /// refused.
-    origin: Result<Option<(Header, u8)>, InputError>,
+    /// The header and the member index that all records so far carry: `None` before the first
+    /// record, and the error once a record has been refused.
+    identity: Result<Option<(Header, u8)>, InputError>,
 }
 
 impl<C: Command, const N: usize, const W: usize, const K: usize> Recovered<C, N, W, K> {
@@ -239,7 +245,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Recovered<C, N,
         Self {
             window: Window::new(),
             state: State::new(),
-            origin: Ok(None),
+            identity: Ok(None),
         }
     }
 
@@ -250,26 +256,30 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Recovered<C, N,
     /// [`InputError`]. The member must not start then, so all later calls return the same error,
     /// and so does [`Egalitarian::restore`].
     pub fn replay(&mut self, record: &[u8]) -> Result<(), InputError> {
-        self.origin = self.read(self.origin?, Reader(record)).map(Some);
-        self.origin.map(|_| ())
+        self.identity = self.read(self.identity?, Reader(record)).map(Some);
+        self.identity.map(|_| ())
     }
 
+    /// Applies one record, and returns its header and member index. They must equal those of the
+    /// `earlier` records.
     fn read(
         &mut self,
         earlier: Option<(Header, u8)>,
         mut reader: Reader<'_>,
     ) -> Result<(Header, u8), InputError> {
-        let origin: (Header, u8) = (reader.read()?, reader.read()?);
-        let [.., a, b, c, d] = origin.0;
+        let identity: (Header, u8) = (reader.read()?, reader.read()?);
+        // The header ends with the cluster id.
+        let [.., a, b, c, d] = identity.0;
         let cluster = u32::from_be_bytes([a, b, c, d]);
-        let expected = earlier.unwrap_or((header::<N, W, K>(cluster), origin.1));
-        check_origin(origin, expected)?;
+        let expected = earlier.unwrap_or((header::<N, W, K>(cluster), identity.1));
+        check_identity(identity, expected)?;
+        // The flag marks a full record.
         if reader.flag()? {
             self.state = State::new();
             State::read(&mut reader, Some(&mut self.state))?;
             for (ring, executed) in self.window.rings.iter_mut().zip(self.state.executed.0) {
                 (0..W).for_each(|index| ring.reset(index, 0));
-                ring.known = executed;
+                ring.highest_known = executed;
             }
         } else if earlier.is_none() {
             return Err(InputError::MissingRecords);
@@ -277,26 +287,27 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Recovered<C, N,
         while !reader.0.is_empty() {
             let instance = reader.instance::<N>()?;
             let slot = Slot::read(instance.number, &mut reader)?;
-            if !Window::<C, N, W>::admits(&self.state.executed, instance) {
+            if !Window::<C, N, W>::is_in_window(&self.state.executed, instance) {
                 return Err(InputError::MissingRecords);
             }
-            if let Some(target) = self.window.open(instance) {
+            if let Some(target) = self.window.get_or_create(instance) {
                 *target = slot;
             }
         }
-        Ok(origin)
+        Ok(identity)
     }
 
+    /// Checks that the replay succeeded, and that the journal belongs to the member of `config`.
     pub(super) fn check(&self, config: &Config) -> Result<(), InputError> {
         if config.me.index() >= N {
             return Err(InputError::NonMember);
         }
         let expected = (header::<N, W, K>(config.cluster), member_byte(config.me));
-        check_origin(self.origin?.unwrap_or(expected), expected)
+        check_identity(self.identity?.unwrap_or(expected), expected)
     }
 }
 
-fn check_origin(found: (Header, u8), expected: (Header, u8)) -> Result<(), InputError> {
+fn check_identity(found: (Header, u8), expected: (Header, u8)) -> Result<(), InputError> {
     check_header(found.0, expected.0)?;
     if found.1 != expected.1 {
         return Err(InputError::OtherMember);

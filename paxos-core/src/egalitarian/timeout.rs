@@ -1,6 +1,8 @@
 //! A member's only timer, which retransmits requests, starts recoveries and sends the status.
 //!
-//! An *instance* is one position in the command sequence of one member, its *owner*.
+//! An *instance* is one position in the command sequence of one member, its *owner*. Its *age* is
+//! the number of timeouts since it last changed. The *window* holds the `W` instances of each owner
+//! that follow the last executed one, in a ring buffer.
 
 use clocks::{Instant, Reading};
 use quorum::Member;
@@ -13,7 +15,7 @@ use super::window::Ring;
 
 /// The age at which a request is retransmitted. It is 2 because the first timeout can fire right
 /// after the request.
-const REPEAT_AGE: u8 = 2;
+const RETRANSMIT_AGE: u8 = 2;
 
 impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, N, W, K> {
     /// When [`handle_timeout`](Self::handle_timeout) should be called next.
@@ -34,6 +36,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         }
     }
 
+    /// Records a clock reading, and restarts the timer if the clock was set back.
     #[inline]
     pub(super) fn read_clock(&mut self, now: Instant) {
         if let Reading::Corrected { .. } = self.clock.observe(now) {
@@ -44,44 +47,47 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     fn on_timeout(&mut self) {
         self.deadline = self.clock.now().checked_add(self.timeout);
         self.peers.on_timeout(self.me, &self.state.executed);
-        let known = self.window.known();
+        let highest_known = self.window.highest_known();
         for owner in members(N) {
-            for number in self.state.executed.at(owner) + 1..known.at(owner) + 1 {
-                self.age(Instance { owner, number });
+            for number in self.state.executed.at(owner) + 1..highest_known.at(owner) + 1 {
+                self.age_instance(Instance { owner, number });
             }
         }
     }
 
     /// Counts a timeout for an unexecuted instance, and retransmits or recovers if that is due.
-    fn age(&mut self, instance: Instance) {
-        // Track its dependencies, so that they get recovered: possibly no other member knows of
-        // them. They enter the window one by one.
+    fn age_instance(&mut self, instance: Instance) {
+        // The instance is committed, so it is waiting for its dependencies. Track them, so that
+        // they age and get recovered: no other member may know of them. Those beyond the window are
+        // picked up at later timeouts, as the window advances.
         if let Some(deps) = self.window.committed(instance).map(|slot| slot.deps) {
-            return self.window.learn_of(&deps, &self.state.executed);
+            return self.window.note_existing(&deps, &self.state.executed);
         }
         let ring = self.window.rings.get(instance.owner.index());
-        let unstored = ring.map_or(0, Ring::unstored);
+        let unwritten = ring.map_or(0, Ring::unwritten);
         // Do not age an instance whose write is pending: a new ballot would only add another write.
-        if unstored & Ring::<C, N, W>::bit(instance.number) == 0
-            && let Some(slot) = self.window.open(instance)
+        if unwritten & Ring::<C, N, W>::bit(instance.number) == 0
+            && let Some(slot) = self.window.get_or_create(instance)
         {
             slot.age = slot.age.saturating_add(1);
             if slot.age >= recovery_age::<N>(self.me, instance.owner, slot.promised) {
                 self.recover(instance);
-            } else if slot.age >= REPEAT_AGE {
-                let recovers = matches!(slot.role, Role::Recovers(_));
-                let step = slot.repeat(self.me);
+            } else if slot.age >= RETRANSMIT_AGE {
+                let is_recovering = matches!(slot.role, Role::Recovering(_));
+                let step = slot.retransmit(self.me);
                 self.apply_step(instance, step);
-                if recovers {
-                    self.validate_own(instance);
+                if is_recovering {
+                    self.validate_locally(instance);
                 }
             }
         }
     }
 }
 
-/// The age at which `me` takes over from the coordinator of `promised`. The members after the
-/// coordinator take turns, and the coordinator itself comes last. Later rounds get more time.
+/// The age at which `me` takes over from the coordinator of `promised`.
+///
+/// The member after the coordinator waits 4 timeouts, the next one 5, and so on, with the
+/// coordinator itself last. The wait doubles in rounds 2 and 3, and again from round 4 on.
 fn recovery_age<const N: usize>(me: Member, owner: Member, promised: Ballot) -> u8 {
     let turn = (me.index() + 2 * N - 1 - promised.coordinator(owner)) % N;
     u8::try_from((4 + turn) << (promised.round() / 2).min(2)).unwrap_or(u8::MAX)

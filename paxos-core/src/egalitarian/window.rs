@@ -23,14 +23,15 @@ use super::wire::Verdict;
 pub(super) struct Ring<C, const N: usize, const W: usize> {
     pub(super) slots: [Slot<C, N>; W],
     /// The highest instance in the window that is known to exist, or else the last executed one.
-    pub(super) known: u64,
-    /// The slots that the next write has to store, and those in the outstanding write.
+    pub(super) highest_known: u64,
+    /// The slots that the next write has to store.
     pub(super) changed: u64,
+    /// The slots in the outstanding write.
     pub(super) writing: u64,
-    /// For each slot, a bit for each member that is to be sent its message.
+    /// For each slot, a bit for each member that is to be sent the slot's message.
     recipients: [u8; W],
     /// The slots that have recipients.
-    due: u64,
+    with_recipients: u64,
 }
 
 impl<C: Command, const N: usize, const W: usize> Ring<C, N, W> {
@@ -45,28 +46,30 @@ impl<C: Command, const N: usize, const W: usize> Ring<C, N, W> {
         1 << Self::index(number)
     }
 
-    /// The index of the slot with the lowest number among those of `mask`, if there is any.
+    /// Of the slots in `mask`, the index of the one with the lowest instance number, if any.
     #[inline]
     pub(super) fn oldest(&self, mask: u64) -> Option<usize> {
-        let wrapped = mask & Self::bit(self.known + 1).wrapping_neg();
-        let first = if wrapped == 0 { mask } else { wrapped };
+        // The ring's oldest position is the one after `highest_known`. Negating its bit gives a
+        // mask of that position and all higher ones. If none of them is in `mask`, wrap around.
+        let before_wrap = mask & Self::bit(self.highest_known + 1).wrapping_neg();
+        let first = if before_wrap == 0 { mask } else { before_wrap };
         (mask != 0).then(|| first.trailing_zeros() as usize)
     }
 
     #[inline]
-    pub(super) const fn unstored(&self) -> u64 {
+    pub(super) const fn unwritten(&self) -> u64 {
         self.changed | self.writing
     }
 
     #[inline]
-    pub(super) const fn has_due(&self) -> bool {
-        self.due != 0
+    pub(super) const fn has_recipients(&self) -> bool {
+        self.with_recipients != 0
     }
 
     /// The slots that have recipients, and are durable.
     #[inline]
     pub(super) const fn sendable(&self) -> u64 {
-        self.due & !self.unstored()
+        self.with_recipients & !self.unwritten()
     }
 
     #[inline]
@@ -76,30 +79,31 @@ impl<C: Command, const N: usize, const W: usize> Ring<C, N, W> {
 
     /// Sets the recipients of the slot at `index` to exactly `members`.
     #[inline]
-    pub(super) fn set_due(&mut self, index: usize, members: u8) {
+    pub(super) fn set_recipients(&mut self, index: usize, members: u8) {
         if let Some(recipients) = self.recipients.get_mut(index) {
             *recipients = members;
             match members {
-                0 => self.due &= !(1 << index),
-                _ => self.due |= 1 << index,
+                0 => self.with_recipients &= !(1 << index),
+                _ => self.with_recipients |= 1 << index,
             }
         }
     }
 
     #[inline]
-    pub(super) fn add_due(&mut self, index: usize, members: u8) {
-        self.set_due(index, self.recipients(index) | members);
+    pub(super) fn add_recipients(&mut self, index: usize, members: u8) {
+        self.set_recipients(index, self.recipients(index) | members);
     }
 
-    /// Clears the slot at `index` and assigns it to instance `number`, or to none for 0.
+    /// Clears the slot at `index` and assigns it to instance `number`. A `number` of 0 leaves it
+    /// unused.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn reset(&mut self, index: usize, number: u64) {
         if let Some(target) = self.slots.get_mut(index) {
             *target = Slot::empty(number);
             self.changed &= !(1 << index);
             self.writing &= !(1 << index);
-            self.set_due(index, 0);
-            self.known = self.known.max(number);
+            self.set_recipients(index, 0);
+            self.highest_known = self.highest_known.max(number);
         }
     }
 }
@@ -114,31 +118,32 @@ impl<C: Command, const N: usize, const W: usize> Window<C, N, W> {
     pub(super) fn new() -> Self {
         let ring = |_| Ring {
             slots: core::array::from_fn(|_| Slot::empty(0)),
-            known: 0,
+            highest_known: 0,
             changed: 0,
             writing: 0,
             recipients: [0; W],
-            due: 0,
+            with_recipients: 0,
         };
         let rings = core::array::from_fn(ring);
         Self { rings }
     }
 
-    /// Whether a member that has executed `executed` has room for `instance`.
+    /// Whether `instance` is among the `W` instances of its owner that follow `executed`.
     #[inline]
-    pub(super) fn admits(executed: &Vector<N>, instance: Instance) -> bool {
+    pub(super) fn is_in_window(executed: &Vector<N>, instance: Instance) -> bool {
         !executed.covers(instance) && instance.number <= executed.at(instance.owner) + W as u64
     }
 
     #[inline]
-    pub(super) fn known(&self) -> Vector<N> {
-        Vector(self.rings.each_ref().map(|ring| ring.known))
+    pub(super) fn highest_known(&self) -> Vector<N> {
+        Vector(self.rings.each_ref().map(|ring| ring.highest_known))
     }
 
-    /// Notes that the instances of `known` exist, as far as the window reaches.
-    pub(super) fn learn_of(&mut self, known: &Vector<N>, executed: &Vector<N>) {
-        for ((ring, known), executed) in self.rings.iter_mut().zip(&known.0).zip(&executed.0) {
-            ring.known = ring.known.max((*known).min(executed + W as u64));
+    /// Notes that the instances covered by `existing` exist, except those beyond the window.
+    pub(super) fn note_existing(&mut self, existing: &Vector<N>, executed: &Vector<N>) {
+        for ((ring, existing), executed) in self.rings.iter_mut().zip(&existing.0).zip(&executed.0)
+        {
+            ring.highest_known = ring.highest_known.max((*existing).min(executed + W as u64));
         }
     }
 
@@ -155,9 +160,13 @@ impl<C: Command, const N: usize, const W: usize> Window<C, N, W> {
         (slot.phase == Phase::Committed).then_some(slot)
     }
 
-    /// The slot of an instance that the window [admits](Self::admits).
+    /// The slot of `instance`, which replaces any older instance in its position. The caller has
+    /// checked [`is_in_window`](Self::is_in_window).
     #[inline]
-    pub(super) fn open(&mut self, Instance { owner, number }: Instance) -> Option<&mut Slot<C, N>> {
+    pub(super) fn get_or_create(
+        &mut self,
+        Instance { owner, number }: Instance,
+    ) -> Option<&mut Slot<C, N>> {
         let ring = self.rings.get_mut(owner.index())?;
         let index = Ring::<C, N, W>::index(number);
         if ring.slots.get(index)?.number != number {
@@ -166,17 +175,20 @@ impl<C: Command, const N: usize, const W: usize> Window<C, N, W> {
         ring.slots.get_mut(index)
     }
 
-    /// The slots of `owner` that `covered` does not cover, the latest first.
+    /// The slots of `owner` with numbers above that in `covered`, the latest first.
     #[inline]
-    pub(super) fn after(
+    pub(super) fn slots_after(
         &self,
         owner: Member,
         covered: &Vector<N>,
     ) -> impl Iterator<Item = &Slot<C, N>> {
-        let known = self.rings.get(owner.index()).map_or(0, |ring| ring.known);
-        let numbers = (covered.at(owner)..known).rev();
-        numbers.filter_map(move |before| {
-            let number = before + 1;
+        let highest_known = self
+            .rings
+            .get(owner.index())
+            .map_or(0, |ring| ring.highest_known);
+        let numbers = (covered.at(owner)..highest_known).rev();
+        numbers.filter_map(move |previous| {
+            let number = previous + 1;
             self.get(Instance { owner, number })
         })
     }
@@ -191,7 +203,7 @@ impl<C: Command, const N: usize, const W: usize> Window<C, N, W> {
         let mut deps = state.conflicts(access);
         deps.join(&state.noops);
         for owner in members(N).filter(|owner| *owner != instance.owner) {
-            let mut slots = self.after(owner, &state.executed);
+            let mut slots = self.slots_after(owner, &state.executed);
             if let Some(slot) = slots.find(|slot| slot.conflicts_with(access)) {
                 deps.set(owner, slot.number);
             }
@@ -200,7 +212,8 @@ impl<C: Command, const N: usize, const W: usize> Window<C, N, W> {
         deps
     }
 
-    /// Looks for rivals of the owner's proposal in `instance`, which is not executed.
+    /// Looks for rivals of the owner's proposal in `instance`, which must not be executed yet. A
+    /// committed rival *refutes* the proposal: it cannot have been committed on the fast path.
     pub(super) fn validate<const K: usize>(
         &self,
         state: &State<C::Part, N, K>,
@@ -210,11 +223,12 @@ impl<C: Command, const N: usize, const W: usize> Window<C, N, W> {
         if let Some(slot) = self.get(instance)
             && let Some(mut covered) = slot.proposed
         {
-            // What was executed before this instance cannot depend on it.
+            // An executed instance cannot depend on this unexecuted one. So it is a committed rival
+            // if it conflicts and is not among the proposed dependencies.
             is_refuted = !covered.includes(&state.conflicts(slot.access));
             covered.join(&state.executed);
             for owner in members(N).filter(|owner| *owner != instance.owner) {
-                for other in self.after(owner, &covered) {
+                for other in self.slots_after(owner, &covered) {
                     if other.is_rival(instance, slot) {
                         is_refuted |= other.phase == Phase::Committed;
                         rivals.insert(owner);
@@ -225,10 +239,12 @@ impl<C: Command, const N: usize, const W: usize> Window<C, N, W> {
         Verdict { is_refuted, rivals }
     }
 
-    /// A vector that covers the executed instances and the next ones to execute together: a
-    /// strongly connected component of the dependency graph that depends on no other.
+    /// The next instances to execute together, as the value that `executed` will have afterwards.
+    /// They form a strongly connected component of the dependency graph that depends on no other.
     ///
-    /// The smallest closure of any instance is such a component, so this needs no stack.
+    /// The *closure* of an instance is the instance with all its unexecuted transitive
+    /// dependencies. The smallest closure is always such a component, so there is no need for
+    /// Tarjan's algorithm and its stack.
     #[inline]
     pub(super) fn next_component(&self, executed: &Vector<N>) -> Option<Vector<N>> {
         let mut smallest = None;
@@ -239,7 +255,7 @@ impl<C: Command, const N: usize, const W: usize> Window<C, N, W> {
                 if size == 1 {
                     return Some(end);
                 }
-                if smallest.is_none_or(|(least, _)| size < least) {
+                if smallest.is_none_or(|(smallest_size, _)| size < smallest_size) {
                     smallest = Some((size, end));
                 }
             }
@@ -247,8 +263,8 @@ impl<C: Command, const N: usize, const W: usize> Window<C, N, W> {
         smallest.map(|(_, end)| end)
     }
 
-    /// The next instance of `owner` with all that it depends on, and how many instances that adds.
-    /// `None` if one of them is not committed.
+    /// The closure of the next instance of `owner`: its size, and `executed` extended by it. `None`
+    /// if one of its instances is not committed.
     #[inline]
     fn closure(&self, executed: &Vector<N>, owner: Member) -> Option<(usize, Vector<N>)> {
         let (mut visited, mut end, mut size) = (*executed, *executed, 0);

@@ -1,6 +1,8 @@
 //! Messages about one instance, and the header of frames and records. `docs/WIRE.md` has the bytes.
 //!
-//! An *instance* is one position in the command sequence of one member, its *owner*.
+//! An *instance* is one position in the command sequence of one member, its *owner*. `N` is the
+//! number of members, `W` the number of commands that each may have pending, and `K` the number of
+//! independent parts of the replicated state.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use quorum::{Member, MemberSet};
@@ -23,6 +25,7 @@ pub(super) const fn header<const N: usize, const W: usize, const K: usize>(clust
 /// Compares two headers. The first byte that differs decides the error.
 #[inline]
 pub(super) fn check_header(found: Header, expected: Header) -> Result<(), InputError> {
+    // The leading zeros of the XOR count the bits that match before the first difference.
     match (u64::from_be_bytes(found) ^ u64::from_be_bytes(expected)).leading_zeros() {
         64.. => Ok(()),
         32.. => Err(InputError::OtherCluster),
@@ -49,6 +52,7 @@ impl Reader<'_> {
         require(byte <= 1).map(|()| byte == 1)
     }
 
+    /// Decodes a set of members: one byte, with a bit for each.
     pub(super) fn members<const N: usize>(&mut self) -> Result<MemberSet, DecodeError> {
         let byte: u8 = self.read()?;
         require(byte >> N == 0).map(|()| MemberSet::from_bits(byte.into()))
@@ -63,10 +67,12 @@ impl Reader<'_> {
         Ok(Instance { owner, number })
     }
 
+    /// Decodes a ballot: eight times the round, plus the coordinator's index. Round 0 has only
+    /// ballot 0.
     #[inline]
     pub(super) fn ballot<const N: usize>(&mut self) -> Result<Ballot, DecodeError> {
-        let word: u32 = self.read()?;
-        require(word == 0 || (word >= 8 && word as usize % 8 < N)).map(|()| Ballot(word))
+        let bits: u32 = self.read()?;
+        require(bits == 0 || (bits >= 8 && bits as usize % 8 < N)).map(|()| Ballot(bits))
     }
 
     /// Decodes the dependencies of `instance`: the highest instance number for each member. For the
@@ -92,9 +98,10 @@ impl Reader<'_> {
     }
 }
 
+/// Fails the decoding unless the condition holds.
 #[inline]
-pub(super) const fn require(holds: bool) -> Result<(), DecodeError> {
-    if holds {
+pub(super) const fn require(condition: bool) -> Result<(), DecodeError> {
+    if condition {
         Ok(())
     } else {
         Err(DecodeError::NotCanonical)
@@ -112,6 +119,7 @@ pub(super) const fn member_bit(member: Member) -> u8 {
     1 << (member.index() % 8)
 }
 
+/// A set of members as one byte, with a bit for each. A group has at most seven.
 #[inline]
 pub(super) const fn members_byte(members: MemberSet) -> u8 {
     let [byte, ..] = members.bits().to_le_bytes();
@@ -127,8 +135,8 @@ pub(super) fn put_instance(
     instance.number.put(rest)
 }
 
-/// A command with its dependencies. Where it is optional, `None` is the no-op. It is borrowed,
-/// because on a microcontroller each move would call `memcpy`.
+/// A command with its dependencies. In an `Option<Value>`, `None` can stand for the no-op. The
+/// fields are borrowed, because on a microcontroller each move would call `memcpy`.
 pub(super) struct Value<'a, C, const N: usize> {
     pub(super) command: &'a C,
     pub(super) deps: &'a Vector<N>,
@@ -139,7 +147,8 @@ pub(super) struct Value<'a, C, const N: usize> {
 pub(super) struct Verdict {
     /// A committed instance proves that the value was not committed on the fast path.
     pub(super) is_refuted: bool,
-    /// The owners of conflicting instances that may still prove that, once they are committed.
+    /// The owners of uncommitted conflicting instances that may yet prove the same, once they are
+    /// committed.
     pub(super) rivals: MemberSet,
 }
 
@@ -160,12 +169,14 @@ pub(super) enum Kind<'a, const N: usize> {
     /// A reply to `Recover` from a member that has accepted the message's value in this earlier
     /// ballot.
     Voted(Ballot),
+    /// Asks, during a recovery, for conflicts that rule out a fast-path commit of the value.
     Validate,
     Validated(Verdict),
 }
 
-/// The first bytes of the two frames that hold no [`Message`].
+/// The tag of a frame that reports its sender's progress instead of holding messages.
 pub(super) const STATUS: u8 = 12;
+/// The tag of a frame that holds a snapshot.
 pub(super) const SNAPSHOT: u8 = 13;
 /// Set in the first byte of a message that ends with a value.
 const HAS_VALUE: u8 = 0x80;
@@ -211,8 +222,8 @@ impl<'m, C: Canonical, const N: usize> Message<'m, C, N> {
 
     pub(super) const LEN_MAX: usize = 18 + Vector::<N>::LEN_MAX + C::LEN_MAX;
 
-    /// Decodes a message and checks that `from` may send it. The message borrows `deps` and
-    /// `command` as storage.
+    /// Decodes a message and checks that `from` may send it. The dependencies and the command are
+    /// decoded into `deps` and `command`, which the message then borrows.
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
         inline(always)
@@ -226,6 +237,7 @@ impl<'m, C: Canonical, const N: usize> Message<'m, C, N> {
         let tag: u8 = reader.read()?;
         let (instance, ballot) = (reader.instance::<N>()?, reader.ballot::<N>()?);
         let (has_value, is_recovery) = (tag & HAS_VALUE != 0, ballot != Ballot::INITIAL);
+        // The tags are those of `put`. Any other combination is invalid.
         let mut kind = match (tag & !HAS_VALUE, has_value, is_recovery) {
             (1, true, false) => Kind::PreAccept,
             (2, false, false) => Kind::Agreed,

@@ -1,8 +1,9 @@
-//! The election algorithm. It borrows the configuration, so that `Multi` need not store a second
-//! copy.
+//! The election algorithm. Its methods borrow the configuration, so that the Multi-Paxos node that
+//! embeds it need not store a second copy.
 //!
-//! A *round* is one period of heartbeats and replies. A member is *content* if it knows a leader
-//! that reaches a quorum.
+//! A *round* is one period of heartbeats (`Ask`) and replies (`Answer`), and lasts about
+//! `config.patience`, the timeout. A member is *content* if it knows a leader that reaches a
+//! quorum. `rule.read()` and `rule.write()` are the quorums of phases 1 and 2.
 
 use clocks::{Duration, Instant, Jitter, Latest};
 use quorum::{Member, MemberSet, System};
@@ -15,7 +16,7 @@ use crate::synod::Dropped;
 
 /// Rounds that a member sits out after resigning. The others need two to notice that there is no
 /// leader.
-const GRACE_AFTER_RESIGNING: u8 = 4;
+const ROUNDS_AFTER_RESIGNING: u8 = 4;
 
 /// The state of an election. See [`Election`](super::Election) for the methods of the same name.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -23,15 +24,15 @@ const GRACE_AFTER_RESIGNING: u8 = 4;
 pub(crate) struct Elector<const N: usize> {
     leader: Option<Ballot>,
     /// The highest ballot seen.
-    latest: Option<Ballot>,
+    highest_seen: Option<Ballot>,
     is_content: bool,
     /// Rounds to wait before campaigning.
     defer_rounds: u8,
-    /// Consecutive rounds in which it could have campaigned.
+    /// Consecutive rounds in which this member could have campaigned, but waited.
     rounds_deferred: u8,
-    /// Rounds without campaigning, because another member has just taken over or this one has
-    /// resigned.
-    grace: u8,
+    /// Remaining rounds in which this member does not campaign, because another member has just
+    /// taken over or this one has resigned.
+    rounds_to_sit_out: u8,
     round: Round,
     /// The members that are due a heartbeat in this round.
     heartbeat_due: MemberSet,
@@ -39,30 +40,30 @@ pub(crate) struct Elector<const N: usize> {
     reply_due: MemberSet,
     /// The round of each member's latest request, which the reply echoes.
     request_round: [u32; N],
-    timer: Instant,
+    round_end: Instant,
     jitter: Jitter,
 }
 
 impl<const N: usize> Elector<N> {
     pub(crate) fn new<P: System, A: System>(
         config: &Config<P, A>,
-        above: Option<Ballot>,
+        highest_used: Option<Ballot>,
         defer_rounds: u8,
         seed: u64,
         now: Instant,
     ) -> Self {
         let mut election = Self {
             leader: None,
-            latest: config.of_epoch(above),
+            highest_seen: config.if_current_epoch(highest_used),
             is_content: false,
             defer_rounds,
             rounds_deferred: 0,
-            grace: 0,
+            rounds_to_sit_out: 0,
             round: Round::default(),
             heartbeat_due: MemberSet::EMPTY,
             reply_due: MemberSet::EMPTY,
             request_round: [0; N],
-            timer: now,
+            round_end: now,
             jitter: Jitter::new(seed),
         };
         // Send heartbeats at once, so that the first round can hear replies.
@@ -80,9 +81,12 @@ impl<const N: usize> Elector<N> {
         self.is_content
     }
 
-    /// Raises `latest` towards `ballot`, by at most the jump that one message may cause.
+    /// Raises `highest_seen` towards `ballot`. One message may raise it only by a bounded step, so
+    /// that a faulty member cannot use up all ballots.
     pub(crate) fn observe<P: System, A: System>(&mut self, config: &Config<P, A>, ballot: Ballot) {
-        self.latest = self.latest.max(config.step_toward(self.latest, ballot));
+        self.highest_seen = self
+            .highest_seen
+            .max(config.cap_jump(self.highest_seen, ballot));
     }
 
     /// Follows a new candidate whose ballot this member has promised, and gives it a full round to
@@ -91,19 +95,19 @@ impl<const N: usize> Elector<N> {
         self.observe(config, ballot);
         if self.leader < Some(ballot) {
             self.leader = Some(ballot);
-            (self.is_content, self.grace) = (false, self.grace.max(1));
+            (self.is_content, self.rounds_to_sit_out) = (false, self.rounds_to_sit_out.max(1));
         }
     }
 
     /// Steps down, and sits out some rounds so that another member takes over.
     pub(crate) const fn resign(&mut self) {
         (self.leader, self.is_content) = (None, false);
-        self.grace = GRACE_AFTER_RESIGNING;
+        self.rounds_to_sit_out = ROUNDS_AFTER_RESIGNING;
     }
 
     #[inline]
-    pub(crate) const fn latest(&self) -> Option<Ballot> {
-        self.latest
+    pub(crate) const fn highest_seen(&self) -> Option<Ballot> {
+        self.highest_seen
     }
 
     pub(crate) fn handle_message<P: System, A: System>(
@@ -128,11 +132,12 @@ impl<const N: usize> Elector<N> {
                 is_content,
             } => {
                 if let Some(leader) =
-                    leader.filter(|leader| !config.is_in_range(self.latest, *leader))
+                    leader.filter(|leader| !config.is_within_jump_limit(self.highest_seen, *leader))
                 {
-                    let reached = config.step_toward(self.latest, leader);
-                    self.latest = Some(reached.ok_or(Dropped::ForeignBallot)?);
-                    // The ballot is too far ahead. The next round asks again.
+                    let capped = config.cap_jump(self.highest_seen, leader);
+                    self.highest_seen = Some(capped.ok_or(Dropped::ForeignBallot)?);
+                    // The ballot is too far ahead to reach in one step. Replies in later rounds
+                    // close the distance.
                     return Ok(());
                 }
                 if round == self.round.number {
@@ -144,31 +149,32 @@ impl<const N: usize> Elector<N> {
         Ok(())
     }
 
-    /// Ends the round if it is due. Without `can_lead`, this member neither campaigns nor is
-    /// content as a leader.
+    /// Ends the round if its time is up. If `can_lead` is false, this member does not campaign, and
+    /// does not report itself as a working leader.
     pub(crate) fn handle_timeout<P: System, A: System>(
         &mut self,
         config: &Config<P, A>,
         now: Instant,
         can_lead: bool,
     ) {
-        if self.timer <= now {
+        if self.round_end <= now {
             self.end_round(config, can_lead);
             self.begin_round(config, now);
         }
     }
 
-    /// The clock was corrected to `now`: the round ends after one more timeout at the latest.
-    pub(crate) fn correct(&mut self, now: Instant, timeout: Duration) {
-        self.timer = self.timer.min(now.saturating_add(timeout));
+    /// Handles a clock that was set back to `now`: the round ends after one more timeout at the
+    /// latest.
+    pub(crate) fn correct_clock(&mut self, now: Instant, timeout: Duration) {
+        self.round_end = self.round_end.min(now.saturating_add(timeout));
     }
 
     /// The end of the round, or the time at which `clock` wants another reading if that is earlier.
     #[inline]
-    pub(crate) const fn wake_up(&self, clock: &Latest) -> Instant {
+    pub(crate) const fn next_deadline(&self, clock: &Latest) -> Instant {
         match clock.poll_timeout() {
-            Some(recheck) if recheck.as_micros() < self.timer.as_micros() => recheck,
-            Some(_) | None => self.timer,
+            Some(recheck) if recheck.as_micros() < self.round_end.as_micros() => recheck,
+            Some(_) | None => self.round_end,
         }
     }
 
@@ -180,7 +186,7 @@ impl<const N: usize> Elector<N> {
 
     #[inline]
     pub(crate) const fn poll_timeout(&self) -> Instant {
-        self.timer
+        self.round_end
     }
 
     #[inline]
@@ -202,14 +208,14 @@ impl<const N: usize> Elector<N> {
         Some(Transmit { to, message })
     }
 
-    /// Counts `with` as alive in this round, although its reply may be late. The reply still counts
-    /// if it arrives.
+    /// Counts `peer` as alive in this round, because other traffic shows that it is, although its
+    /// reply may be late. The reply still counts if it arrives.
     #[inline]
-    pub(crate) fn handle_contact(&mut self, me: Member, with: Member) {
+    pub(crate) fn handle_contact(&mut self, me: Member, peer: Member) {
         let round = &mut self.round;
         match self.leader.map(Ballot::member) {
-            Some(leader) if leader == me => drop(round.supporters.insert(with)),
-            Some(leader) if leader == with => {
+            Some(leader) if leader == me => drop(round.supporters.insert(peer)),
+            Some(leader) if leader == peer => {
                 round.live_leader = round.live_leader.max(self.leader)
             }
             Some(_) | None => {}
@@ -223,18 +229,18 @@ impl<const N: usize> Elector<N> {
     /// Evaluates the round's replies, and campaigns if no working leader is known.
     fn end_round<P: System, A: System>(&mut self, config: &Config<P, A>, can_lead: bool) {
         let round = self.round;
-        let leads = can_lead && self.leads(config.me) && round.endorsed <= self.leader;
-        self.latest = self.latest.max(round.latest);
+        let leads = can_lead && self.leads(config.me) && round.reported_leader <= self.leader;
+        self.highest_seen = self.highest_seen.max(round.highest_reported);
         // Others may still follow this member's ballot from before a restart. It cannot resume that
         // ballot, because it has forgotten what it proposed.
-        let is_own_old_ballot = round.endorsed > self.leader
+        let is_own_old_ballot = round.reported_leader > self.leader
             && round
-                .endorsed
-                .is_some_and(|endorsed| endorsed.member() == config.me);
+                .reported_leader
+                .is_some_and(|reported_leader| reported_leader.member() == config.me);
         // Otherwise follow any leader that a peer is content with, even one that this member cannot
         // hear.
         if !is_own_old_ballot {
-            self.leader = self.leader.max(round.endorsed);
+            self.leader = self.leader.max(round.reported_leader);
         }
         let me = MemberSet::single(config.me);
         self.is_content = if leads {
@@ -244,16 +250,18 @@ impl<const N: usize> Elector<N> {
         };
         let can_win = can_lead
             && config.voters().contains(config.me)
-            && config.rule.read().is_quorum(round.heard.union(me));
-        // A peer follows a higher ballot whose owner is unreachable, and cannot go back to a lower
-        // one. So this leader must outbid it. A ballot that appeared during this round is left to
-        // the next, in which its owner can reply.
-        let is_overtaken = leads && round.known.max(round.latest) > self.leader;
+            && config.rule.read().is_quorum(round.replied.union(me));
+        // If a peer follows a higher ballot whose owner is unreachable, it cannot go back to a
+        // lower one, so this leader must campaign with a still higher ballot. A ballot that this
+        // member observed only during this round, outside the replies, is not considered until the
+        // next round, so that its owner has time to reply.
+        let is_overtaken =
+            leads && round.highest_at_start.max(round.highest_reported) > self.leader;
         let has_no_working_leader =
-            !self.is_content && (round.endorsed.is_none() || is_own_old_ballot);
-        let has_grace = self.grace > 0;
-        self.grace = self.grace.saturating_sub(1);
-        if has_grace || !can_win || !(has_no_working_leader || is_overtaken) {
+            !self.is_content && (round.reported_leader.is_none() || is_own_old_ballot);
+        let is_sitting_out = self.rounds_to_sit_out > 0;
+        self.rounds_to_sit_out = self.rounds_to_sit_out.saturating_sub(1);
+        if is_sitting_out || !can_win || !(has_no_working_leader || is_overtaken) {
             self.rounds_deferred = 0;
         } else if self.rounds_deferred < self.defer_rounds && !leads {
             self.rounds_deferred = self.rounds_deferred.saturating_add(1);
@@ -262,13 +270,14 @@ impl<const N: usize> Elector<N> {
         }
     }
 
+    /// Claims leadership with a ballot above all that were seen. Returns `false` if none is left.
     pub(crate) fn campaign<P: System, A: System>(&mut self, config: &Config<P, A>) -> bool {
-        let ballot = match self.latest {
-            Some(latest) => latest.next(config.me),
+        let ballot = match self.highest_seen {
+            Some(highest_seen) => highest_seen.next(config.me),
             None => Some(Ballot::first(config.epoch, config.me)),
         };
         if ballot.is_some() {
-            (self.leader, self.latest) = (ballot, ballot);
+            (self.leader, self.highest_seen) = (ballot, ballot);
             (self.is_content, self.rounds_deferred) = (true, 0);
         }
         ballot.is_some()
@@ -277,10 +286,10 @@ impl<const N: usize> Elector<N> {
     /// Starts a round. Its length is jittered, so that two members do not keep campaigning
     /// simultaneously.
     fn begin_round<P: System, A: System>(&mut self, config: &Config<P, A>, now: Instant) {
-        self.round = Round::new(self.round.number.wrapping_add(1), self.latest);
+        self.round = Round::new(self.round.number.wrapping_add(1), self.highest_seen);
         self.heartbeat_due = config.others();
         let timeout = config.patience;
         let longest = timeout.saturating_add(Duration::from_micros(timeout.as_micros() / 4));
-        self.timer = now.saturating_add(self.jitter.between(timeout, longest));
+        self.round_end = now.saturating_add(self.jitter.between(timeout, longest));
     }
 }

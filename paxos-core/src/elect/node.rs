@@ -9,7 +9,10 @@ use crate::Ballot;
 use crate::config::Config;
 use crate::synod::Dropped;
 
-/// One node of a ballot leader election. `N` is above the highest index of a member.
+/// One node of a ballot leader election. Every member's index must be below `N`.
+///
+/// In each *round*, members exchange heartbeats and replies. A member is *content* if it knows a
+/// leader that reaches a quorum.
 ///
 /// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`observe`](Self::observe).
@@ -57,19 +60,19 @@ pub struct Election<P, A, const N: usize> {
 }
 
 impl<P: System, A: System, const N: usize> Election<P, A, N> {
-    /// A member that knows of no leader yet. [`Config::patience`] is the length of a round, and
-    /// should be a few round trips.
+    /// Creates a member that knows of no leader yet. The timeout, [`Config::patience`], is the
+    /// length of a round, and should be a few round trips.
     ///
-    /// `above` is the highest ballot that this member may have used before. It must be stored
-    /// durably if the ballots are used for consensus. `defer_rounds` is an inverse priority: the
-    /// number of rounds that this member waits before it campaigns, 0 for a preferred leader.
+    /// `highest_used` is the highest ballot that this member may have used before. It must be
+    /// stored durably if the ballots are used for consensus. `defer_rounds` is an inverse priority:
+    /// the number of rounds that this member waits before it campaigns, 0 for a preferred leader.
     ///
     /// # Errors
     ///
     /// [`RestoreError`] if `N` is too small.
     pub fn restore(
         config: Config<P, A>,
-        above: Option<Ballot>,
+        highest_used: Option<Ballot>,
         defer_rounds: u8,
         seed: u64,
         now: Instant,
@@ -79,7 +82,7 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
             return Err(RestoreError::MembersOutOfRange);
         }
         let config = config.with_min_timeout();
-        let elector = Elector::new(&config, above, defer_rounds, seed, now);
+        let elector = Elector::new(&config, highest_used, defer_rounds, seed, now);
         Ok(Self {
             config,
             elector,
@@ -96,13 +99,13 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
     #[must_use]
     pub fn new(
         config: Config<P, A>,
-        above: Option<Ballot>,
+        highest_used: Option<Ballot>,
         defer_rounds: u8,
         seed: u64,
         now: Instant,
     ) -> Self {
         let config = config.with_min_timeout();
-        let elector = Elector::new(&config, above, defer_rounds, seed, now);
+        let elector = Elector::new(&config, highest_used, defer_rounds, seed, now);
         Self {
             config,
             elector,
@@ -148,14 +151,16 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
 
     /// Fires the timers that are due. Calling it early is harmless.
     ///
-    /// This is the only call that tells an election the time. Make it at every wake-up, due or not,
-    /// so that the election recovers from a reading far in the future, as [`Latest`] describes.
+    /// This is the only call that tells an election the time. Make it at every wake-up, even if no
+    /// timer is due. That lets the election recover from a wrong clock reading far in the future,
+    /// as [`Latest`] describes.
     pub fn handle_timeout(&mut self, now: Instant) {
+        // Nothing is due, and the clock has not gone back.
         if (self.clock.now()..self.poll_timeout()).contains(&now) {
             return;
         }
         if let Reading::Corrected { .. } = self.clock.observe(now) {
-            self.elector.correct(now, self.config.patience);
+            self.elector.correct_clock(now, self.config.patience);
         }
         self.elector.handle_timeout(&self.config, now, true);
     }
@@ -164,7 +169,7 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Instant {
-        self.elector.wake_up(&self.clock)
+        self.elector.next_deadline(&self.clock)
     }
 
     /// The next message to send.

@@ -13,47 +13,48 @@ use crate::Ballot;
 pub(super) struct Round {
     pub(super) number: u32,
     /// The highest ballot known at the start of the round. Its owner has had time to reply.
-    pub(super) known: Option<Ballot>,
+    pub(super) highest_at_start: Option<Ballot>,
     /// The members that have replied.
-    pub(super) heard: MemberSet,
+    pub(super) replied: MemberSet,
     /// Those of them that follow no higher ballot than this member does.
     pub(super) supporters: MemberSet,
     /// The highest ballot that any member reports as its working leader's.
-    pub(super) endorsed: Option<Ballot>,
+    pub(super) reported_leader: Option<Ballot>,
     /// The highest ballot whose owner has itself replied that it is a working leader.
     pub(super) live_leader: Option<Ballot>,
     /// The highest ballot in any reply.
-    pub(super) latest: Option<Ballot>,
+    pub(super) highest_reported: Option<Ballot>,
 }
 
 impl Round {
-    pub(super) fn new(number: u32, known: Option<Ballot>) -> Self {
+    pub(super) fn new(number: u32, highest_at_start: Option<Ballot>) -> Self {
         Self {
             number,
-            known,
+            highest_at_start,
             ..Self::default()
         }
     }
 
-    /// Records a reply. Only the first from each member counts.
+    /// Records a reply that names `leader`, while this member follows `own_leader`. Only the first
+    /// reply from each member counts.
     pub(super) fn record_reply(
         &mut self,
         from: Member,
-        own: Option<Ballot>,
+        own_leader: Option<Ballot>,
         leader: Option<Ballot>,
         is_content: bool,
     ) {
-        if !self.heard.insert(from) {
+        if !self.replied.insert(from) {
             return;
         }
-        if leader <= own {
+        if leader <= own_leader {
             self.supporters.insert(from);
         }
-        self.latest = self.latest.max(leader);
+        self.highest_reported = self.highest_reported.max(leader);
         if is_content {
-            self.endorsed = self.endorsed.max(leader);
-            let speaks_for_itself = leader.is_some_and(|leader| leader.member() == from);
-            if speaks_for_itself {
+            self.reported_leader = self.reported_leader.max(leader);
+            let is_sender_leader = leader.is_some_and(|leader| leader.member() == from);
+            if is_sender_leader {
                 self.live_leader = self.live_leader.max(leader);
             }
         }

@@ -1,7 +1,8 @@
 //! State hashing for model checking.
 //!
-//! Members that differ only in their history hash equally. The hash omits write counters, the
-//! round-robin position, a former leader's view of its peers, and the time of the next heartbeat.
+//! Two members that will behave alike should hash equally, however they reached their state. So the
+//! hash omits write counters, the round-robin position, a former leader's view of its peers, and
+//! the time of the next heartbeat.
 
 use core::hash::{Hash, Hasher};
 
@@ -15,9 +16,9 @@ use crate::durable::log::Recovered;
 impl<V: Canonical + Clone + Eq + Hash, P: System, A: System, const N: usize, const W: usize>
     Multi<V, P, A, N, W>
 {
-    /// Hashes the observable state into `form`.
+    /// Hashes the state in its canonical form, without the fields that depend only on history.
     #[doc(hidden)]
-    pub fn canonical(&self, form: &mut impl Hasher) {
+    pub fn canonical(&self, hasher: &mut impl Hasher) {
         // Exhaustive, so that a new field does not compile until it is considered here.
         let Self {
             config: _,
@@ -30,30 +31,30 @@ impl<V: Canonical + Clone + Eq + Hash, P: System, A: System, const N: usize, con
             applied,
             is_stopped,
             round,
-            is_round_open,
+            is_round_unsent,
             next_heartbeat: _,
             others: _,
             request_due,
-            last_served: _,
+            last_recipient: _,
             quorum_reads,
             lease,
             clock: _,
         } = self;
-        log.canonical(form);
-        (phase, pending, gap, applied, is_stopped).hash(form);
-        (round, is_round_open).hash(form);
-        (elector, request_due, quorum_reads, lease).hash(form);
+        log.hash_state(hasher);
+        (phase, pending, gap, applied, is_stopped).hash(hasher);
+        (round, is_round_unsent).hash(hasher);
+        (elector, request_due, quorum_reads, lease).hash(hasher);
         match phase {
-            Phase::Following => self.first_requested_slot().hash(form),
-            Phase::Preparing { .. } | Phase::Leading { .. } => peers.hash(form),
+            Phase::Following => self.first_requested_slot().hash(hasher),
+            Phase::Preparing { .. } | Phase::Leading { .. } => peers.hash(hasher),
         }
     }
 }
 
 impl<V: Canonical + Clone + Eq + Hash, const W: usize> Recovered<V, W> {
-    /// Hashes the observable state into `form`.
+    /// Hashes the state in its canonical form, without the fields that depend only on history.
     #[doc(hidden)]
-    pub fn canonical(&self, form: &mut impl Hasher) {
-        self.log.canonical(form);
+    pub fn canonical(&self, hasher: &mut impl Hasher) {
+        self.log.hash_state(hasher);
     }
 }

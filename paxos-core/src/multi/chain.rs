@@ -7,9 +7,10 @@
 //!
 //! Accepting slots only in order would lose the benefit of independent slots. Instead, members
 //! filter the chosen commands. Each command carries the ballot in which it was first proposed. A
-//! new leader waits until everything that it found is chosen and applied, and then marks its first
-//! command. From that mark on, its commands are applied until any other entry interrupts them. All
-//! members see the same slots, so they all skip the same commands.
+//! new leader waits until everything that it found in phase 1 is chosen and applied, and then marks
+//! its first command. From that mark on, its commands are applied until any other entry interrupts
+//! them. Such an unbroken run is a *chain*, and each command in it is a *link*. All members see the
+//! same slots, so they all skip the same commands.
 //!
 //! A command is therefore applied only to exactly the state that its leader had: everything chosen
 //! before the mark, followed by all of that leader's commands in order.
@@ -33,6 +34,7 @@ use crate::Ballot;
 pub struct Link<V> {
     /// The ballot in which the command was first proposed.
     ballot: Ballot,
+    /// Whether the command starts a chain.
     is_first: bool,
     value: V,
 }
@@ -91,7 +93,7 @@ pub struct Chain {
     /// The ballot of this member's last proposal, and the slot after it. This is local, not
     /// replicated.
     #[cfg_attr(feature = "serde", serde(skip))]
-    begun: Option<(Ballot, Slot)>,
+    last_proposal: Option<(Ballot, Slot)>,
 }
 
 impl Chain {
@@ -110,10 +112,11 @@ impl Chain {
         P: System,
         A: System,
     {
-        self.link(node, command, Multi::propose)
+        self.propose_link(node, command, Multi::propose)
     }
 
-    /// Proposes the end of the epoch, like [`Multi::stop`].
+    /// Proposes a *stop*, the entry that ends the epoch (period of fixed membership), like
+    /// [`Multi::stop`].
     ///
     /// The stop is never skipped, because it is sent only when all earlier slots are chosen.
     /// Members start the next epoch with their current state, including this chain.
@@ -131,10 +134,11 @@ impl Chain {
         P: System,
         A: System,
     {
-        self.link(node, next, Multi::stop)
+        self.propose_link(node, next, Multi::stop)
     }
 
-    fn link<V, P, A, const N: usize, const W: usize>(
+    /// Wraps `value` in a link, and passes that to `propose`.
+    fn propose_link<V, P, A, const N: usize, const W: usize>(
         &mut self,
         node: &mut Multi<Link<V>, P, A, N, W>,
         value: V,
@@ -149,15 +153,16 @@ impl Chain {
         A: System,
     {
         let Phase::Leading {
-            ballot, is_sealed, ..
+            ballot, has_stop, ..
         } = node.phase
         else {
             let refused = ProposeError::NotLeader(value, node.leader());
             return Err(ChainError::Refused(refused));
         };
-        // A no-op for a waiting quorum read may have been appended since. Then a new chain starts.
-        let is_first = self.begun != Some((ballot, node.log.end()));
-        if is_first && !is_sealed && node.applied < node.log.end() {
+        // The chain continues only if this member's last proposal is still the end of the log. A
+        // no-op may have been appended since, for a quorum read; then a new chain starts.
+        let is_first = self.last_proposal != Some((ballot, node.log.end()));
+        if is_first && !has_stop && node.applied < node.log.end() {
             return Err(ChainError::Beginning(value));
         }
         let link = Link {
@@ -174,7 +179,7 @@ impl Chain {
                 ProposeError::Stopping(link) => ProposeError::Stopping(link.value),
             })
         })?;
-        self.begun = Some((ballot, slot.plus(1)));
+        self.last_proposal = Some((ballot, slot.plus(1)));
         Ok(slot)
     }
 
@@ -188,8 +193,8 @@ impl Chain {
             Entry::Noop => None,
             Entry::Command(link) | Entry::Stop(link) => Some(link),
         };
-        let counts = |link: &&Link<V>| link.is_first || self.current == Some(link.ballot);
-        let link = link.filter(counts);
+        let is_in_chain = |link: &&Link<V>| link.is_first || self.current == Some(link.ballot);
+        let link = link.filter(is_in_chain);
         // Any other entry breaks the chain, because the leader did not have it in that slot.
         self.current = link.map(|link| link.ballot);
         link.map(|link| &link.value)
@@ -229,7 +234,7 @@ impl Canonical for Chain {
 
     #[inline]
     fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
-        self.current.map_or(0, Ballot::word).put(buffer)
+        self.current.map_or(0, Ballot::to_u64).put(buffer)
     }
 
     #[inline]
@@ -238,7 +243,13 @@ impl Canonical for Chain {
             (0, rest) => (None, rest),
             _ => Ballot::take(bytes).map(|(ballot, rest)| (Some(ballot), rest))?,
         };
-        let begun = None;
-        Ok((Self { current, begun }, rest))
+        let last_proposal = None;
+        Ok((
+            Self {
+                current,
+                last_proposal,
+            },
+            rest,
+        ))
     }
 }

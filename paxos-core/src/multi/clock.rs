@@ -1,9 +1,9 @@
-//! Recovery from a wrong clock reading. [`clocks::Latest`] decides when an earlier reading is
-//! accepted as a correction.
+//! Recovery from a wrong clock reading. [`clocks::Latest`] keeps the highest reading so far, and
+//! decides when a lower one means that the clock was corrected.
 //!
-//! Timers are set from the reading of each call, because an early timer only repeats a request.
-//! Leases need more care: a follower counts its lease from the latest reading, and a leader gives
-//! up its lease at any earlier one.
+//! Timers are set from the reading passed to each call, even a low one, because an early timer only
+//! repeats a request. Leases need more care. A follower counts the lease that it grants from the
+//! highest reading, and a leader gives up its lease as soon as the clock goes back.
 
 use clocks::{Canonical, Duration, Instant, Reading};
 use quorum::System;
@@ -20,28 +20,29 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     pub(super) fn read_clock(&mut self, now: Instant) {
         match self.clock.observe(now) {
             Reading::Current => {}
-            Reading::Behind => self.distrust_lease(),
+            Reading::Behind => self.drop_leader_lease(),
             Reading::Corrected { .. } => self.correct_clock(now),
         }
     }
 
     /// Drops a leader's lease, which may have been computed from a reading that was too high.
     #[cold]
-    fn distrust_lease(&mut self) {
+    fn drop_leader_lease(&mut self) {
         if matches!(self.phase, Phase::Leading { .. }) {
-            (self.lease.until, self.lease.is_open) = (Instant::ZERO, false);
+            (self.lease.until, self.lease.is_renewing) = (Instant::ZERO, false);
         }
     }
 
-    /// Shortens every wait to what it would be if it had started at `now`.
+    /// Handles a clock that was set back: shortens every wait to what it would be if it had started
+    /// at `now`. For timers that is `config.patience`, the timeout.
     #[cold]
     fn correct_clock(&mut self, now: Instant) {
-        self.distrust_lease();
+        self.drop_leader_lease();
         let length = Duration::from_micros(u64::from(self.lease.length));
         self.lease.until = self.lease.until.min(now.saturating_add(length));
         self.next_heartbeat = self
             .next_heartbeat
             .min(now.saturating_add(self.config.patience));
-        self.elector.correct(now, self.config.patience);
+        self.elector.correct_clock(now, self.config.patience);
     }
 }

@@ -1,4 +1,7 @@
 //! The errors of `restore` and `propose`.
+//!
+//! The *window* is the fixed-size buffer of log slots that have not been compacted. An *epoch* is a
+//! period of fixed membership.
 
 use quorum::Member;
 
@@ -9,7 +12,8 @@ use super::Slot;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RestoreError {
-    /// A member's index is not below `N`. No stored state was lost.
+    /// A member's index is not below `N`, the node's capacity for members. No stored state was
+    /// lost.
     MembersOutOfRange,
     /// The application's state ends before the window begins, and the slots between them are
     /// compacted. Restore the application from a later snapshot, or fetch one from another member.

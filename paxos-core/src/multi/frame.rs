@@ -1,7 +1,8 @@
 //! The wire format of Multi-Paxos.
 //!
-//! A frame has a tag byte, the ballot, fixed-length fields, and then entries up to its end. It
-//! carries as many entries as fit the buffer, and the rest go into further frames.
+//! A *frame* is one encoded message. It has a tag byte, the ballot, fixed-length fields, and then
+//! entries up to its end. It carries as many entries as fit the buffer, and the rest go into
+//! further frames. An *epoch* is a period of fixed membership.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 
@@ -42,7 +43,7 @@ pub enum Refused {
 
 /// A frame's header: its kind and its fixed-length fields.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Head {
+pub(super) enum Header {
     /// Phase 1a: asks for a promise, and for the votes from slot `from` on.
     Prepare { from: Slot },
     /// Phase 1b, followed by votes from slot `from` on. The sender has none from `end` on, and has
@@ -55,18 +56,22 @@ pub(super) enum Head {
         chosen: Slot,
         round: u32,
         /// Whether the leader wants a reply even if the follower has made no progress.
-        is_asking: bool,
+        wants_reply: bool,
     },
-    /// Phase 2b: all slots before `end` are accepted, and `beyond` is a bitmap of the 64 slots
-    /// after it. `round` echoes the last heartbeat round received.
-    Accepted { end: Slot, beyond: u64, round: u32 },
+    /// Phase 2b: all slots before `end` are accepted, and `ack_bitmap` shows which of the 64 slots
+    /// after `end` are. `round` echoes the last heartbeat round received.
+    Accepted {
+        end: Slot,
+        ack_bitmap: u64,
+        round: u32,
+    },
     /// A nack. The frame's ballot is the higher one that the sender has promised.
     Refused,
-    /// A quorum read's query for the end of the receiver's log. `end` is the highest end that the
-    /// sender has seen.
-    Ask { round: u32, end: Slot },
-    /// The reply to `Ask`: the sender has no votes from `end` on.
-    Held { round: u32, end: Slot },
+    /// Asks where the receiver's log ends, for a read that consults a quorum instead of the leader.
+    /// `end` is the highest such position that the sender has seen.
+    ReadQuery { round: u32, end: Slot },
+    /// The reply to `ReadQuery`: the sender has no votes from `end` on.
+    ReadReply { round: u32, end: Slot },
     /// The leader of this ballot has stepped down and releases its lease.
     Resigned,
 }
@@ -76,26 +81,30 @@ const PROMISE: u8 = 2;
 const ACCEPT: u8 = 3;
 const ACCEPTED: u8 = 4;
 const REFUSED: u8 = 5;
-const ACCEPT_AND_ANSWER: u8 = 6;
-const ASK: u8 = 7;
-const HELD: u8 = 8;
+const ACCEPT_WANTS_REPLY: u8 = 6;
+const READ_QUERY: u8 = 7;
+const READ_REPLY: u8 = 8;
 const RESIGNED: u8 = 9;
 
-/// Whether a transport may send this frame ahead of queued ones. Such a frame carries no values,
-/// and causes no retransmission by overtaking frames that do. Multi-Paxos is safe in any order.
+/// Whether a transport may send this frame ahead of queued ones.
+///
+/// Multi-Paxos is safe in any order, but reordering can cause needless retransmissions. This
+/// returns `true` for the frames that carry no values and cannot cause any.
 #[must_use]
 #[inline]
 pub fn may_overtake(frame: &[u8]) -> bool {
     matches!(
         frame.first(),
-        Some(&(elect::ASK | elect::ANSWER | PREPARE | ACCEPTED | REFUSED | ASK | HELD))
+        Some(
+            &(elect::ASK | elect::ANSWER | PREPARE | ACCEPTED | REFUSED | READ_QUERY | READ_REPLY)
+        )
     )
 }
 
-/// The maximum length of a header.
-pub(super) const HEAD_BYTES_MAX: usize = 1 + 8 + 3 * 8;
+/// The maximum length of a header: the tag, the ballot and three slots.
+pub(super) const HEADER_BYTES_MAX: usize = 1 + 8 + 3 * 8;
 
-impl Head {
+impl Header {
     /// Encodes the header, and returns the rest of the buffer.
     #[inline]
     pub(super) fn put<'a>(
@@ -118,18 +127,22 @@ impl Head {
                 first,
                 chosen,
                 round,
-                is_asking,
+                wants_reply,
             } => {
-                *kind = if *is_asking {
-                    ACCEPT_AND_ANSWER
+                *kind = if *wants_reply {
+                    ACCEPT_WANTS_REPLY
                 } else {
                     ACCEPT
                 };
                 round.put(chosen.put(first.put(rest)?)?)
             }
-            Self::Accepted { end, beyond, round } => {
+            Self::Accepted {
+                end,
+                ack_bitmap,
+                round,
+            } => {
                 *kind = ACCEPTED;
-                round.put(beyond.put(end.put(rest)?)?)
+                round.put(ack_bitmap.put(end.put(rest)?)?)
             }
             Self::Refused => {
                 *kind = REFUSED;
@@ -139,12 +152,12 @@ impl Head {
                 *kind = RESIGNED;
                 Ok(rest)
             }
-            Self::Ask { round, end } => {
-                *kind = ASK;
+            Self::ReadQuery { round, end } => {
+                *kind = READ_QUERY;
                 end.put(round.put(rest)?)
             }
-            Self::Held { round, end } => {
-                *kind = HELD;
+            Self::ReadReply { round, end } => {
+                *kind = READ_REPLY;
                 end.put(round.put(rest)?)
             }
         }
@@ -155,7 +168,7 @@ impl Head {
     pub(super) fn take(bytes: &[u8]) -> Result<(Self, Ballot, &[u8]), DecodeError> {
         let (kind, rest) = bytes.split_first().ok_or(DecodeError::TooShort)?;
         let (ballot, rest) = Ballot::take(rest)?;
-        let (head, rest) = match *kind {
+        let (header, rest) = match *kind {
             PREPARE => {
                 let (from, rest) = Slot::take(rest)?;
                 (Self::Prepare { from }, rest)
@@ -166,40 +179,47 @@ impl Head {
                 let (end, rest) = Slot::take(rest)?;
                 (Self::Promise { from, base, end }, rest)
             }
-            ACCEPT | ACCEPT_AND_ANSWER => {
+            ACCEPT | ACCEPT_WANTS_REPLY => {
                 let (first, rest) = Slot::take(rest)?;
                 let (chosen, rest) = Slot::take(rest)?;
                 let (round, rest) = u32::take(rest)?;
-                let head = Self::Accept {
+                let header = Self::Accept {
                     first,
                     chosen,
                     round,
-                    is_asking: *kind == ACCEPT_AND_ANSWER,
+                    wants_reply: *kind == ACCEPT_WANTS_REPLY,
                 };
-                (head, rest)
+                (header, rest)
             }
             ACCEPTED => {
                 let (end, rest) = Slot::take(rest)?;
-                let (beyond, rest) = u64::take(rest)?;
+                let (ack_bitmap, rest) = u64::take(rest)?;
                 let (round, rest) = u32::take(rest)?;
-                (Self::Accepted { end, beyond, round }, rest)
+                (
+                    Self::Accepted {
+                        end,
+                        ack_bitmap,
+                        round,
+                    },
+                    rest,
+                )
             }
             REFUSED => (Self::Refused, rest),
             RESIGNED => (Self::Resigned, rest),
-            ASK | HELD => {
+            READ_QUERY | READ_REPLY => {
                 let (round, rest) = u32::take(rest)?;
                 let (end, rest) = Slot::take(rest)?;
-                let head = match *kind {
-                    ASK => Self::Ask { round, end },
-                    _ => Self::Held { round, end },
+                let header = match *kind {
+                    READ_QUERY => Self::ReadQuery { round, end },
+                    _ => Self::ReadReply { round, end },
                 };
-                (head, rest)
+                (header, rest)
             }
             _ => return Err(DecodeError::NotCanonical),
         };
-        let has_entries = matches!(head, Self::Promise { .. } | Self::Accept { .. });
+        let has_entries = matches!(header, Self::Promise { .. } | Self::Accept { .. });
         if has_entries || rest.is_empty() {
-            Ok((head, ballot, rest))
+            Ok((header, ballot, rest))
         } else {
             Err(DecodeError::TooLong)
         }
@@ -231,7 +251,7 @@ pub(super) fn take_vote<V: Canonical>(
 }
 
 /// Checks that all entries of a frame decode, so that a malformed frame is never partly applied.
-pub(super) fn is_whole<T>(
+pub(super) fn check_entries<T>(
     mut bytes: &[u8],
     take: impl Fn(&[u8]) -> Result<(T, &[u8]), DecodeError>,
 ) -> Result<(), DecodeError> {
@@ -247,27 +267,27 @@ pub(super) fn is_whole<T>(
 
 #[cfg(test)]
 mod tests {
-    use super::{HEAD_BYTES_MAX, Head};
+    use super::{HEADER_BYTES_MAX, Header};
 
     #[test]
     fn each_header_has_one_encoding() {
         let mut random = clocks::Jitter::new(1);
-        let mut read = 0;
+        let mut decoded = 0;
         for _ in 0..100_000 {
-            let mut bytes = [0; HEAD_BYTES_MAX];
+            let mut bytes = [0; HEADER_BYTES_MAX];
             for byte in &mut bytes {
                 *byte = u8::try_from(random.below(10)).unwrap_or(0);
             }
             let bytes = &bytes[..usize::try_from(random.below(34)).unwrap_or(0)];
-            let Ok((head, ballot, rest)) = Head::take(bytes) else {
+            let Ok((header, ballot, rest)) = Header::take(bytes) else {
                 continue;
             };
-            let mut buffer = [0; HEAD_BYTES_MAX];
-            let left = head.put(ballot, &mut buffer).expect("room").len();
-            let used = HEAD_BYTES_MAX - left;
+            let mut buffer = [0; HEADER_BYTES_MAX];
+            let unused = header.put(ballot, &mut buffer).expect("room").len();
+            let used = HEADER_BYTES_MAX - unused;
             assert_eq!(buffer[..used], bytes[..bytes.len() - rest.len()]);
-            read += 1;
+            decoded += 1;
         }
-        assert!(read > 5_000, "only {read}");
+        assert!(decoded > 5_000, "only {decoded}");
     }
 }

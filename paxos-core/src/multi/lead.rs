@@ -1,7 +1,8 @@
 //! The leader: heartbeats, retransmission, and counting votes to find the chosen slots.
 //!
-//! An *epoch* is a period of fixed membership, which a *stop* command ends. The *window* holds the
-//! uncompacted log slots.
+//! The *window* holds the uncompacted log slots. An *epoch* is a period of fixed membership, which
+//! a *stop* entry ends. `config.patience` is the timeout, which is also the heartbeat interval, and
+//! `rule.write()` gives the phase 2 quorums.
 
 use core::num::NonZeroU8;
 
@@ -19,19 +20,20 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
 {
     /// Fires the timers that are due. Calling it early is harmless.
     ///
-    /// After a reading far in the future, timers resume with the second correct reading that any
-    /// call is given, as [`clocks::Latest`] describes.
+    /// If a wrong clock reading far in the future has delayed the timers, they resume once the node
+    /// has been given two correct readings, as [`clocks::Latest`] describes.
     pub fn handle_timeout(&mut self, now: Instant) {
+        // Nothing is due, and the clock has not gone back.
         if (self.clock.now()..self.poll_timeout()).contains(&now) {
             return;
         }
         self.read_clock(now);
         if self.elector.poll_timeout() <= now {
-            // Eventually forget that another member was ahead, because it may be down or faulty.
-            // The next campaign shows whether this member still lags.
+            // `gap` records that another member was ahead. Let that expire, because the member may
+            // be down or faulty. The next campaign shows whether this member still lags.
             self.gap = self.gap.and_then(|gap| {
-                let rounds = NonZeroU8::new(gap.rounds.get() - 1)?;
-                Some(Gap { rounds, ..gap })
+                let rounds_left = NonZeroU8::new(gap.rounds_left.get() - 1)?;
+                Some(Gap { rounds_left, ..gap })
             });
             let can_lead = self.check_storage() && !self.is_behind() && !self.is_lease_granted(now);
             self.elector.handle_timeout(&self.config, now, can_lead);
@@ -42,16 +44,16 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
         for peer in &mut self.peers {
             // No progress since the last heartbeat: the entries or their acknowledgement were lost.
-            if matches!(self.phase, Phase::Leading { .. }) && peer.is_silent {
-                peer.next = peer.held.max(self.log.base()).min(peer.next);
+            if matches!(self.phase, Phase::Leading { .. }) && peer.made_no_progress {
+                peer.next = peer.acked_end.max(self.log.base()).min(peer.next);
             }
-            peer.is_silent = true;
+            peer.made_no_progress = true;
             peer.asks_for_reply = true;
         }
         self.request_due = self.others;
         self.next_heartbeat = now.saturating_add(self.config.patience);
         if matches!(self.phase, Phase::Leading { .. }) {
-            self.extend_lease();
+            self.start_lease_renewal();
         }
     }
 
@@ -59,18 +61,19 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// heartbeat does not retransmit its unacknowledged values.
     pub fn handle_backlog(&mut self, to: Member) {
         if let Some(peer) = self.peer(to) {
-            peer.is_silent = false;
+            peer.made_no_progress = false;
         }
     }
 
-    /// Reports progress of a long transfer between this node and `with`, which may delay that
-    /// member's replies.
+    /// Reports progress of a long transfer between this node and `peer`, which may delay that
+    /// peer's heartbeat replies.
     ///
-    /// For the current election round, a leader counts the member as its follower, and a follower
-    /// of that member treats it as a working leader. It does not count towards leases or reads.
-    pub fn handle_contact(&mut self, with: Member) {
-        if self.others.contains(with) {
-            self.elector.handle_contact(self.config.me, with);
+    /// For the current election round, this stands in for a reply: a leader counts `peer` as its
+    /// follower, and a follower of `peer` considers it a working leader. It does not count towards
+    /// leases or reads.
+    pub fn handle_contact(&mut self, peer: Member) {
+        if self.others.contains(peer) {
+            self.elector.handle_contact(self.config.me, peer);
         }
     }
 
@@ -78,7 +81,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     #[inline]
     #[must_use]
     pub fn poll_timeout(&self) -> Instant {
-        let election = self.elector.wake_up(&self.clock);
+        let election = self.elector.next_deadline(&self.clock);
         match self.phase {
             Phase::Following => election,
             Phase::Preparing { .. } | Phase::Leading { .. } => election.min(self.next_heartbeat),
@@ -94,20 +97,20 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         };
         let is_lagging = |member: &Member| {
             let peer = self.peers.get(member.index());
-            peer.is_some_and(|peer| peer.is_known && peer.held < self.log.base())
+            peer.is_some_and(|peer| peer.has_replied && peer.acked_end < self.log.base())
         };
         self.others.iter().filter(is_lagging).collect()
     }
 
-    /// On a leader: the first slot that another member has not acknowledged in this ballot. It
-    /// never moves back. A driver can send it to that member, which asks
-    /// [`has_lost`](Self::has_lost).
+    /// On a leader: the first slot that `member` has not acknowledged in this ballot (Raft's
+    /// `matchIndex` + 1). It never decreases. A driver can send it to that member, which passes it
+    /// to [`has_lost`](Self::has_lost) to detect lost storage.
     #[doc(alias = "matchIndex")]
     #[must_use]
     pub fn held(&self, member: Member) -> Option<Slot> {
         let is_leading = matches!(self.phase, Phase::Leading { .. });
         let peer = self.peers.get(member.index())?;
-        (is_leading && self.others.contains(member) && peer.is_known).then_some(peer.held)
+        (is_leading && self.others.contains(member) && peer.has_replied).then_some(peer.acked_end)
     }
 
     /// Whether this member has lost votes that it acknowledged, given a leader's
@@ -119,7 +122,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     #[must_use]
     pub fn has_lost(&self, held: Slot) -> bool {
         // A vote may be replaced, but is only dropped once its slot is known to be chosen.
-        (self.log.chosen().number()..held.number()).any(|it| self.log.vote(Slot::new(it)).is_none())
+        (self.log.chosen().number()..held.number())
+            .any(|slot| self.log.vote(Slot::new(slot)).is_none())
     }
 
     /// The member whose snapshot this one needs before it can lead, because that member has
@@ -136,7 +140,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     #[inline]
     pub(super) fn is_behind(&self) -> bool {
         self.gap.is_some_and(|gap| {
-            self.log.chosen() < gap.chosen || self.log.limit() < gap.chosen.plus(gap.len.into())
+            self.log.chosen() < gap.chosen
+                || self.log.window_end() < gap.chosen.plus(gap.len.into())
         })
     }
 
@@ -155,38 +160,39 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.log.install(slot);
         self.applied = self.applied.max(slot);
         self.pending.accepted = true;
-        self.maybe_stop();
+        self.maybe_propose_stop();
     }
 
+    /// Handles phase 2b: `from` has accepted all slots before `end`, and those in `ack_bitmap`.
     #[inline]
     pub(super) fn on_accepted(
         &mut self,
         from: Member,
         ballot: Ballot,
-        (end, beyond): (Slot, u64),
+        (end, ack_bitmap): (Slot, u64),
         round: u32,
     ) {
         match self.phase {
             Phase::Leading { ballot: own, .. } if own == ballot && end <= self.log.end() => {}
             Phase::Leading { .. } | Phase::Preparing { .. } | Phase::Following => return,
         }
-        let (latest, log_end) = (self.round, self.log.end());
+        let (current_round, log_end) = (self.round, self.log.end());
         let Some(peer) = self.peer(from) else {
             return;
         };
         // Round numbers wrap, so compare their distances from the current round.
-        if latest.wrapping_sub(round) < latest.wrapping_sub(peer.round) {
+        if current_round.wrapping_sub(round) < current_round.wrapping_sub(peer.round) {
             peer.round = round;
         }
-        let is_progress = peer.record_ack(end, beyond);
-        let is_waiting = peer.next < log_end;
-        self.confirm_lease();
+        let is_progress = peer.record_ack(end, ack_bitmap);
+        let has_unsent = peer.next < log_end;
+        self.maybe_renew_lease();
         if is_progress {
-            if is_waiting {
+            if has_unsent {
                 self.request_due.insert(from);
             }
             // Only an acknowledgement beyond the chosen prefix can extend it.
-            if end > self.log.chosen() || beyond != 0 {
+            if end > self.log.chosen() || ack_bitmap != 0 {
                 self.maybe_choose();
             }
         }
@@ -204,12 +210,13 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// The leader's own votes can complete a quorum only if a peer has acknowledged slots that are
-    /// not chosen yet, or if the leader is a quorum by itself.
+    /// Looks for newly chosen slots after the leader's own votes became durable. Those votes can
+    /// complete a quorum only if a peer has acknowledged slots that are not chosen yet, or if the
+    /// leader is a quorum by itself.
     #[inline]
     pub(super) fn on_own_votes_stored(&mut self) {
         let chosen = self.log.chosen();
-        let is_ahead = |peer: &Peer| peer.held > chosen || peer.beyond != 0;
+        let is_ahead = |peer: &Peer| peer.acked_end > chosen || peer.ack_bitmap != 0;
         let me = MemberSet::single(self.config.me);
         if self.peers.iter().any(is_ahead) || self.config.rule.write().is_quorum(me) {
             self.maybe_choose();
@@ -222,40 +229,41 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         let Phase::Leading { .. } = self.phase else {
             return;
         };
-        let (me, stored) = (self.config.me, self.log.stored());
-        let held = |member: Member| match self.peers.get(member.index()) {
-            Some(peer) if member != me => peer.held.number(),
+        let (me, stored) = (self.config.me, self.log.durable_end());
+        let acked_end = |member: Member| match self.peers.get(member.index()) {
+            Some(peer) if member != me => peer.acked_end.number(),
             Some(_) | None => stored.number(),
         };
         let rule = self.config.rule.write();
-        let mut chosen = Slot::new(rule.committed(held));
-        // Members may have gaps in different slots, so continue slot by slot.
-        if self.peers.iter().any(|peer| peer.beyond != 0) {
-            while chosen < stored && rule.is_quorum(self.holders(chosen)) {
+        let mut chosen = Slot::new(rule.committed(acked_end));
+        // That was the prefix that a quorum has accepted without holes. Members may have holes in
+        // different slots, so continue slot by slot.
+        if self.peers.iter().any(|peer| peer.ack_bitmap != 0) {
+            while chosen < stored && rule.is_quorum(self.accepted_by(chosen)) {
                 chosen = chosen.plus(1);
             }
         }
-        if self.log.learn(chosen) {
+        if self.log.learn_chosen(chosen) {
             // Tell the followers, so that they can apply the new slots.
             self.request_due = self.others;
-            self.maybe_stop();
+            self.maybe_propose_stop();
         }
     }
 
     /// The members that have durably accepted `slot` in this leader's ballot.
-    fn holders(&self, slot: Slot) -> MemberSet {
-        let mut holders: MemberSet = self
+    fn accepted_by(&self, slot: Slot) -> MemberSet {
+        let mut accepted_by: MemberSet = self
             .config
             .others()
             .iter()
             .filter(|member| {
                 let peer = self.peers.get(member.index());
-                peer.is_some_and(|peer| peer.holds(slot))
+                peer.is_some_and(|peer| peer.has_acked(slot))
             })
             .collect();
-        if slot < self.log.stored() {
-            holders.insert(self.config.me);
+        if slot < self.log.durable_end() {
+            accepted_by.insert(self.config.me);
         }
-        holders
+        accepted_by
     }
 }

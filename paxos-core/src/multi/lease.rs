@@ -19,7 +19,10 @@
 //! leader's own lease, and then the last one that the followers granted. Reads are linearizable
 //! only while all clocks stay within the declared drift.
 //!
-//! All members must use the same setting, and the library cannot check that.
+//! All members must use the same lease length, and the library cannot check that.
+//!
+//! In the code, `config.patience` is the heartbeat interval, so `next_heartbeat - patience` is the
+//! time of the last heartbeat.
 
 use clocks::{Canonical, Duration, Instant};
 use quorum::System;
@@ -46,8 +49,9 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// Enables leader leases, for [reads without messages](Self::is_fresh). All members of an epoch
     /// must call this with the same length, at every start and before any other call.
     ///
-    /// `length` should be a few times [`Config::patience`](crate::Config::patience), and is capped
-    /// at one hour. It adds to the failover time, twice if the leader can send but not receive.
+    /// `length` should be a few times the timeout, [`Config::patience`](crate::Config::patience),
+    /// and is capped at one hour. It adds to the failover time, twice if the leader can send but
+    /// not receive.
     ///
     /// `drift_ppm` bounds the rate error of every clock in the group, in microseconds per second.
     /// 100 is a generous bound for a quartz crystal.
@@ -62,8 +66,9 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             ..Lease::default()
         };
         let promised = self.log.promised().map(Ballot::member);
-        // It may have granted a lease before the restart. Not if its last promise was to itself: a
-        // member campaigns only after its lease has expired.
+        // This member may have granted a lease before the restart, so assume that it did. The
+        // exception is a last promise to itself: a member campaigns only after the lease that it
+        // granted has expired.
         if promised.is_some_and(|promised| promised != self.config.me) {
             self.grant_lease(now);
         }
@@ -97,15 +102,19 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.lease_end()
     }
 
+    /// When the lease expires, if this member leads, has applied all chosen slots, and is not about
+    /// to change the membership.
     fn lease_end(&self) -> Option<Instant> {
         let Phase::Leading {
-            tail, is_sealed, ..
+            inherited_end,
+            has_stop,
+            ..
         } = self.phase
         else {
             return None;
         };
-        let has_all = self.applied >= tail.max(self.log.chosen()) && !is_sealed;
-        (self.lease.length > 0 && has_all).then_some(self.lease.until)
+        let is_up_to_date = self.applied >= inherited_end.max(self.log.chosen()) && !has_stop;
+        (self.lease.length > 0 && is_up_to_date).then_some(self.lease.until)
     }
 
     /// Steps down and releases the lease, so that another member can [campaign](Self::campaign) at
@@ -127,7 +136,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Releases the lease: the leader of this ballot serves no more reads.
+    /// Handles the resignation of the leader of `ballot`. It serves no more reads, so the lease
+    /// granted to it ends.
     pub(super) fn on_resigned(&mut self, ballot: Ballot) {
         if self.log.promised() == Some(ballot) {
             (self.lease.until, self.lease.is_released) = (Instant::ZERO, true);
@@ -150,29 +160,30 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     }
 
     /// Starts to renew the leader's lease, with a heartbeat round that has not been sent yet.
-    pub(super) fn extend_lease(&mut self) {
+    pub(super) fn start_lease_renewal(&mut self) {
         if self.lease.length > 0 {
-            self.open_round();
+            self.start_heartbeat_round();
             self.lease.round = self.round;
-            self.lease.is_open = true;
-            self.confirm_lease();
+            self.lease.is_renewing = true;
+            self.maybe_renew_lease();
         }
     }
 
     /// Renews the lease if a quorum has answered its heartbeat round.
     #[inline]
-    pub(super) fn confirm_lease(&mut self) {
-        if self.lease.is_open && self.is_confirmed(self.lease.round) {
-            let began = self.next_heartbeat.saturating_sub(self.config.patience);
-            self.lease.until = began.saturating_add(self.lease.safe_length());
-            self.lease.is_open = false;
+    pub(super) fn maybe_renew_lease(&mut self) {
+        if self.lease.is_renewing && self.is_confirmed(self.lease.round) {
+            let round_start = self.next_heartbeat.saturating_sub(self.config.patience);
+            self.lease.until = round_start.saturating_add(self.lease.safe_length());
+            self.lease.is_renewing = false;
         }
     }
 
-    /// Whether this leader must stop sending, because its lease has expired and it hears no quorum.
-    /// Its frames would renew the lease at followers, one of which might be able to lead.
+    /// Whether this leader must stop sending, because its lease has expired and it hears no quorum
+    /// (it is not *content*, in the election's terms). Its frames would renew the lease at
+    /// followers, one of which might be able to lead.
     #[inline]
-    pub(super) fn is_silenced(&self) -> bool {
+    pub(super) fn must_stop_sending(&self) -> bool {
         matches!(self.phase, Phase::Leading { .. })
             && self.lease.length > 0
             && !self.elector.is_content()
@@ -184,6 +195,6 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         if matches!(self.phase, Phase::Leading { .. }) {
             self.lease.until = Instant::ZERO;
         }
-        (self.lease.is_open, self.lease.is_released) = (false, false);
+        (self.lease.is_renewing, self.lease.is_released) = (false, false);
     }
 }

@@ -1,6 +1,7 @@
 //! The Multi-Paxos node: its state, its accessors, proposals, and the dispatch of incoming frames.
 //!
-//! An *epoch* is a period of fixed membership, which a *stop* command ends.
+//! A *frame* is one encoded message. The *window* holds the uncompacted log slots. An *epoch* is a
+//! period of fixed membership, which a *stop* entry ends. `config.patience` is the timeout.
 
 use core::ops::Range;
 
@@ -8,7 +9,7 @@ use clocks::{Canonical, Instant, Latest};
 use quorum::{Member, MemberSet, System};
 
 use super::error::{ProposeError, RestoreError};
-use super::frame::{FrameError, Head, Refused, is_whole};
+use super::frame::{FrameError, Header, Refused, check_entries};
 use super::peer::Peer;
 use super::phase::{Gap, Lease, PendingQueries, PendingReplies, Phase};
 use super::storage::PERSIST_TIMEOUT;
@@ -42,8 +43,8 @@ pub struct Chosen<'a, V> {
     pub entry: &'a Entry<V>,
 }
 
-/// One node of a Multi-Paxos log. `N` is above the highest index of a member, and `W` is the length
-/// of the window, a power of two.
+/// One node of a Multi-Paxos log. Every member's index must be below `N`. `W` is the length of the
+/// window, a power of two.
 ///
 /// - *Inputs*: [`handle_frame`](Self::handle_frame), [`handle_timeout`](Self::handle_timeout),
 ///   [`handle_persisted`](Self::handle_persisted),
@@ -102,9 +103,10 @@ pub struct Multi<V, P, A, const N: usize, const W: usize> {
     pub(super) applied: Slot,
     /// The last applied entry was a stop.
     pub(super) is_stopped: bool,
-    /// The current heartbeat round, which reads wait for. It is open until its first frame is sent.
+    /// The current heartbeat round, which reads wait for.
     pub(super) round: u32,
-    pub(super) is_round_open: bool,
+    /// No frame of this round has been sent yet, so new reads can still share it.
+    pub(super) is_round_unsent: bool,
     /// On a candidate or leader: when to send the next heartbeat and retransmit.
     pub(super) next_heartbeat: Instant,
     /// All voters and learners except this member.
@@ -112,8 +114,8 @@ pub struct Multi<V, P, A, const N: usize, const W: usize> {
     /// The members that are due a request, whether new or retransmitted.
     pub(super) request_due: MemberSet,
     /// The last recipient of a request, for round-robin sending.
-    pub(super) last_served: Member,
-    /// The pending queries of quorum reads.
+    pub(super) last_recipient: Member,
+    /// The unanswered queries of members that read from a quorum instead of the leader.
     pub(super) quorum_reads: PendingQueries<N>,
     pub(super) lease: Lease,
     pub(super) clock: Latest,
@@ -161,20 +163,20 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             log.forget_epoch();
         }
         log.set_timeout(PERSIST_TIMEOUT, config.patience);
-        log.begin(seed as u32);
-        let kept = log.first_to_keep(applied);
-        let is_stopped = kept < applied && applied <= log.chosen();
+        log.start_incarnation(seed as u32);
+        let first_kept = log.first_to_keep(applied);
+        let is_stopped = first_kept < applied && applied <= log.chosen();
         // The slots that the application has applied are chosen, even if the local votes differ.
-        log.install(kept);
+        log.install(first_kept);
         // The application recovered this state, so it is durable. Without this, a crash between a
         // snapshot and `compact` would leave the window full.
-        log.compact(kept);
+        log.compact(first_kept);
         Ok(Self {
             elector,
             applied,
             is_stopped,
             round: 0,
-            is_round_open: false,
+            is_round_unsent: false,
             log,
             phase: Phase::Following,
             peers: [Peer::default(); N],
@@ -183,7 +185,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             next_heartbeat: Instant::ZERO,
             others: config.others(),
             request_due: MemberSet::EMPTY,
-            last_served: config.me,
+            last_recipient: config.me,
             quorum_reads: PendingQueries::EMPTY,
             lease: Lease::default(),
             clock: Latest::new(now),
@@ -208,8 +210,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     pub fn leader(&self) -> Option<Member> {
         let (me, promised) = (self.config.me, self.log.promised().map(Ballot::member));
         if matches!(self.phase, Phase::Following) && promised == Some(me) {
-            // Its own ballot is no longer active, but it may know who superseded it.
-            let latest = self.elector.latest().map(Ballot::member);
+            // This member's own ballot is no longer active, but it may know whose superseded it.
+            let latest = self.elector.highest_seen().map(Ballot::member);
             return latest.filter(|latest| *latest != me);
         }
         promised
@@ -279,16 +281,16 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         kind: fn(V) -> Entry<V>,
     ) -> Result<Slot, ProposeError<V>> {
         let Phase::Leading {
-            ballot, is_sealed, ..
+            ballot, has_stop, ..
         } = self.phase
         else {
             return Err(ProposeError::NotLeader(value, self.leader()));
         };
         let slot = self.log.end();
-        if is_sealed {
+        if has_stop {
             return Err(ProposeError::Stopping(value));
         }
-        if slot >= self.log.limit() {
+        if slot >= self.log.window_end() {
             return Err(ProposeError::WindowFull(value));
         }
         self.log.accept(slot, ballot, kind(value));
@@ -337,7 +339,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         if !self.others.contains(from) {
             // The sender may be a new member of a later epoch.
             let is_later =
-                Head::take(frame).is_ok_and(|(_, ballot, _)| ballot.epoch() > self.config.epoch);
+                Header::take(frame).is_ok_and(|(_, ballot, _)| ballot.epoch() > self.config.epoch);
             return Err(FrameError::Refused(if is_later {
                 Refused::LaterEpoch
             } else {
@@ -351,61 +353,66 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             {
                 return Err(FrameError::Refused(Refused::LaterEpoch));
             }
-            let heard = self.elector.handle_message(&self.config, from, message);
-            if heard.is_ok() && self.is_stalled() && self.is_replaceable() {
+            let result = self.elector.handle_message(&self.config, from, message);
+            if result.is_ok() && self.is_stalled() && self.is_replaceable() {
                 self.elector.ignore_requests();
             }
-            return heard.map_err(|_| FrameError::Refused(Refused::ForeignBallot));
+            return result.map_err(|_| FrameError::Refused(Refused::ForeignBallot));
         }
-        let (head, ballot, rest) = Head::take(frame)?;
-        let is_answer = matches!(
-            head,
-            Head::Promise { .. } | Head::Accepted { .. } | Head::Refused
+        let (header, ballot, rest) = Header::take(frame)?;
+        let is_reply = matches!(
+            header,
+            Header::Promise { .. } | Header::Accepted { .. } | Header::Refused
         );
-        // Nearly every frame has the latest ballot, which is of this epoch.
-        let latest = self.elector.latest();
-        let is_in_range = latest == Some(ballot) || self.config.is_in_range(latest, ballot);
-        if !is_in_range || (!is_answer && ballot.member() != from) {
-            return self.on_unexpected_ballot(from, ballot, is_answer);
+        // Shortcut: nearly every frame has the highest known ballot, which needs no further check.
+        let latest = self.elector.highest_seen();
+        let is_within_limit =
+            latest == Some(ballot) || self.config.is_within_jump_limit(latest, ballot);
+        if !is_within_limit || (!is_reply && ballot.member() != from) {
+            return self.on_unexpected_ballot(from, ballot, is_reply);
         }
-        match head {
-            Head::Prepare { from: first } => {
+        match header {
+            Header::Prepare { from: first } => {
                 // While a lease is granted, ignore higher ballots. The candidate will retransmit.
                 let is_lease_granted =
                     self.is_lease_granted(now) && self.log.promised() < Some(ballot);
                 if !is_lease_granted && self.follow(from, ballot) {
-                    self.pending.votes = true;
+                    self.pending.promise = true;
                     self.set_first_requested_slot(first);
                 }
             }
-            Head::Accept {
+            Header::Accept {
                 first,
                 chosen,
                 round,
-                is_asking,
+                wants_reply,
             } => {
-                is_whole(rest, Entry::<V>::take)?;
+                check_entries(rest, Entry::<V>::take)?;
                 if self.follow(from, ballot) {
                     self.grant_lease(now);
-                    self.pending.accepted |= is_asking;
+                    self.pending.accepted |= wants_reply;
                     self.pending.round = round;
                     self.on_accept(first, chosen, ballot, rest);
                 }
             }
-            Head::Promise {
+            Header::Promise {
                 from: first,
                 base,
                 end,
             } => {
                 self.on_promise(now, from, ballot, (first, base, end), rest)?;
             }
-            Head::Accepted { end, beyond, round } => {
-                self.on_accepted(from, ballot, (end, beyond), round);
+            Header::Accepted {
+                end,
+                ack_bitmap,
+                round,
+            } => {
+                self.on_accepted(from, ballot, (end, ack_bitmap), round);
             }
-            Head::Refused => self.on_refused(ballot),
-            Head::Ask { round, end } => self.on_ask(from, round, end),
-            Head::Held { .. } => {}
-            Head::Resigned => self.on_resigned(ballot),
+            Header::Refused => self.on_refused(ballot),
+            Header::ReadQuery { round, end } => self.on_read_query(from, round, end),
+            Header::ReadReply { .. } => {}
+            Header::Resigned => self.on_resigned(ballot),
         }
         Ok(())
     }
@@ -417,12 +424,12 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         &mut self,
         from: Member,
         ballot: Ballot,
-        is_answer: bool,
+        is_reply: bool,
     ) -> Result<(), FrameError> {
         if ballot.epoch() > self.config.epoch {
             return Err(FrameError::Refused(Refused::LaterEpoch));
         }
-        if ballot.epoch() != self.config.epoch || !(is_answer || ballot.member() == from) {
+        if ballot.epoch() != self.config.epoch || !(is_reply || ballot.member() == from) {
             return Err(FrameError::Refused(Refused::ForeignBallot));
         }
         self.elector.observe(&self.config, ballot);
@@ -448,8 +455,9 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// Accepts what the leader proposes, as far as the window has room.
     #[inline]
     fn on_accept(&mut self, first: Slot, chosen: Slot, ballot: Ballot, mut entries: &[u8]) {
-        // A frame without entries that starts where this member's log ends needs no reply.
-        let is_progress = !entries.is_empty() || first != self.log.stored();
+        // A heartbeat needs no reply, unless it shows that the leader has a wrong idea of this
+        // log's end.
+        let is_progress = !entries.is_empty() || first != self.log.durable_end();
         let mut slot = first;
         while let Ok((entry, rest)) = Entry::take(entries) {
             if !self.log.accept(slot, ballot, entry) {
@@ -458,14 +466,15 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             (slot, entries) = (slot.plus(1), rest);
         }
         // If votes are not durable yet, `handle_persisted` queues the acknowledgement.
-        self.pending.accepted |= is_progress && !self.log.has_unstored();
-        self.log.learn(chosen);
+        self.pending.accepted |= is_progress && !self.log.has_unwritten_votes();
+        self.log.learn_chosen(chosen);
     }
 
     pub(super) fn become_following(&mut self) {
         self.end_lease();
         if let Phase::Leading {
-            is_stopping: true, ..
+            is_stop_parked: true,
+            ..
         } = self.phase
         {
             // Discard the stop, which was never sent.
@@ -478,19 +487,6 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         };
         self.set_first_requested_slot(Slot::ZERO);
         self.request_due = MemberSet::EMPTY;
-    }
-
-    /// The slot from which a candidate has asked for votes. A follower keeps it in its own entry of
-    /// `peers`, which is otherwise unused.
-    pub(super) fn first_requested_slot(&self) -> Slot {
-        let own = self.peers.get(self.config.me.index());
-        own.map_or(Slot::ZERO, |own| own.next)
-    }
-
-    fn set_first_requested_slot(&mut self, first: Slot) {
-        if let Some(own) = self.peer(self.config.me) {
-            own.next = first;
-        }
     }
 
     #[inline]

@@ -7,46 +7,47 @@ use super::Slot;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Peer {
     /// While this node leads: the first slot that the peer has not acknowledged (`matchIndex` + 1).
-    /// During phase 1: the slot from which on the peer has no votes.
-    pub(super) held: Slot,
+    pub(super) acked_end: Slot,
     /// While this node leads: a bitmap of the peer's acknowledgements for the 64 slots after
-    /// `held`.
-    pub(super) beyond: u64,
+    /// `acked_end`. Bit 0 stands for `acked_end + 1`.
+    pub(super) ack_bitmap: u64,
     /// While this node leads: the next slot to send (`nextIndex`). During phase 1: the next slot
     /// whose vote the peer must report.
     pub(super) next: Slot,
     /// The latest heartbeat round that the peer has answered.
     pub(super) round: u32,
     /// Whether the peer has answered this leader.
-    pub(super) is_known: bool,
+    pub(super) has_replied: bool,
     /// Whether the next frame asks the peer to reply, even if it has made no progress.
     pub(super) asks_for_reply: bool,
     /// Whether the peer has reported no progress since the last heartbeat.
-    pub(super) is_silent: bool,
+    pub(super) made_no_progress: bool,
 }
 
 impl Peer {
-    /// Whether it has acknowledged this slot.
+    /// Whether the peer has acknowledged this slot.
     #[inline]
-    pub(super) const fn holds(&self, slot: Slot) -> bool {
-        let distance = slot.since(self.held);
-        slot.number() < self.held.number()
-            || (1 <= distance && distance <= 64 && self.beyond >> (distance - 1) & 1 == 1)
+    pub(super) const fn has_acked(&self, slot: Slot) -> bool {
+        let distance = slot.since(self.acked_end);
+        slot.number() < self.acked_end.number()
+            || (1 <= distance && distance <= 64 && self.ack_bitmap >> (distance - 1) & 1 == 1)
     }
 
-    /// Records an acknowledgement, and returns whether it shows progress.
+    /// Records that the peer has accepted all slots before `acked_end` and those in `ack_bitmap`.
+    /// Returns whether that is progress.
     #[inline]
-    pub(super) fn record_ack(&mut self, held: Slot, beyond: u64) -> bool {
-        if !self.is_known {
+    pub(super) fn record_ack(&mut self, acked_end: Slot, ack_bitmap: u64) -> bool {
+        if !self.has_replied {
             // The first reply tells the leader where to start sending.
-            self.next = held;
+            self.next = acked_end;
         }
-        let is_progress = !self.is_known || held > self.held || beyond & !self.beyond != 0;
-        if is_progress && held >= self.held {
-            (self.held, self.beyond) = (held, beyond);
-            self.next = self.next.max(held);
+        let is_progress =
+            !self.has_replied || acked_end > self.acked_end || ack_bitmap & !self.ack_bitmap != 0;
+        if is_progress && acked_end >= self.acked_end {
+            (self.acked_end, self.ack_bitmap) = (acked_end, ack_bitmap);
+            self.next = self.next.max(acked_end);
         }
-        (self.is_known, self.is_silent) = (true, self.is_silent && !is_progress);
+        (self.has_replied, self.made_no_progress) = (true, self.made_no_progress && !is_progress);
         is_progress
     }
 }

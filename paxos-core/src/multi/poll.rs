@@ -1,9 +1,13 @@
 //! Builds outgoing frames from the node's state.
+//!
+//! A *frame* is one encoded message. Frames are not queued: the node notes which members need one,
+//! and builds it when the caller polls. The *window* holds the uncompacted log slots, and an
+//! *epoch* is a period of fixed membership.
 
 use clocks::{BufferTooSmall, Canonical};
 use quorum::{Member, MemberSet, System};
 
-use super::frame::{HEAD_BYTES_MAX, Head, put_vote};
+use super::frame::{HEADER_BYTES_MAX, Header, put_vote};
 use super::node::Multi;
 use super::phase::Phase;
 use super::{Entry, Slot};
@@ -24,7 +28,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     Multi<V, P, A, N, W>
 {
     /// The minimum buffer length, enough for any frame with a single entry.
-    pub const FRAME_BYTES_MIN: usize = HEAD_BYTES_MAX + 8 + Entry::<V>::LEN_MAX;
+    pub const FRAME_BYTES_MIN: usize = HEADER_BYTES_MAX + 8 + Entry::<V>::LEN_MAX;
 
     /// Writes the next frame into `buffer`. A longer buffer batches more entries into one frame.
     ///
@@ -75,7 +79,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         ready: MemberSet,
         buffer: &'a mut [u8],
     ) -> Result<Option<Frame<'a>>, BufferTooSmall> {
-        if buffer.len() < HEAD_BYTES_MAX + 9 {
+        // The header, and the ballot and tag of one vote: 42 bytes.
+        if buffer.len() < HEADER_BYTES_MAX + 9 {
             return Err(BufferTooSmall);
         }
         if let Some(elect::Transmit { to, message }) = self.elector.poll_transmit() {
@@ -84,43 +89,45 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
         let size = buffer.len();
         if let Some((to, round)) = self.quorum_reads.pop() {
-            // The end may include votes that are not durable or acknowledged yet, which is
-            // harmless.
-            let (own, end) = (self.own_ballot(), self.log.end());
-            let left = Head::Held { round, end }.put(own, buffer)?.len();
-            let bytes = buffer.get(..size.saturating_sub(left));
+            // Tell a member that reads from a quorum where this log ends. The end may include votes
+            // that are not durable or acknowledged yet, which is harmless.
+            let (own, end) = (self.sender_ballot(), self.log.end());
+            let unused = Header::ReadReply { round, end }.put(own, buffer)?.len();
+            let bytes = buffer.get(..size.saturating_sub(unused));
             return Ok(bytes.map(|bytes| Frame { to, bytes }));
         }
-        let (to, left) = match self.phase {
-            Phase::Following => match self.answer(buffer)? {
-                Some(answer) => answer,
-                None => match self.resignation(ready, buffer)? {
+        let (to, unused) = match self.phase {
+            Phase::Following => match self.put_reply(buffer)? {
+                Some(reply) => reply,
+                None => match self.put_resignation(ready, buffer)? {
                     Some(resignation) => resignation,
                     None => return Ok(None),
                 },
             },
             Phase::Preparing { ballot, .. } | Phase::Leading { ballot, .. } => {
                 if self.pending.refusals.is_empty() {
-                    match self.request(ballot, ready, buffer)? {
+                    match self.put_request(ballot, ready, buffer)? {
                         Some(request) => request,
                         None => return Ok(None),
                     }
-                } else if let Some(refusal) = self.answer(buffer)? {
+                } else if let Some(refusal) = self.put_reply(buffer)? {
                     refusal
                 } else {
                     return Ok(None);
                 }
             }
         };
-        let used = size.saturating_sub(left);
+        let used = size.saturating_sub(unused);
         let bytes = buffer.get(..used).ok_or(BufferTooSmall)?;
         Ok(Some(Frame { to, bytes }))
     }
 
-    /// A frame for a [lagging](Self::lagging) member, from a driver that keeps compacted slots.
+    /// Builds a frame for a [lagging](Self::lagging) member from compacted entries that the caller
+    /// has kept, as an alternative to a snapshot.
+    ///
     /// `entries` must be what this member has applied in this epoch from `first` on, each encoded
-    /// with [`Canonical::put`]. The receiver answers even if there are none, and
-    /// [`held`](Self::held) then shows where to continue.
+    /// with [`Canonical::put`]. The receiver answers even if there are none. Its first
+    /// unacknowledged slot, [`held`](Self::held), then shows where to continue.
     ///
     /// It is an ordinary proposal, which is safe because its values are chosen. Returns `None` if
     /// this member does not lead, `first` is not before the window, or `buffer` is too short.
@@ -133,27 +140,27 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         let Phase::Leading { ballot, .. } = self.phase else {
             return None;
         };
-        if first >= self.log.base() || self.is_silenced() {
+        if first >= self.log.base() || self.must_stop_sending() {
             return None;
         }
-        let head = Head::Accept {
+        let header = Header::Accept {
             first,
             chosen: self.log.chosen(),
             round: self.round,
-            is_asking: true,
+            wants_reply: true,
         };
-        self.is_round_open = false;
+        self.is_round_unsent = false;
         let size = buffer.len();
-        let rest = head.put(ballot, buffer).ok()?;
+        let rest = header.put(ballot, buffer).ok()?;
         let (body, rest) = rest.split_at_mut_checked(entries.len())?;
         body.copy_from_slice(entries);
         let used = size.saturating_sub(rest.len());
         buffer.get(..used)
     }
 
-    /// The next frame that releases a former leader's lease. It is sent once: if it is lost, the
-    /// follower waits for the lease to expire.
-    fn resignation(
+    /// Encodes the next frame that tells a follower that this former leader has given up its lease.
+    /// It is sent once: if it is lost, the follower waits for the lease to expire.
+    fn put_resignation(
         &mut self,
         ready: MemberSet,
         buffer: &mut [u8],
@@ -163,23 +170,23 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             return Ok(None);
         };
         self.request_due.remove(to);
-        let left = Head::Resigned.put(ballot, buffer)?.len();
-        Ok(Some((to, left)))
+        let unused = Header::Resigned.put(ballot, buffer)?.len();
+        Ok(Some((to, unused)))
     }
 
     /// Encodes the next reply. Returns its recipient and the unused length of the buffer.
     #[inline]
-    fn answer(&mut self, buffer: &mut [u8]) -> Result<Option<(Member, usize)>, BufferTooSmall> {
+    fn put_reply(&mut self, buffer: &mut [u8]) -> Result<Option<(Member, usize)>, BufferTooSmall> {
         let Some(promised) = self.log.promised() else {
             return Ok(None);
         };
         if let Some(rejected) = self.pending.refusals.iter().next() {
             // A nack commits this member to nothing, so it need not wait for storage.
             self.pending.refusals.remove(rejected);
-            let rest = Head::Refused.put(promised, buffer)?;
+            let rest = Header::Refused.put(promised, buffer)?;
             return Ok(Some((rejected, rest.len())));
         }
-        if !self.pending.votes && !self.pending.accepted {
+        if !self.pending.promise && !self.pending.accepted {
             return Ok(None);
         }
         // Every other reply implies a promise, which must be durable first.
@@ -187,21 +194,27 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             return Ok(None);
         };
         if ballot.member() == self.config.me {
-            // The promise is to this member's own abandoned ballot.
+            // The promise is to this member's own abandoned ballot, so there is no one to reply to.
             return Ok(None);
         }
-        if core::mem::take(&mut self.pending.votes) {
-            let left = self.put_promise(ballot, self.first_requested_slot(), buffer)?;
-            return Ok(Some((ballot.member(), left)));
+        if core::mem::take(&mut self.pending.promise) {
+            let unused = self.put_promise(ballot, self.first_requested_slot(), buffer)?;
+            return Ok(Some((ballot.member(), unused)));
         }
         self.pending.accepted = false;
-        let (end, beyond) = (self.log.stored(), self.log.accepted_bitmap());
+        let (end, ack_bitmap) = (self.log.durable_end(), self.log.accepted_bitmap());
         let round = self.pending.round;
-        let rest = Head::Accepted { end, beyond, round }.put(ballot, buffer)?;
+        let rest = Header::Accepted {
+            end,
+            ack_bitmap,
+            round,
+        }
+        .put(ballot, buffer)?;
         Ok(Some((ballot.member(), rest.len())))
     }
 
-    /// Encodes a promise with as many votes from `first` on as fit.
+    /// Encodes a promise with as many votes from `first` on as fit. Returns the unused length of
+    /// the buffer.
     fn put_promise(
         &self,
         ballot: Ballot,
@@ -209,32 +222,32 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         buffer: &mut [u8],
     ) -> Result<usize, BufferTooSmall> {
         let (base, end) = (self.log.base(), self.log.end());
-        let head = Head::Promise {
+        let header = Header::Promise {
             from: first,
             base,
             end,
         };
-        let mut left = head.put(ballot, buffer)?.len();
+        let mut unused = header.put(ballot, buffer)?.len();
         let mut slot = first;
         while slot < end
-            && let Some(rest) = unused_tail(buffer, left)
+            && let Some(rest) = unused_tail(buffer, unused)
             && let Ok(rest) = put_vote(self.log.vote(slot), rest)
         {
-            (left, slot) = (rest.len(), slot.plus(1));
+            (unused, slot) = (rest.len(), slot.plus(1));
         }
-        Ok(left)
+        Ok(unused)
     }
 
     /// Encodes the next request. Returns its recipient and the unused length of the buffer.
     #[inline]
-    fn request(
+    fn put_request(
         &mut self,
         ballot: Ballot,
         ready: MemberSet,
         buffer: &mut [u8],
     ) -> Result<Option<(Member, usize)>, BufferTooSmall> {
         let waiting = self.request_due.intersection(ready);
-        if waiting.is_empty() || self.is_silenced() {
+        if waiting.is_empty() || self.must_stop_sending() {
             return Ok(None);
         }
         // A ballot is sent only after it is stored, so that a restart cannot reuse it.
@@ -242,27 +255,27 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             return Ok(None);
         }
         // Round-robin, so that members with high indexes do not starve.
-        let served = MemberSet::first(self.last_served.index() + 1);
-        let next = waiting.difference(served).iter().next();
+        let had_turn = MemberSet::first(self.last_recipient.index() + 1);
+        let next = waiting.difference(had_turn).iter().next();
         let Some(to) = next.or_else(|| waiting.iter().next()) else {
             return Ok(None);
         };
         self.request_due.remove(to);
-        self.last_served = to;
-        let left = match self.phase {
-            Phase::Leading { .. } => self.propose_to(to, ballot, buffer)?,
+        self.last_recipient = to;
+        let unused = match self.phase {
+            Phase::Leading { .. } => self.put_accept(to, ballot, buffer)?,
             Phase::Preparing { .. } | Phase::Following => {
                 let from = self.peer(to).map_or(Slot::ZERO, |peer| peer.next);
-                Head::Prepare { from }.put(ballot, buffer)?.len()
+                Header::Prepare { from }.put(ballot, buffer)?.len()
             }
         };
-        Ok(Some((to, left)))
+        Ok(Some((to, unused)))
     }
 
-    /// Encodes an accept request with the chosen prefix, and as many of the entries that `to` lacks
-    /// as fit.
+    /// Encodes an accept request with the end of the chosen prefix, and as many of the entries that
+    /// `to` lacks as fit. Returns the unused length of the buffer.
     #[inline]
-    fn propose_to(
+    fn put_accept(
         &mut self,
         to: Member,
         ballot: Ballot,
@@ -270,31 +283,31 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     ) -> Result<usize, BufferTooSmall> {
         let chosen = self.log.chosen();
         let (base, end) = (self.log.base(), self.log.end());
-        let is_asking = self
+        let wants_reply = self
             .peers
             .get(to.index())
             .is_some_and(|peer| peer.asks_for_reply);
         let mut slot = self.peers.get(to.index()).map_or(end, |peer| {
             let mut slot = peer.next.max(base);
-            while slot < end && peer.holds(slot) {
+            while slot < end && peer.has_acked(slot) {
                 slot = slot.plus(1);
             }
             slot
         });
         let first = slot;
-        let head = Head::Accept {
+        let header = Header::Accept {
             first,
             chosen,
             round: self.round,
-            is_asking,
+            wants_reply,
         };
-        self.is_round_open = false;
-        let mut left = head.put(ballot, buffer)?.len();
+        self.is_round_unsent = false;
+        let mut unused = header.put(ballot, buffer)?.len();
         while let Some((_, entry)) = self.log.vote(slot)
-            && let Some(rest) = unused_tail(buffer, left)
+            && let Some(rest) = unused_tail(buffer, unused)
             && let Ok(rest) = entry.put(rest)
         {
-            (left, slot) = (rest.len(), slot.plus(1));
+            (unused, slot) = (rest.len(), slot.plus(1));
         }
         if let Some(peer) = self.peer(to) {
             (peer.next, peer.asks_for_reply) = (slot, false);
@@ -302,11 +315,12 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         if first < slot && slot < end {
             self.request_due.insert(to);
         }
-        Ok(left)
+        Ok(unused)
     }
 }
 
-/// The last `len` bytes of `buffer`. This recovers the unused part after a failed `put`.
+/// The last `len` bytes of `buffer`. Callers track the unused length instead of the slice, because
+/// a failed `put` does not give the slice back.
 #[inline]
 fn unused_tail(buffer: &mut [u8], len: usize) -> Option<&mut [u8]> {
     let used = buffer.len().checked_sub(len)?;

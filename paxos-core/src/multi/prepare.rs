@@ -3,19 +3,20 @@
 //! A candidate asks for votes from the first slot that it does not know to be chosen. They may take
 //! several frames. Each frame says which slots it covers, and the candidate asks for the rest.
 //!
-//! A reported vote with a higher ballot immediately replaces the candidate's own, which saves a
-//! second window. The candidate may later report that vote as its own, although it never accepted
-//! it. That is safe: a vote in a promise asserts that nothing higher was accepted, which stays
-//! true, and its value is the one that its ballot proposed. Phase 2b acknowledges only what the
-//! member accepted itself.
+//! A reported vote with a higher ballot immediately replaces the candidate's own, so no second
+//! buffer is needed to collect votes. If the campaign fails, the member may later report that vote
+//! in a promise, although it never accepted it. That is safe, because a proposer relies on only two
+//! things: that the member has accepted nothing higher, and that the value is the one proposed in
+//! the vote's ballot. Both still hold. Phase 2b acknowledges only what the member accepted itself.
 //!
-//! An *epoch* is a period of fixed membership, which a *stop* command ends. The *window* holds the
-//! uncompacted log slots.
+//! An *epoch* is a period of fixed membership, which a *stop* entry ends. The *window* holds the
+//! uncompacted log slots. `config.patience` is the timeout, and `rule.read()` gives the phase 1
+//! quorums.
 
 use clocks::{Canonical, Instant};
 use quorum::{Member, MemberSet, System};
 
-use super::frame::{FrameError, is_whole, take_vote};
+use super::frame::{FrameError, check_entries, take_vote};
 use super::node::Multi;
 use super::peer::Peer;
 use super::phase::{GAP_ROUNDS, Gap, Phase};
@@ -46,14 +47,15 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// another was.
     pub(super) fn follow_election(&mut self, now: Instant) {
         let elected = self.elector.leader();
-        let is_mine = elected.is_some_and(|elected| elected.member() == self.config.me);
-        let is_able = !self.is_behind() && !self.is_lease_granted(now) && !self.is_stalled();
+        let is_elected = elected.is_some_and(|elected| elected.member() == self.config.me);
+        let can_lead = !self.is_behind() && !self.is_lease_granted(now) && !self.is_stalled();
         match (self.phase, elected) {
             (Phase::Preparing { ballot, .. } | Phase::Leading { ballot, .. }, Some(elected))
                 if ballot == elected => {}
-            (_, Some(elected)) if is_mine && is_able => {
-                // Each ballot is used once, so take a new one if this one is already promised. If a
-                // higher one is promised, the election decides whether its owner leads.
+            (_, Some(elected)) if is_elected && can_lead => {
+                // A ballot may be used for only one phase 1. If the elected ballot is already
+                // promised here, it has been used, so take a new one. If a higher ballot is
+                // promised, do nothing: the election decides whether its owner leads.
                 if self.log.promised() < Some(elected) {
                     self.prepare(now, elected);
                 } else if self.log.promised() == Some(elected)
@@ -68,6 +70,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
+    /// Starts phase 1 in `ballot`.
     fn prepare(&mut self, now: Instant, ballot: Ballot) {
         self.log.promise(ballot);
         self.become_following();
@@ -96,7 +99,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Handles a promise with the votes of `from`, starting at slot `first`.
+    /// Handles a promise with the votes of `from`, starting at slot `first`. The sender's window
+    /// holds the slots `base..end`.
     pub(super) fn on_promise(
         &mut self,
         now: Instant,
@@ -105,23 +109,23 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         (first, base, end): (Slot, Slot, Slot),
         mut votes: &[u8],
     ) -> Result<(), FrameError> {
-        is_whole(votes, take_vote::<V>)?;
+        check_entries(votes, take_vote::<V>)?;
         let chosen = self.log.chosen();
-        let limit = self.log.limit();
+        let limit = self.log.window_end();
         let awaited = self.peer(from).map(|peer| peer.next);
         match self.phase {
             Phase::Preparing { ballot: own, .. } if own == ballot && awaited == Some(first) => {}
             Phase::Preparing { .. } | Phase::Following | Phase::Leading { .. } => return Ok(()),
         }
-        // The sender has compacted slots that are missing here, so only a snapshot can supply them.
-        // Or its votes do not fit this window.
+        // Abandon the campaign if the sender has compacted slots that are missing here, which only
+        // a snapshot can supply, or if its votes do not fit this window.
         if base > chosen || end > limit {
             self.become_following();
             self.gap = Some(Gap {
                 member: from,
                 chosen: base,
                 len: u32::try_from(end.since(base)).unwrap_or(u32::MAX),
-                rounds: GAP_ROUNDS,
+                rounds_left: GAP_ROUNDS,
             });
             return Ok(());
         }
@@ -147,16 +151,29 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(())
     }
 
+    /// The slot from which a candidate has asked for votes. A follower keeps it in its own entry of
+    /// `peers`, which is otherwise unused.
+    pub(super) fn first_requested_slot(&self) -> Slot {
+        let own = self.peers.get(self.config.me.index());
+        own.map_or(Slot::ZERO, |own| own.next)
+    }
+
+    pub(super) fn set_first_requested_slot(&mut self, first: Slot) {
+        if let Some(own) = self.peer(self.config.me) {
+            own.next = first;
+        }
+    }
+
     /// Adopts a reported vote if its ballot is higher than that of the local vote.
     fn adopt_vote(&mut self, slot: Slot, ballot: Ballot, entry: Entry<V>) {
-        let known = self.log.vote(slot).map(|(ballot, _)| ballot);
-        if known < Some(ballot) && Some(ballot) < self.log.promised() {
+        let local = self.log.vote(slot).map(|(ballot, _)| ballot);
+        if local < Some(ballot) && Some(ballot) < self.log.promised() {
             self.log.accept(slot, ballot, entry);
         }
     }
 
     /// Whether a stop is chosen but not yet applied.
-    fn is_ending(&self) -> bool {
+    fn has_unapplied_stop(&self) -> bool {
         let (first, last) = (self.applied.number(), self.log.chosen().number());
         let mut unapplied = (first..last).filter_map(|slot| self.log.vote(Slot::new(slot)));
         unapplied.any(|(_, entry)| matches!(entry, Entry::Stop(_)))
@@ -171,22 +188,25 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         if !self.config.rule.read().is_quorum(promised) || !promised.contains(self.config.me) {
             return;
         }
-        let (mut slot, mut is_sealed) = (self.log.chosen(), self.is_stopped || self.is_ending());
+        let (mut slot, mut has_stop) = (
+            self.log.chosen(),
+            self.is_stopped || self.has_unapplied_stop(),
+        );
         while slot < self.log.end() {
             let entry = self
                 .log
                 .vote(slot)
                 .map_or(Entry::Noop, |(_, entry)| entry.clone());
-            is_sealed |= matches!(entry, Entry::Stop(_));
+            has_stop |= matches!(entry, Entry::Stop(_));
             self.log.accept(slot, ballot, entry);
             slot = slot.plus(1);
         }
-        self.is_round_open = false;
+        self.is_round_unsent = false;
         self.phase = Phase::Leading {
             ballot,
-            tail: slot,
-            is_sealed,
-            is_stopping: false,
+            inherited_end: slot,
+            has_stop,
+            is_stop_parked: false,
         };
         self.peers = [Peer {
             next: self.log.chosen(),
@@ -196,6 +216,6 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }; N];
         self.request_due = self.others;
         self.next_heartbeat = now.saturating_add(self.config.patience);
-        self.extend_lease();
+        self.start_lease_renewal();
     }
 }

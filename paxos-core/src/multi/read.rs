@@ -4,7 +4,8 @@
 //! quorum must confirm its ballot in a heartbeat round that started after the read arrived. A phase
 //! 2 quorum is enough, because any later leader needs a promise from one of its members.
 //!
-//! The node keeps no state per read. The ticket holds the conditions, and the caller polls them.
+//! The node keeps no state per read. A [`ReadTicket`] holds what the read waits for, and the caller
+//! polls with it.
 
 use clocks::Canonical;
 use quorum::{Member, MemberSet, System};
@@ -47,23 +48,26 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// # Errors
     ///
     /// If this member does not lead, the error is the leader, or `None` if that is unknown. It is
-    /// also `None` if this epoch is ending. Retry in the next epoch, which may already have newer
-    /// writes.
+    /// also `None` if the membership is about to change. Retry in the next configuration (epoch),
+    /// which may already have newer writes.
     #[doc(alias = "ReadIndex")]
     pub fn read(&mut self) -> Result<ReadTicket, Option<Member>> {
-        let (ballot, tail) = match self.phase {
+        let (ballot, inherited_end) = match self.phase {
+            Phase::Leading { has_stop: true, .. } => return Err(None),
             Phase::Leading {
-                is_sealed: true, ..
-            } => return Err(None),
-            Phase::Leading { ballot, tail, .. } => (ballot, tail),
+                ballot,
+                inherited_end,
+                ..
+            } => (ballot, inherited_end),
             Phase::Preparing { .. } | Phase::Following => return Err(self.leader()),
         };
-        self.open_round();
+        self.start_heartbeat_round();
         Ok(ReadTicket {
             ballot,
             round: self.round,
-            // `tail` covers every write that earlier leaders acknowledged.
-            slot: tail.max(self.log.chosen()),
+            // `inherited_end`, the end of the log when this member became leader, covers every
+            // write that earlier leaders acknowledged.
+            slot: inherited_end.max(self.log.chosen()),
         })
     }
 
@@ -83,10 +87,10 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
     /// Starts a new heartbeat round, unless the current one has not been sent yet.
-    pub(super) fn open_round(&mut self) {
-        if !self.is_round_open {
+    pub(super) fn start_heartbeat_round(&mut self) {
+        if !self.is_round_unsent {
             self.round = self.round.wrapping_add(1);
-            self.is_round_open = true;
+            self.is_round_unsent = true;
             for peer in &mut self.peers {
                 peer.asks_for_reply = true;
             }
@@ -94,9 +98,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Whether a phase 2 quorum has confirmed this ballot in `round` or a later one.
+    /// Whether a phase 2 quorum (`rule.write()`) has confirmed this ballot in `round` or a later
+    /// one.
     #[inline]
     pub(super) fn is_confirmed(&self, round: u32) -> bool {
+        // Round numbers wrap, so compare their distances from the current round.
         let distance = self.round.wrapping_sub(round);
         let has_answered = |member: &Member| {
             let peer = self.peers.get(member.index());

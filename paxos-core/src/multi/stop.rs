@@ -5,9 +5,9 @@
 //! across.
 //!
 //! Slots are independent, so a stop could be chosen without the commands proposed before it. The
-//! epoch would then end in a state that its leader never had, and a [`Chain`](super::Chain) would
-//! skip the value that names the next members. The leader therefore holds a stop back until all
-//! earlier slots are chosen.
+//! epoch would then end in a state that its leader never had. Also, a [`Chain`](super::Chain),
+//! which skips every entry whose predecessor was lost, would skip the stop's value. The leader
+//! therefore holds a stop back (*parks* it) until all earlier slots are chosen.
 
 use clocks::Canonical;
 use quorum::System;
@@ -34,11 +34,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         let slot = self.log.end();
         match &mut self.phase {
             Phase::Leading {
-                is_sealed,
-                is_stopping,
+                has_stop,
+                is_stop_parked,
                 ..
-            } if !*is_sealed && slot < self.log.limit() => {
-                (*is_sealed, *is_stopping) = (true, true);
+            } if !*has_stop && slot < self.log.window_end() => {
+                (*has_stop, *is_stop_parked) = (true, true);
             }
             // `append` fails in all these cases, and picks the right error.
             Phase::Leading { .. } | Phase::Preparing { .. } | Phase::Following => {
@@ -46,7 +46,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             }
         }
         self.log.park_stop(Entry::Stop(next));
-        self.maybe_stop();
+        self.maybe_propose_stop();
         Ok(slot)
     }
 
@@ -69,21 +69,22 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         Ok(Recovered::starting_at(stop.plus(1)))
     }
 
-    /// Proposes the held-back stop once all earlier slots are chosen. A later leader that finds the
+    /// Proposes the parked stop once all earlier slots are chosen. A later leader that finds the
     /// stop then also finds those slots, so a `Chain` never skips it.
-    pub(super) fn maybe_stop(&mut self) {
+    pub(super) fn maybe_propose_stop(&mut self) {
         let slot = self.log.end();
         if let Phase::Leading {
             ballot,
-            is_stopping,
+            is_stop_parked,
             ..
         } = &mut self.phase
-            && *is_stopping
+            && *is_stop_parked
             && self.log.chosen() == slot
         {
-            *is_stopping = false;
+            *is_stop_parked = false;
             let stop = self.log.take_parked_stop();
-            // The stop is gone if the window moved past it after another leader took over.
+            // The parked stop is lost if another leader took over and the log has advanced past its
+            // slot.
             if matches!(stop, Entry::Stop(_)) {
                 self.log.accept(slot, *ballot, stop);
                 self.request_due = self.others;
@@ -91,9 +92,11 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Whether the application's state may contain this epoch's stop, in which case the next epoch
-    /// may have newer writes. A member that restarted with such a state learns only later whether
-    /// its own vote for the stop was the chosen entry.
+    /// Whether the application may have applied this epoch's stop, in which case the next epoch may
+    /// have newer writes.
+    ///
+    /// The second condition is for a member that has restarted: its vote in the last applied slot
+    /// is a stop, but it does not know yet whether that vote was the chosen entry.
     pub(super) fn may_be_stopped(&self) -> bool {
         self.is_stopped || self.log.first_to_keep(self.applied) < self.applied
     }

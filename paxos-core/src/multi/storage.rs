@@ -2,8 +2,9 @@
 //!
 //! A leader treats a slot as chosen only after storing it, and a candidate sends nothing before its
 //! ballot is stored. With stalled storage both would still answer election heartbeats, so no other
-//! member would take over. Such a member therefore steps down and stops answering, as if it had
-//! crashed. Otherwise a leader could count on it and wait for votes that never come.
+//! member would take over. A stalled member therefore steps down. It also stops answering
+//! heartbeats, as if it had crashed, so that a leader does not count it towards a quorum and wait
+//! for votes that never come.
 
 use clocks::{Canonical, Duration, Instant};
 use quorum::System;
@@ -26,7 +27,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.log.poll_persist()
     }
 
-    /// A write of [everything](Write::everything), even if nothing has changed. It lets an idle
+    /// A write of the [whole log](Write::everything), even if nothing has changed. It lets an idle
     /// node replace its journal after [`compact`](Self::compact), which causes no write by itself.
     /// Returns `None` while another write is in flight.
     pub fn persist_everything(&mut self) -> Option<Write<'_, V, W>> {
@@ -48,9 +49,10 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         match self.phase {
             Phase::Following => {
                 // Acknowledge the votes that are now durable. They may also extend the chosen
-                // prefix.
+                // prefix: passing `Slot::ZERO` only re-applies what the leader has already reported
+                // as chosen.
                 self.pending.accepted |= has_votes;
-                self.log.learn(Slot::ZERO);
+                self.log.learn_chosen(Slot::ZERO);
             }
             Phase::Preparing { .. } => self.on_own_promise_stored(now),
             Phase::Leading { .. } => self.on_own_votes_stored(),
@@ -82,13 +84,14 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// Sets how long the slowest healthy write may take. The default is 10 seconds. After that time
     /// without a successful write the member [is stalled](Self::is_stalled).
     ///
-    /// The time is counted in election rounds, from 4 to 65,534 of them. A round takes between one
-    /// and 1.25 times [`Config::patience`](crate::Config::patience), so a stall is noticed up to a
-    /// quarter later. A member whose writes always take longer than this cannot lead.
+    /// The time is counted in election rounds (heartbeat periods), from 4 to 65,534 of them. A
+    /// round takes between one and 1.25 times the timeout,
+    /// [`Config::patience`](crate::Config::patience), so a stall is noticed up to 25% late. A
+    /// member whose writes always take longer than the persist timeout cannot lead.
     ///
-    /// A leader also steps down if its window stays full of chosen slots for this long, as it does
-    /// when the snapshot that precedes [`compact`](Self::compact) hangs. It does not count as
-    /// stalled.
+    /// A leader also steps down if all `W` slots of its log stay chosen but uncompacted for this
+    /// long. That happens when the snapshot that precedes [`compact`](Self::compact) hangs. Such a
+    /// member does not count as stalled.
     #[must_use]
     pub fn with_persist_timeout(mut self, timeout: Duration) -> Self {
         self.log.set_timeout(timeout, self.config.patience);
@@ -106,8 +109,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         self.log.is_stalled()
     }
 
-    /// Whether the others are quorums of both phases. If not, a stalled leader stays, because it
-    /// can still serve reads.
+    /// Whether the other members form quorums of both phases (`read` and `write`) without this one.
+    /// If not, a stalled leader stays leader, because it can still serve reads.
     pub(super) fn is_replaceable(&self) -> bool {
         let rule = &self.config.rule;
         rule.read().is_quorum(self.others) && rule.write().is_quorum(self.others)
@@ -119,7 +122,8 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         if self.log.count_round(self.role()) && self.is_replaceable() {
             self.resign();
         }
-        // Storage is already slow, and a campaign would only add another write.
+        // A follower whose storage is already slow does not campaign, which would only add another
+        // write.
         !(matches!(self.phase, Phase::Following) && self.log.is_slow())
     }
 }

@@ -1,4 +1,4 @@
-//! Quorum reads at any member, without the leader, `[Charapko19]`.
+//! Quorum reads at any member, without the leader, `[Charapko19]`. A [`Survey`] runs them.
 //!
 //! Every acknowledged write is accepted by a phase 2 quorum, which intersects every phase 1 quorum.
 //! So a reader asks a phase 1 quorum where their logs end, and waits until it has applied the log
@@ -6,17 +6,20 @@
 //!
 //! The reader may also wait for proposals that are not acknowledged yet, including abandoned ones
 //! of a former leader. It reports the awaited slot to the current leader, which fills the log up to
-//! there with no-ops. It also repeats the query, because the answers to any later query are
-//! sufficient. So a wrong answer delays reads only until the next correct ones.
+//! there with no-ops. The reader also repeats the query, because the answers to any later query are
+//! sufficient too. So an answer that is too high delays reads only until the next query completes.
 //!
-//! The leader sends one reply for all reads that arrive within a round trip, and members that are
-//! close together need not wait for a distant one. A read takes about as long as the writes in
-//! flight.
+//! Reads that arrive within a round trip share one query, so the leader sends at most one reply for
+//! all of them. Members that are close together need not wait for a distant one. A read takes about
+//! as long as the writes in flight.
+//!
+//! `config.patience` is the retransmission timeout, and `rule.read()` gives the phase 1 quorums. An
+//! *epoch* is a period of fixed membership.
 
 use clocks::{BufferTooSmall, Canonical, Duration, Instant};
 use quorum::{Member, MemberSet, System};
 
-use super::frame::{HEAD_BYTES_MAX, Head};
+use super::frame::{HEADER_BYTES_MAX, Header};
 use super::node::Multi;
 use super::phase::Phase;
 use super::{Entry, Frame, ReadState, Slot};
@@ -50,34 +53,36 @@ pub struct SurveyTicket {
 pub struct Survey {
     /// The number of the latest query.
     round: u32,
-    /// The members that have answered it. `end` is their highest answer.
-    heard: MemberSet,
+    /// The members that have answered that query.
+    replied: MemberSet,
+    /// The highest log end in their answers.
     end: Slot,
     /// The members that have not been sent the query yet.
-    unasked: MemberSet,
+    unsent: MemberSet,
     /// The result of the latest query that a quorum answered.
-    known: Slot,
+    quorum_end: Slot,
     stage: Stage,
     /// Some reads are waiting for the next query.
-    is_wanted: bool,
+    needs_next_query: bool,
     timer: Instant,
 }
 
+/// The progress of the latest query.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Stage {
     Idle,
     /// The query has not been sent yet, so new reads can still share it.
-    Gathering,
+    Unsent,
     /// The query is in flight.
-    Asking,
-    /// A quorum has answered, and the state has yet to catch up.
-    Waiting,
+    InFlight,
+    /// A quorum has answered, and this member has yet to apply the log up to the result.
+    CatchingUp,
 }
 
 impl Survey {
     /// The minimum buffer length for [`poll_frame`](Self::poll_frame).
-    pub const FRAME_BYTES_MIN: usize = HEAD_BYTES_MAX;
+    pub const FRAME_BYTES_MIN: usize = HEADER_BYTES_MAX;
 
     /// An idle survey. `seed` must differ at every start, so that replies to an earlier
     /// incarnation's queries are ignored.
@@ -89,12 +94,12 @@ impl Survey {
     pub const fn new(seed: u64) -> Self {
         Self {
             round: seed as u32,
-            heard: MemberSet::EMPTY,
+            replied: MemberSet::EMPTY,
             end: Slot::ZERO,
-            unasked: MemberSet::EMPTY,
-            known: Slot::ZERO,
+            unsent: MemberSet::EMPTY,
+            quorum_end: Slot::ZERO,
             stage: Stage::Idle,
-            is_wanted: false,
+            needs_next_query: false,
             timer: Instant::ZERO,
         }
     }
@@ -107,19 +112,19 @@ impl Survey {
         node: &Multi<V, P, A, N, W>,
     ) -> SurveyTicket {
         let round = match self.stage {
-            Stage::Gathering => {
+            Stage::Unsent => {
                 // This member is part of the quorum, and its log may have grown since the query was
                 // made.
                 self.end = self.end.max(node.log.end());
                 self.round
             }
-            Stage::Asking => {
-                self.is_wanted = true;
+            Stage::InFlight => {
+                self.needs_next_query = true;
                 self.round.wrapping_add(1)
             }
-            Stage::Idle | Stage::Waiting => {
-                self.ask(now, node);
-                self.count(now, node);
+            Stage::Idle | Stage::CatchingUp => {
+                self.start_query(now, node);
+                self.maybe_complete(now, node);
                 self.round
             }
         };
@@ -143,14 +148,16 @@ impl Survey {
         node: &Multi<V, P, A, N, W>,
     ) -> ReadState {
         let is_answered = match self.stage {
-            Stage::Gathering | Stage::Asking => self.is_later(ticket.round),
-            Stage::Idle | Stage::Waiting => true,
+            Stage::Unsent | Stage::InFlight => self.has_query_after(ticket.round),
+            Stage::Idle | Stage::CatchingUp => true,
         };
         if is_answered {
             // The result of any later query is sufficient, but it can be higher, so keep the
             // lowest.
-            let least = ticket.slot.map_or(self.known, |slot| slot.min(self.known));
-            ticket.slot = Some(least);
+            let lowest = ticket
+                .slot
+                .map_or(self.quorum_end, |slot| slot.min(self.quorum_end));
+            ticket.slot = Some(lowest);
         }
         if node.may_be_stopped() {
             return ReadState::Lost;
@@ -175,15 +182,15 @@ impl Survey {
         frame: &[u8],
         node: &Multi<V, P, A, N, W>,
     ) {
-        self.correct(now, node.config.patience);
-        if let Ok((Head::Held { round, end }, ballot, _)) = Head::take(frame)
-            && self.stage == Stage::Asking
+        self.correct_clock(now, node.config.patience);
+        if let Ok((Header::ReadReply { round, end }, ballot, _)) = Header::take(frame)
+            && self.stage == Stage::InFlight
             && (round, ballot) == (self.round, Ballot::first(node.config.epoch, from))
             && node.others.contains(from)
         {
-            self.heard.insert(from);
+            self.replied.insert(from);
             self.end = self.end.max(end);
-            self.count(now, node);
+            self.maybe_complete(now, node);
         }
     }
 
@@ -199,28 +206,28 @@ impl Survey {
         now: Instant,
         node: &mut Multi<V, P, A, N, W>,
     ) {
-        self.correct(now, node.config.patience);
+        self.correct_clock(now, node.config.patience);
         if self.poll_timeout().is_none_or(|timer| now < timer) {
             return;
         }
-        if self.stage == Stage::Waiting && node.applied >= self.known {
+        if self.stage == Stage::CatchingUp && node.applied >= self.quorum_end {
             self.stage = Stage::Idle;
             return;
         }
-        // A frame was lost, or no leader is deciding the awaited slots. Have the leader fill them:
-        // directly if it is this member, otherwise through the query.
-        node.fill(self.awaited());
-        if self.stage == Stage::Waiting {
-            self.ask(now, node);
-            self.count(now, node);
+        // Either a frame was lost, or no leader is deciding the awaited slots. If this member
+        // leads, it fills those slots now. Otherwise the repeated query tells the leader to.
+        node.fill_with_noops(self.awaited());
+        if self.stage == Stage::CatchingUp {
+            self.start_query(now, node);
+            self.maybe_complete(now, node);
         }
-        self.unasked = node.others;
+        self.unsent = node.others;
         self.timer = now.saturating_add(node.config.patience);
     }
 
-    /// Restarts a wait that was timed by a wrong clock reading far in the future.
+    /// Makes the timer fire at once if it was set from a wrong clock reading far in the future.
     #[inline(never)]
-    fn correct(&mut self, now: Instant, timeout: Duration) {
+    fn correct_clock(&mut self, now: Instant, timeout: Duration) {
         if is_far_ahead(self.timer, now, timeout) {
             self.timer = now;
         }
@@ -228,7 +235,7 @@ impl Survey {
 
     /// The highest log end reported for the current query or the previous one.
     fn awaited(&self) -> Slot {
-        self.end.max(self.known)
+        self.end.max(self.quorum_end)
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout) next.
@@ -237,7 +244,7 @@ impl Survey {
     pub const fn poll_timeout(&self) -> Option<Instant> {
         match self.stage {
             Stage::Idle => None,
-            Stage::Gathering | Stage::Asking | Stage::Waiting => Some(self.timer),
+            Stage::Unsent | Stage::InFlight | Stage::CatchingUp => Some(self.timer),
         }
     }
 
@@ -261,55 +268,69 @@ impl Survey {
         if buffer.len() < Self::FRAME_BYTES_MIN {
             return Err(BufferTooSmall);
         }
-        let Some(to) = self.unasked.iter().next() else {
+        let Some(to) = self.unsent.iter().next() else {
             return Ok(None);
         };
-        self.unasked.remove(to);
-        if self.stage == Stage::Gathering {
-            self.stage = Stage::Asking;
+        self.unsent.remove(to);
+        if self.stage == Stage::Unsent {
+            self.stage = Stage::InFlight;
         }
         let (round, end) = (self.round, self.awaited());
         let size = buffer.len();
-        let ask = Head::Ask { round, end };
-        let left = ask.put(node.own_ballot(), buffer)?.len();
-        let bytes = buffer.get(..size.saturating_sub(left));
+        let query = Header::ReadQuery { round, end };
+        let unused = query.put(node.sender_ballot(), buffer)?.len();
+        let bytes = buffer.get(..size.saturating_sub(unused));
         Ok(bytes.map(|bytes| Frame { to, bytes }))
     }
 
-    fn ask<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>(
+    /// Starts a new query, and counts this member's own answer.
+    fn start_query<
+        V: Canonical + Clone + Eq,
+        P: System,
+        A: System,
+        const N: usize,
+        const W: usize,
+    >(
         &mut self,
         now: Instant,
         node: &Multi<V, P, A, N, W>,
     ) {
         self.round = self.round.wrapping_add(1);
-        self.heard = MemberSet::single(node.config.me);
+        self.replied = MemberSet::single(node.config.me);
         // Discard earlier answers, which may have been wrong.
         self.end = node.log.end();
-        self.unasked = node.others;
-        (self.stage, self.is_wanted) = (Stage::Gathering, false);
+        self.unsent = node.others;
+        (self.stage, self.needs_next_query) = (Stage::Unsent, false);
         self.timer = now.saturating_add(node.config.patience);
     }
 
     /// Completes the query if a quorum has answered. It loops because this member alone may be a
     /// quorum for the next query too.
-    fn count<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: usize>(
+    fn maybe_complete<
+        V: Canonical + Clone + Eq,
+        P: System,
+        A: System,
+        const N: usize,
+        const W: usize,
+    >(
         &mut self,
         now: Instant,
         node: &Multi<V, P, A, N, W>,
     ) {
-        while node.config.rule.read().is_quorum(self.heard) {
-            self.known = self.end;
-            self.unasked = MemberSet::EMPTY;
-            self.stage = Stage::Waiting;
-            if !self.is_wanted {
+        while node.config.rule.read().is_quorum(self.replied) {
+            self.quorum_end = self.end;
+            self.unsent = MemberSet::EMPTY;
+            self.stage = Stage::CatchingUp;
+            if !self.needs_next_query {
                 break;
             }
-            self.ask(now, node);
+            self.start_query(now, node);
         }
     }
 
-    /// Whether the latest query came after the query numbered `round`.
-    const fn is_later(&self, round: u32) -> bool {
+    /// Whether the latest query came after the query numbered `round`. The numbers wrap, so a
+    /// difference below 2^31 counts as later.
+    const fn has_query_after(&self, round: u32) -> bool {
         let ahead = self.round.wrapping_sub(round);
         ahead != 0 && ahead < 1 << 31
     }
@@ -320,28 +341,28 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
 {
     /// A placeholder ballot that identifies the sender and its epoch in quorum read frames.
     #[inline]
-    pub(super) const fn own_ballot(&self) -> Ballot {
+    pub(super) const fn sender_ballot(&self) -> Ballot {
         Ballot::first(self.config.epoch, self.config.me)
     }
 
     /// Handles a query from a reader that is waiting for the slots before `end`.
-    pub(super) fn on_ask(&mut self, from: Member, round: u32, end: Slot) {
+    pub(super) fn on_read_query(&mut self, from: Member, round: u32, end: Slot) {
         self.quorum_reads.add(from, round);
-        self.fill(end);
+        self.fill_with_noops(end);
     }
 
     /// On a leader: appends no-ops up to `end`, because a reader waits for slots that an earlier
     /// leader proposed but never got chosen.
-    fn fill(&mut self, end: Slot) {
+    fn fill_with_noops(&mut self, end: Slot) {
         let Phase::Leading {
             ballot,
-            is_sealed: false,
+            has_stop: false,
             ..
         } = self.phase
         else {
             return;
         };
-        while self.log.end() < end.min(self.log.limit()) {
+        while self.log.end() < end.min(self.log.window_end()) {
             let slot = self.log.end();
             self.log.accept(slot, ballot, Entry::Noop);
             self.request_due = self.others;

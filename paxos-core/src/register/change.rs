@@ -1,12 +1,17 @@
 //! The proposer of a register: takes a request through both phases to its outcome.
 //!
-//! A *turn* is the caller's chance to choose the next value, after phase 1. An *epoch* is a period
-//! of fixed membership, which a *stop* command ends.
+//! A *turn* is the caller's chance to choose the next value, after phase 1. A `Permit` is the right
+//! to propose one value in one ballot. A state's `origin` is the ballot in which it was first
+//! proposed. An *epoch* is a period of fixed membership, which a *stop* ends. A *witness* is a
+//! voter that stores no values, unlike a *full* voter.
+//!
+//! `config.patience` is the timeout. `rule.read()` and `rule.write()` are the quorums of phases 1
+//! and 2.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, System};
 
-use super::node::{End, Phase, Register, Sent};
+use super::node::{OutcomeKind, OwnWrite, Phase, Register};
 use super::turn::{Kind, State};
 use crate::synod::{Dropped, Learner, Permit, Preparation, Vote};
 use crate::{Ballot, Epoch};
@@ -14,10 +19,10 @@ use crate::{Ballot, Epoch};
 /// Rounds that a repeated attempt skips: more than a busy writer uses during one round trip.
 const RETRY_ROUNDS_SKIPPED: u64 = 8;
 
-impl Sent {
-    /// Whether `state` was written by this change of `me`.
-    fn made<V>(&self, me: Member, state: &State<V>) -> bool {
-        state.origin.member() == me && state.origin >= self.since
+impl OwnWrite {
+    /// Whether `state` is the result of this write by `me`.
+    fn produced<V>(&self, me: Member, state: &State<V>) -> bool {
+        state.origin.member() == me && state.origin >= self.first_ballot
     }
 }
 
@@ -27,8 +32,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         match &self.phase {
             Phase::Deciding(permit, _) => permit.found(),
             Phase::Idle(_)
-            | Phase::Wrote(_)
-            | Phase::Waiting
+            | Phase::Written(_)
+            | Phase::BackingOff
             | Phase::Preparing(_)
             | Phase::Writing(..) => None,
         }
@@ -49,7 +54,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             kind,
             value,
         };
-        self.become_writing(now, permit.replace(state), End::Applied);
+        self.become_writing(now, permit.replace(state), OutcomeKind::Applied);
     }
 
     /// Consumes the turn and leaves the value unchanged.
@@ -57,19 +62,24 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         let Some((permit, is_chosen)) = self.take_permit() else {
             return;
         };
-        // An acceptor may still hold an earlier write of this request. Then the value that was read
-        // must be proposed again, so that the write can never resurface.
-        let is_clean = self.sent.is_none();
+        // An acceptor may still hold a write from an earlier attempt of this request. Then the
+        // value that was read must be proposed again, so that the earlier write can never be
+        // chosen.
+        let never_wrote = self.own_write.is_none();
         match permit.found().cloned() {
-            Some(state) if is_clean && is_chosen => self.become_idle(End::Kept, Some(state)),
-            Some(state) => self.become_writing(now, permit.replace(state), End::Kept),
-            None if is_clean => self.become_idle(End::Kept, None),
-            None => self.become_idle(End::Unknown, None),
+            Some(state) if never_wrote && is_chosen => {
+                self.become_idle(OutcomeKind::Kept, Some(state))
+            }
+            Some(state) => self.become_writing(now, permit.replace(state), OutcomeKind::Kept),
+            None if never_wrote => self.become_idle(OutcomeKind::Kept, None),
+            None => self.become_idle(OutcomeKind::Unknown, None),
         }
     }
 
+    /// Ends the turn. Returns its permit, and whether the state found in phase 1 is known to be
+    /// chosen.
     fn take_permit(&mut self) -> Option<(Permit<State<V>>, bool)> {
-        match core::mem::replace(&mut self.phase, Phase::Waiting) {
+        match core::mem::replace(&mut self.phase, Phase::BackingOff) {
             Phase::Deciding(permit, is_chosen) => Some((permit, is_chosen)),
             other => {
                 self.phase = other;
@@ -80,8 +90,8 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
 
     /// Ends phase 1 if a quorum has promised. Offers a turn, unless the found state settles the
     /// request.
-    pub(super) fn maybe_decide(&mut self, now: Instant) {
-        let preparation = match core::mem::replace(&mut self.phase, Phase::Waiting) {
+    pub(super) fn maybe_offer_turn(&mut self, now: Instant) {
+        let preparation = match core::mem::replace(&mut self.phase, Phase::BackingOff) {
             Phase::Preparing(preparation) => preparation,
             other => {
                 self.phase = other;
@@ -102,29 +112,35 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         };
         self.backoff.stop();
         let state = permit.found().cloned();
-        let (end, state) = match (self.sent, state) {
-            (Some(sent), Some(state)) if sent.made(self.config.me, &state) => (End::Applied, state),
-            // Each change increments the version. So this change may be an ancestor of the found
-            // state, but no history is kept to tell. Versions saturate at `u32::MAX`.
-            (Some(sent), Some(state))
-                if state.version > sent.version || state.version == u32::MAX =>
-            {
-                (End::Unknown, state)
+        let (outcome, state) = match (self.own_write, state) {
+            (Some(own_write), Some(state)) if own_write.produced(self.config.me, &state) => {
+                (OutcomeKind::Applied, state)
             }
-            // The register was deleted since, and all other members have forgotten it.
-            (Some(Sent { version: 0, .. }), None) => return self.become_idle(End::Unknown, None),
+            // Each change increments the version. The found version is higher, so it may have been
+            // built on this request's write, but no history is kept to tell. The same goes for a
+            // version that has saturated at `u32::MAX`.
+            (Some(own_write), Some(state))
+                if state.version > own_write.version || state.version == u32::MAX =>
+            {
+                (OutcomeKind::Unknown, state)
+            }
+            // `note_deleted` set the version to 0: the register was deleted after this request's
+            // write, and the other members have removed it from storage.
+            (Some(OwnWrite { version: 0, .. }), None) => {
+                return self.become_idle(OutcomeKind::Unknown, None);
+            }
             // The epoch has ended, so there is no turn and the change will never happen.
-            (Some(_) | None, Some(state)) if state.is_last() => (End::Kept, state),
+            (Some(_) | None, Some(state)) if state.is_stop() => (OutcomeKind::Kept, state),
             (Some(_) | None, _) => {
                 self.phase = Phase::Deciding(permit, is_chosen);
                 return;
             }
         };
         if is_chosen {
-            self.become_idle(end, Some(state));
+            self.become_idle(outcome, Some(state));
         } else {
             // The state may not be chosen yet. Get it chosen before reporting it to the caller.
-            self.become_writing(now, permit.replace(state), end);
+            self.become_writing(now, permit.replace(state), outcome);
         }
     }
 
@@ -140,10 +156,12 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
                 .is_empty()
     }
 
-    /// Whether phase 1 uses this member's vote. A learner's vote is ignored, because it decides
-    /// nothing and the learner may have missed a deletion. With witnesses it is used: the learner
-    /// may hold the only copy of a value, and registers are never forgotten.
-    pub(super) fn counts(&self, member: Member) -> bool {
+    /// Whether phase 1 uses the vote that `member` reports.
+    ///
+    /// A non-voting learner's vote is normally ignored: it decides nothing, and the learner may
+    /// have missed a deletion. In a group with witnesses it is used, because the learner may hold
+    /// the only copy of a value, and deleted registers are never removed from storage.
+    pub(super) fn uses_vote_of(&self, member: Member) -> bool {
         !self.witnesses.is_empty() || self.config.voters().contains(member)
     }
 
@@ -152,34 +170,34 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         match &mut self.phase {
             Phase::Writing(learner, _) => {
                 learner.handle_accepted(from, ballot);
-                self.maybe_end(now);
+                self.maybe_finish_write(now);
             }
             // The outcome is settled, but late votes still help to skip phase 1 or to complete a
             // deletion.
-            Phase::Wrote(learner) => {
+            Phase::Written(learner) => {
                 learner.handle_accepted(from, ballot);
-                self.maybe_clear(now);
+                self.maybe_propose_gone(now);
             }
-            Phase::Idle(_) | Phase::Waiting | Phase::Preparing(_) | Phase::Deciding(..) => {}
+            Phase::Idle(_) | Phase::BackingOff | Phase::Preparing(_) | Phase::Deciding(..) => {}
         }
     }
 
     /// Handles a refusal: abandons the current attempt and backs off if a higher ballot was
     /// promised.
     pub(super) fn on_refused(&mut self, now: Instant, promised: Ballot) -> Result<(), Dropped> {
-        let promised = self.config.step_toward(self.proposer.latest(), promised);
+        let promised = self.config.cap_jump(self.proposer.latest(), promised);
         let promised = promised.ok_or(Dropped::ForeignBallot)?;
         self.proposer.observe(promised);
         let ballot = match &self.phase {
             Phase::Preparing(preparation) => preparation.ballot(),
-            Phase::Writing(learner, _) | Phase::Wrote(learner) => learner.vote().ballot,
-            Phase::Idle(_) | Phase::Waiting | Phase::Deciding(..) => return Ok(()),
+            Phase::Writing(learner, _) | Phase::Written(learner) => learner.vote().ballot,
+            Phase::Idle(_) | Phase::BackingOff | Phase::Deciding(..) => return Ok(()),
         };
         if ballot < promised {
             match self.phase {
                 // The acceptor has moved past this write, or has already forgotten the register.
-                Phase::Wrote(_) => self.backoff.stop(),
-                _ => self.become_waiting(now),
+                Phase::Written(_) => self.backoff.stop(),
+                _ => self.become_backing_off(now),
             }
         }
         Ok(())
@@ -187,7 +205,11 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
 
     /// Counts the local acceptor's promise or vote once it is durable. No message is involved.
     pub(super) fn on_local_state_stored(&mut self, now: Instant) {
-        let (me, sent, counts) = (self.config.me, self.sent, self.counts(self.config.me));
+        let (me, own_write, uses_own_vote) = (
+            self.config.me,
+            self.own_write,
+            self.uses_vote_of(self.config.me),
+        );
         let Some(stored) = self.acceptor.stored() else {
             return;
         };
@@ -197,45 +219,50 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
                 if stored.promised() == Some(ballot) {
                     // `handle_promise` cannot fail: the local vote is below the ballot, and
                     // contradicts no other vote.
-                    let is_known = |vote: &&Vote<State<V>>| {
-                        counts || sent.is_some_and(|sent| sent.made(me, &vote.value))
+                    let is_usable = |vote: &&Vote<State<V>>| {
+                        uses_own_vote
+                            || own_write
+                                .is_some_and(|own_write| own_write.produced(me, &vote.value))
                     };
-                    let vote = stored.vote().filter(is_known).cloned();
+                    let vote = stored.vote().filter(is_usable).cloned();
                     let _ = preparation.handle_promise(self.config.me, ballot, vote);
-                    self.maybe_decide(now);
+                    self.maybe_offer_turn(now);
                 } else if !preparation.promised().contains(self.config.me) {
                     // A higher ballot preempted this one before it was sent.
-                    self.become_waiting(now);
+                    self.become_backing_off(now);
                 }
             }
-            Phase::Writing(learner, _) | Phase::Wrote(learner) => {
-                let (ballot, has_accepted) = (learner.vote().ballot, learner.accepted());
+            Phase::Writing(learner, _) | Phase::Written(learner) => {
+                let (ballot, accepted_by) = (learner.vote().ballot, learner.accepted());
                 if stored.vote().is_some_and(|vote| vote.ballot == ballot) {
                     self.on_accepted(now, self.config.me, ballot);
                 } else if matches!(self.phase, Phase::Writing(..))
-                    && !has_accepted.contains(self.config.me)
+                    && !accepted_by.contains(self.config.me)
                 {
-                    // The local acceptor accepted a higher proposal before this one was stored. It
-                    // gets no retransmissions, so its vote would never come.
-                    self.become_waiting(now);
+                    // The local acceptor accepted a higher proposal before this one was stored.
+                    // Requests are never retransmitted to the local acceptor, so its vote would
+                    // never come.
+                    self.become_backing_off(now);
                 }
             }
-            Phase::Idle(_) | Phase::Waiting | Phase::Deciding(..) => {}
+            Phase::Idle(_) | Phase::BackingOff | Phase::Deciding(..) => {}
         }
     }
 
     /// Retries after being preempted.
     ///
-    /// A member that writes continuously uses a new round for each write. It would pass the next
-    /// round before a request for that round arrived, and starve the others. So the retry skips
-    /// some rounds, unless the epoch has used too few for such a writer to exist.
+    /// A member that writes continuously uses a new round for each write. By the time a retry in
+    /// the next round arrived, that member would be past it, so the others would starve. The retry
+    /// therefore skips some rounds, unless so few have been used in this epoch that there can be no
+    /// such writer.
     pub(super) fn retry(&mut self, now: Instant) {
         let latest = self.proposer.latest();
-        let busy = latest.filter(|latest| latest.round() > RETRY_ROUNDS_SKIPPED);
+        let skip_from = latest.filter(|latest| latest.round() > RETRY_ROUNDS_SKIPPED);
         let skip = |latest| {
-            (0..RETRY_ROUNDS_SKIPPED).try_fold(latest, |it: Ballot, _| it.next(self.config.me))
+            (0..RETRY_ROUNDS_SKIPPED)
+                .try_fold(latest, |ballot: Ballot, _| ballot.next(self.config.me))
         };
-        if let Some(skipped) = busy.and_then(skip) {
+        if let Some(skipped) = skip_from.and_then(skip) {
             self.proposer.observe(skipped);
         }
         self.become_preparing(now);
@@ -243,51 +270,55 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
 
     pub(super) fn become_preparing(&mut self, now: Instant) {
         self.backoff.stop();
-        // Each vote also promised the next ballot, which the proposer has not observed yet.
+        // Accepting a write also promises its owner's next ballot, which the proposer has not
+        // observed yet.
         if let Some(promised) = self.acceptor.memory().promised() {
             self.proposer.observe(promised);
         }
         let Some(preparation) = self.proposer.prepare() else {
             // No ballot is left in this epoch.
-            self.become_idle(End::Unknown, None);
+            self.become_idle(OutcomeKind::Unknown, None);
             return;
         };
         self.acceptor.handle_prepare(preparation.ballot());
         self.phase = Phase::Preparing(preparation);
         self.unsent = self.config.others();
-        self.backoff.repeat(now, self.config.patience);
+        self.backoff.schedule_retransmit(now, self.config.patience);
     }
 
-    fn become_writing(&mut self, now: Instant, vote: Vote<State<V>>, end: End) {
+    fn become_writing(&mut self, now: Instant, vote: Vote<State<V>>, outcome: OutcomeKind) {
         let next = vote.ballot.next(self.config.me).unwrap_or(vote.ballot);
         if self.acceptor.memory().promised() > Some(vote.ballot) {
             // The local acceptor has promised another member's higher ballot. This proposal was
             // never sent.
-            return self.become_waiting(now);
+            return self.become_backing_off(now);
         }
-        if end == End::Applied {
+        if outcome == OutcomeKind::Applied {
             let State {
                 origin, version, ..
             } = vote.value;
-            let sent = self.sent.get_or_insert(Sent {
-                since: origin,
+            let own_write = self.own_write.get_or_insert(OwnWrite {
+                first_ballot: origin,
                 version,
             });
             // The first attempt may have built on a state that was never chosen, so keep the lowest
             // version.
-            sent.version = sent.version.min(version);
+            own_write.version = own_write.version.min(version);
         }
         // Cannot fail: nothing higher is promised, and the ballot is new.
         let _ = self.acceptor.accept(vote.clone(), next);
-        self.phase = Phase::Writing(Learner::new(vote), end);
+        self.phase = Phase::Writing(Learner::new(vote), outcome);
         self.unsent = self.config.others();
-        self.backoff.repeat(now, self.config.patience);
+        self.backoff.schedule_retransmit(now, self.config.patience);
     }
 
-    fn maybe_end(&mut self, now: Instant) {
-        let learner = match core::mem::replace(&mut self.phase, Phase::Waiting) {
-            Phase::Writing(learner, end) if learner.chosen(self.config.rule.write()).is_some() => {
-                self.end = Some(end);
+    /// Settles the outcome once a phase 2 quorum has accepted the write.
+    fn maybe_finish_write(&mut self, now: Instant) {
+        let learner = match core::mem::replace(&mut self.phase, Phase::BackingOff) {
+            Phase::Writing(learner, outcome)
+                if learner.chosen(self.config.rule.write()).is_some() =>
+            {
+                self.outcome = Some(outcome);
                 learner
             }
             other => {
@@ -295,35 +326,36 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
                 return;
             }
         };
-        self.phase = Phase::Wrote(learner);
-        self.sent = None;
-        self.backoff.succeed();
-        if self.latest().is_some_and(State::is_deleted) {
+        self.phase = Phase::Written(learner);
+        self.own_write = None;
+        self.backoff.reset();
+        if self.last_state().is_some_and(State::is_deleted) {
             // Keep retransmitting, because all members must accept a deletion.
-            self.backoff.repeat(now, self.config.patience);
-            self.maybe_clear(now);
+            self.backoff.schedule_retransmit(now, self.config.patience);
+            self.maybe_propose_gone(now);
         }
     }
 
-    fn become_idle(&mut self, end: End, state: Option<State<V>>) {
+    fn become_idle(&mut self, outcome: OutcomeKind, state: Option<State<V>>) {
         self.phase = Phase::Idle(state);
-        (self.end, self.sent, self.unsent) = (Some(end), None, MemberSet::EMPTY);
-        self.backoff.succeed();
+        (self.outcome, self.own_write, self.unsent) = (Some(outcome), None, MemberSet::EMPTY);
+        self.backoff.reset();
     }
 
-    fn become_waiting(&mut self, now: Instant) {
-        self.phase = Phase::Waiting;
+    fn become_backing_off(&mut self, now: Instant) {
+        self.phase = Phase::BackingOff;
         self.backoff.back_off(now, self.config.patience);
     }
 
-    /// Checks that a request comes from the owner of its ballot. Returns `false` if the ballot is
-    /// still too far ahead, in which case the owner will retransmit.
+    /// Checks that a request comes from the owner of its ballot. One message may raise the highest
+    /// known ballot only by a bounded step. Returns `false` if `ballot` is further ahead than that;
+    /// the owner will retransmit.
     pub(super) fn check_owner(&mut self, from: Member, ballot: Ballot) -> Result<bool, Dropped> {
-        let reached = self.config.step_toward(self.proposer.latest(), ballot);
-        let reached = reached.filter(|_| ballot.member() == from);
-        let reached = reached.ok_or(Dropped::ForeignBallot)?;
-        self.proposer.observe(reached);
-        Ok(reached == ballot)
+        let capped = self.config.cap_jump(self.proposer.latest(), ballot);
+        let capped = capped.filter(|_| ballot.member() == from);
+        let capped = capped.ok_or(Dropped::ForeignBallot)?;
+        self.proposer.observe(capped);
+        Ok(capped == ballot)
     }
 }
 
@@ -337,14 +369,14 @@ impl<V: Clone + Eq, P: Clone, A: Clone> Clone for Register<V, P, A> {
             proposer: self.proposer.fork(),
             phase: match &self.phase {
                 Phase::Idle(state) => Phase::Idle(state.clone()),
-                Phase::Wrote(learner) => Phase::Wrote(learner.clone()),
-                Phase::Waiting => Phase::Waiting,
+                Phase::Written(learner) => Phase::Written(learner.clone()),
+                Phase::BackingOff => Phase::BackingOff,
                 Phase::Preparing(preparation) => Phase::Preparing(preparation.fork()),
                 Phase::Deciding(permit, is_chosen) => Phase::Deciding(permit.fork(), *is_chosen),
-                Phase::Writing(learner, end) => Phase::Writing(learner.clone(), *end),
+                Phase::Writing(learner, outcome) => Phase::Writing(learner.clone(), *outcome),
             },
-            sent: self.sent,
-            end: self.end,
+            own_write: self.own_write,
+            outcome: self.outcome,
             unsent: self.unsent,
             backoff: self.backoff.clone(),
             witnesses: self.witnesses,

@@ -8,8 +8,8 @@
 //! Deletion therefore takes two writes. The first, *deleted*, is retransmitted until **all**
 //! members, not just a quorum, have accepted it in one ballot. The second, *gone*, announces that
 //! fact. It uses the next ballot, which all members promised by accepting the first. A member that
-//! holds *gone* in its original ballot may forget the register at any time, independently of the
-//! others.
+//! has accepted *gone* in the ballot in which it was first proposed may *forget* the register
+//! (remove it from storage) at any time, independently of the others.
 //!
 //! For all its forgotten registers a member keeps one ballot, the *floor*, which is the highest
 //! that it had promised in any of them. A register that is created or recreated on that member
@@ -43,12 +43,15 @@
 //! for all proposers.
 //!
 //! A member with a change in flight also accepts *deleted*. Its change may have preceded the
-//! deletion, and versions then restart, so its outcome is unknown.
+//! deletion, and version numbers restart afterwards, so the outcome of that change is unknown.
+//!
+//! An *epoch* is a period of fixed membership. `config.patience` is the retransmission timeout, and
+//! `rule.read()` gives the phase 1 quorums.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError, Instant};
 use quorum::System;
 
-use super::node::{Phase, Register, Sent};
+use super::node::{OwnWrite, Phase, Register};
 use super::turn::{Kind, State};
 use crate::synod::{Learner, Memory, Vote};
 use crate::{Ballot, Epoch};
@@ -108,7 +111,7 @@ impl Canonical for Floor {
 
     #[inline]
     fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
-        self.0.map_or(0, Ballot::word).put(buffer)
+        self.0.map_or(0, Ballot::to_u64).put(buffer)
     }
 
     #[inline]
@@ -128,22 +131,23 @@ fn is_gone<V>(vote: &Vote<State<V>>) -> bool {
 
 impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     /// Proposes *gone* once all members have accepted *deleted*.
-    pub(super) fn maybe_clear(&mut self, now: Instant) {
-        let Phase::Wrote(learner) = &self.phase else {
+    pub(super) fn maybe_propose_gone(&mut self, now: Instant) {
+        let Phase::Written(learner) = &self.phase else {
             return;
         };
         let vote = learner.vote();
         if !vote.value.is_deleted() || !self.config.others().is_subset(learner.accepted()) {
             return;
         }
-        self.backoff.succeed();
-        // Nothing is forgotten with witnesses, which would keep a vote whose value no member has.
+        self.backoff.reset();
+        // A group with witnesses (voters that store no values) never forgets a register: a witness
+        // would be left with a vote whose value no member has.
         if is_gone(vote) || !self.witnesses.is_empty() {
             return;
         }
-        // All members have promised the next ballot, but this one may have promised a higher one
-        // since.
-        let permit = learner.renew(self.config.me, self.config.rule.read());
+        // All members have promised the next ballot, so phase 1 can be skipped, unless the local
+        // acceptor has promised a higher one since.
+        let permit = learner.next_permit(self.config.me, self.config.rule.read());
         let promised = self.acceptor.memory().promised();
         let Some(permit) = permit.filter(|permit| promised == Some(permit.ballot())) else {
             return;
@@ -159,18 +163,23 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         let next = origin.next(self.config.me).unwrap_or(origin);
         // Cannot fail: nothing higher is promised, and the ballot is new.
         let _ = self.acceptor.accept(vote.clone(), next);
-        self.phase = Phase::Wrote(Learner::new(vote));
+        self.phase = Phase::Written(Learner::new(vote));
         self.unsent = self.config.others();
-        self.backoff.repeat(now, self.config.patience);
+        self.backoff.schedule_retransmit(now, self.config.patience);
     }
 
-    /// Notes an accepted deletion with this version. It may erase the last trace of this member's
-    /// change in flight.
-    pub(super) fn note_deleted(&mut self, deleted: Option<u32>) {
+    /// Called after each accept request, with the version of its state if that is a deletion. A
+    /// deletion may erase the last trace of this member's write in flight. That write's version is
+    /// then set to 0, so that its outcome is reported as unknown.
+    pub(super) fn note_deleted(&mut self, deleted_version: Option<u32>) {
         // With an equal version, the deletion may be that change itself.
-        let is_after = |sent: &Sent| deleted >= Some(sent.version);
-        if let Some(sent) = self.sent.as_mut().filter(|sent| is_after(sent)) {
-            sent.version = 0;
+        let may_be_erased = |own_write: &OwnWrite| deleted_version >= Some(own_write.version);
+        if let Some(own_write) = self
+            .own_write
+            .as_mut()
+            .filter(|own_write| may_be_erased(own_write))
+        {
+            own_write.version = 0;
         }
     }
 }

@@ -1,6 +1,9 @@
 //! The CASPaxos node, which is both proposer and acceptor.
 //!
-//! A *turn* is the caller's chance to choose the next value, after phase 1.
+//! A *turn* is the caller's chance to choose the next value, after phase 1. An *epoch* is a period
+//! of fixed membership, which a *stop* ends. `Memory` is an acceptor's stable storage, and a
+//! `Permit` is the right to propose one value in one ballot. `config.patience` is the timeout, and
+//! `rule.read()` gives the phase 1 quorums.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, System};
@@ -44,7 +47,7 @@ pub struct Busy;
 /// How a change ended.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(super) enum End {
+pub(super) enum OutcomeKind {
     Applied,
     Kept,
     Unknown,
@@ -56,22 +59,22 @@ pub(super) enum Phase<V> {
     /// No request is in progress. Holds the state of the last outcome.
     Idle(Option<State<V>>),
     /// Idle after a write. The members that accepted it have promised the next ballot.
-    Wrote(Learner<State<V>>),
+    Written(Learner<State<V>>),
     /// Backing off before a retry.
-    Waiting,
+    BackingOff,
     Preparing(Preparation<State<V>>),
     /// The caller has a turn. The flag says whether the found state is known to be chosen.
     Deciding(Permit<State<V>>, bool),
     /// Phase 2, with the outcome to report once the state is chosen.
-    Writing(Learner<State<V>>, End),
+    Writing(Learner<State<V>>, OutcomeKind),
 }
 
 /// A write of the current request that an acceptor may have accepted.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(super) struct Sent {
+pub(super) struct OwnWrite {
     /// The ballot in which it was first proposed.
-    pub(super) since: Ballot,
+    pub(super) first_ballot: Ballot,
     /// Its version, or the lowest one if it was proposed several times.
     pub(super) version: u32,
 }
@@ -136,8 +139,9 @@ pub struct Register<V, P, A> {
     pub(super) acceptor: Acceptor<State<V>>,
     pub(super) proposer: Proposer,
     pub(super) phase: Phase<V>,
-    pub(super) sent: Option<Sent>,
-    pub(super) end: Option<End>,
+    pub(super) own_write: Option<OwnWrite>,
+    /// The outcome of the request, until it is polled.
+    pub(super) outcome: Option<OutcomeKind>,
     /// The members that are still to be sent this phase's request.
     pub(super) unsent: MemberSet,
     pub(super) backoff: Backoff,
@@ -159,11 +163,15 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     pub fn restore(config: Config<P, A>, memory: Memory<State<V>>, seed: u64) -> Self {
         let config = config.with_min_timeout();
         Self {
-            proposer: Proposer::new(config.epoch, config.me, config.of_epoch(memory.promised())),
+            proposer: Proposer::new(
+                config.epoch,
+                config.me,
+                config.if_current_epoch(memory.promised()),
+            ),
             acceptor: Acceptor::restore(memory, seed as u32),
             phase: Phase::Idle(None),
-            sent: None,
-            end: None,
+            own_write: None,
+            outcome: None,
             unsent: MemberSet::EMPTY,
             backoff: Backoff::new(seed),
             witnesses: MemberSet::EMPTY,
@@ -171,12 +179,12 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         }
     }
 
-    /// Declares which members are [witnesses](crate::synod::Witness). All members must use the same
-    /// set.
+    /// Declares which members are [witnesses](crate::synod::Witness): voters that store no values.
+    /// All members must use the same set.
     ///
-    /// A witness cannot tell a deletion from a value, so a group with witnesses never forgets a
-    /// deleted register. See [`Witness`](crate::synod::Witness#choosing-the-quorum-system) for
-    /// suitable quorum rules.
+    /// A witness cannot tell a deletion from a value, so a group with witnesses never removes a
+    /// deleted register from storage. See
+    /// [`Witness`](crate::synod::Witness#choosing-the-quorum-system) for suitable quorum systems.
     ///
     /// # Errors
     ///
@@ -192,22 +200,22 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     ///
     /// [`Busy`] until the outcome of the previous request has been polled.
     pub fn request(&mut self, now: Instant) -> Result<(), Busy> {
-        if self.end.is_some() {
+        if self.outcome.is_some() {
             return Err(Busy);
         }
-        if self.latest().is_some_and(State::is_last) {
+        if self.last_state().is_some_and(State::is_stop) {
             // Answer locally, because the other members may have left the epoch.
-            self.end = Some(End::Kept);
+            self.outcome = Some(OutcomeKind::Kept);
             return Ok(());
         }
-        let kept = match &self.phase {
+        let next_permit = match &self.phase {
             Phase::Idle(_) => None,
-            Phase::Wrote(learner) => learner.renew(self.config.me, self.config.rule.read()),
-            Phase::Waiting | Phase::Preparing(_) | Phase::Deciding(..) | Phase::Writing(..) => {
+            Phase::Written(learner) => learner.next_permit(self.config.me, self.config.rule.read()),
+            Phase::BackingOff | Phase::Preparing(_) | Phase::Deciding(..) | Phase::Writing(..) => {
                 return Err(Busy);
             }
         };
-        match kept {
+        match next_permit {
             // Skip phase 1, unless the local acceptor has promised a higher ballot since.
             Some(permit) if self.acceptor.memory().promised() == Some(permit.ballot()) => {
                 self.proposer.observe(permit.ballot());
@@ -231,39 +239,43 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     /// The outcome of the request, returned once.
     #[inline]
     pub fn poll_outcome(&mut self) -> Option<Outcome<'_, V>> {
-        let end = self.end.take()?;
-        let state = self.latest();
+        let outcome = self.outcome.take()?;
+        let state = self.last_state();
         let value = state.filter(|state| !state.is_deleted());
-        Some(match (end, state) {
-            (End::Applied | End::Kept, Some(state)) if state.is_last() => Outcome::Stopped(state),
-            (End::Applied, Some(state)) => Outcome::Applied(state),
-            (End::Kept, _) => Outcome::Kept(value),
-            (End::Applied, None) | (End::Unknown, _) => Outcome::Unknown(value),
+        Some(match (outcome, state) {
+            (OutcomeKind::Applied | OutcomeKind::Kept, Some(state)) if state.is_stop() => {
+                Outcome::Stopped(state)
+            }
+            (OutcomeKind::Applied, Some(state)) => Outcome::Applied(state),
+            (OutcomeKind::Kept, _) => Outcome::Kept(value),
+            (OutcomeKind::Applied, None) | (OutcomeKind::Unknown, _) => Outcome::Unknown(value),
         })
     }
 
     /// The state of the last outcome, while no request is in progress.
-    pub(super) fn latest(&self) -> Option<&State<V>> {
+    pub(super) fn last_state(&self) -> Option<&State<V>> {
         match &self.phase {
             Phase::Idle(state) => state.as_ref(),
-            Phase::Wrote(learner) => Some(&learner.vote().value),
-            Phase::Waiting | Phase::Preparing(_) | Phase::Deciding(..) | Phase::Writing(..) => None,
+            Phase::Written(learner) => Some(&learner.vote().value),
+            Phase::BackingOff | Phase::Preparing(_) | Phase::Deciding(..) | Phase::Writing(..) => {
+                None
+            }
         }
     }
 
-    /// The only state that must be kept of an idle register. Drop the state machine, and
-    /// [`restore`](Self::restore) it from this memory when a request or a message arrives. Its next
-    /// change takes two round trips.
+    /// The stored state of an idle register, which is all that must be kept of it. You may then
+    /// drop this node, and [`restore`](Self::restore) it from that state when a request or a
+    /// message arrives. Its next change takes two round trips.
     ///
     /// Returns `None` while anything is pending: a request or its outcome, a reply, a write, or a
     /// deletion that some member has not accepted.
     #[doc(alias = "idle")]
     #[must_use]
     pub fn resting(&self) -> Option<&Memory<State<V>>> {
-        let is_idle = matches!(self.phase, Phase::Idle(_) | Phase::Wrote(_))
-            && self.end.is_none()
+        let is_idle = matches!(self.phase, Phase::Idle(_) | Phase::Written(_))
+            && self.outcome.is_none()
             && self.backoff.timer().is_none()
-            && self.acceptor.is_silent();
+            && self.acceptor.has_no_pending_reply();
         self.acceptor.stored().filter(|_| is_idle)
     }
 
@@ -287,7 +299,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
             | Message::Refused { promised: ballot } => *ballot,
             // A register has no final value, so a correct member never sends this.
             Message::Chosen { .. } => return Err(Dropped::Contradiction),
-            // This member is not a witness.
+            // This is phase 2a without the value, meant for a witness, which this member is not.
             Message::AcceptUnseen { .. } => return Err(Dropped::Stranger),
         };
         if ballot.epoch() > self.config.epoch {
@@ -297,7 +309,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
         if ballot.epoch() < self.config.epoch {
             let is_request = matches!(message, Message::Prepare { .. } | Message::Accept(_));
             if is_request && from != self.config.me {
-                // Removed members must also learn that there is a later epoch.
+                // Refuse even a non-member, so that removed members learn of the later epoch.
                 self.acceptor.refuse(from);
             }
             return Ok(());
@@ -316,50 +328,51 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
                     return Ok(());
                 }
                 let next = vote.ballot.next(from).unwrap_or(vote.ballot);
-                let deleted = vote.value.is_deleted().then_some(vote.value.version);
+                let deleted_version = vote.value.is_deleted().then_some(vote.value.version);
                 self.acceptor.accept(vote, next)?;
-                self.note_deleted(deleted);
+                self.note_deleted(deleted_version);
             }
             Message::Promise { ballot, vote } => {
-                let vote = vote.filter(|_| self.counts(from));
+                let vote = vote.filter(|_| self.uses_vote_of(from));
                 if let Phase::Preparing(preparation) = &mut self.phase {
                     preparation.handle_promise(from, ballot, vote)?;
-                    self.maybe_decide(now);
+                    self.maybe_offer_turn(now);
                 }
             }
             Message::Accepted { ballot } => self.on_accepted(now, from, ballot),
             Message::Refused { promised } => self.on_refused(now, promised)?,
+            // A witness's promise, which has the ballot of its vote but not the value.
             Message::PromiseUnseen { ballot, voted } => {
                 if let Phase::Preparing(preparation) = &mut self.phase {
                     preparation.handle_unseen(from, ballot, voted)?;
-                    self.maybe_decide(now);
+                    self.maybe_offer_turn(now);
                 }
             }
             Message::Chosen { .. } | Message::AcceptUnseen { .. } => {}
         }
-        self.backoff.correct(now, self.config.patience);
+        self.backoff.correct_clock(now, self.config.patience);
         Ok(())
     }
 
     /// Fires the timers that are due. Calling it early is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
-        self.backoff.correct(now, self.config.patience);
-        if !self.backoff.is_due(now) {
+        self.backoff.correct_clock(now, self.config.patience);
+        if !self.backoff.has_expired(now) {
             return;
         }
         let answered = match &self.phase {
-            Phase::Waiting => return self.retry(now),
+            Phase::BackingOff => return self.retry(now),
             Phase::Preparing(preparation) => preparation.promised(),
             Phase::Writing(learner, _) => learner.accepted(),
             // Back off: a member that has not accepted the deletion may be down for a long time.
-            Phase::Wrote(learner) => {
+            Phase::Written(learner) => {
                 self.unsent = self.config.others().difference(learner.accepted());
                 return self.backoff.back_off(now, self.config.patience);
             }
             Phase::Idle(_) | Phase::Deciding(..) => return self.backoff.stop(),
         };
         self.unsent = self.config.others().difference(answered);
-        self.backoff.repeat(now, self.config.patience);
+        self.backoff.schedule_retransmit(now, self.config.patience);
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout) next, or `None` while the register is
@@ -384,7 +397,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persisted(ticket)?;
         self.on_local_state_stored(now);
-        self.backoff.correct(now, self.config.patience);
+        self.backoff.correct_clock(now, self.config.patience);
         Ok(())
     }
 
@@ -420,11 +433,13 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
                     ballot: preparation.ballot(),
                 }
             }
-            Phase::Writing(learner, _) => self.ask(learner, to),
-            Phase::Wrote(learner) if learner.vote().value.is_deleted() => self.ask(learner, to),
+            Phase::Writing(learner, _) => self.accept_request(learner, to),
+            Phase::Written(learner) if learner.vote().value.is_deleted() => {
+                self.accept_request(learner, to)
+            }
             Phase::Idle(_)
-            | Phase::Wrote(_)
-            | Phase::Waiting
+            | Phase::Written(_)
+            | Phase::BackingOff
             | Phase::Preparing(_)
             | Phase::Deciding(..) => return None,
         };
@@ -436,7 +451,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     /// this member has stored it, so that the value of every witness vote survives a crash.
     fn recipients(&self) -> MemberSet {
         match &self.phase {
-            Phase::Writing(learner, _) | Phase::Wrote(learner)
+            Phase::Writing(learner, _) | Phase::Written(learner)
                 if !learner.accepted().contains(self.config.me) =>
             {
                 self.unsent.difference(self.witnesses)
@@ -446,7 +461,7 @@ impl<V: Clone + Eq, P: System, A: System> Register<V, P, A> {
     }
 
     /// The accept request for `to`, which also asks it to promise this member's next ballot.
-    fn ask(&self, learner: &Learner<State<V>>, to: Member) -> Message<State<V>> {
+    fn accept_request(&self, learner: &Learner<State<V>>, to: Member) -> Message<State<V>> {
         let ballot = learner.vote().ballot;
         let next = ballot.next(self.config.me).unwrap_or(ballot);
         learner.request(to, self.witnesses, next)

@@ -1,4 +1,8 @@
 //! A register's state, and the turn in which the caller changes it.
+//!
+//! A *turn* is the caller's chance to choose the next value, after phase 1. An *epoch* is a period
+//! of fixed membership, which a *stop* ends. A member *forgets* a deleted register by removing it
+//! from storage.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError, Instant};
 use quorum::System;
@@ -13,6 +17,7 @@ use crate::Ballot;
 pub struct State<V> {
     /// The ballot in which it was first proposed, which is unique to this state.
     pub(super) origin: Ballot,
+    /// The number of changes that led to this state.
     pub(super) version: u32,
     pub(super) kind: Kind,
     pub(super) value: V,
@@ -71,9 +76,9 @@ impl<V> State<V> {
         matches!(self.kind, Kind::Deleted | Kind::Gone)
     }
 
-    /// Whether it ended its epoch.
+    /// Whether this state ended its epoch.
     #[inline]
-    pub(super) const fn is_last(&self) -> bool {
+    pub(super) const fn is_stop(&self) -> bool {
         matches!(self.kind, Kind::Stop)
     }
 }

@@ -26,8 +26,8 @@ impl<V> Memory<V> {
         vote: None,
     };
 
-    /// An initial state that a protocol has computed. The vote's ballot must not exceed the
-    /// promise.
+    /// A state with this promise and vote, such as the one with which a register starts after a
+    /// reconfiguration. The vote's ballot must not exceed the promise.
     #[inline]
     pub(crate) const fn new(promised: Option<Ballot>, vote: Option<Vote<V>>) -> Self {
         Self { promised, vote }
@@ -54,8 +54,8 @@ impl<V: Canonical> Canonical for Memory<V> {
 
     fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
         let (promised, vote) = (self.promised.iter(), self.vote.iter());
-        let parts = promised.len() + vote.len();
-        let buffer = u8::try_from(parts).unwrap_or(0).put(buffer)?;
+        let field_count = promised.len() + vote.len();
+        let buffer = u8::try_from(field_count).unwrap_or(0).put(buffer)?;
         let buffer = promised
             .into_iter()
             .try_fold(buffer, |buffer, promised| promised.put(buffer))?;
@@ -64,12 +64,12 @@ impl<V: Canonical> Canonical for Memory<V> {
     }
 
     fn take(bytes: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
-        let (parts, rest) = u8::take(bytes)?;
-        if parts == 0 {
+        let (field_count, rest) = u8::take(bytes)?;
+        if field_count == 0 {
             return Ok((Self::BLANK, rest));
         }
         let (promised, rest) = Ballot::take(rest)?;
-        let (vote, rest) = match parts {
+        let (vote, rest) = match field_count {
             1 => (None, rest),
             2 => Vote::take(rest).map(|(vote, rest)| (Some(vote), rest))?,
             _ => return Err(DecodeError::NotCanonical),
@@ -97,9 +97,10 @@ struct PendingReplies {
 
 /// The acceptor role, which answers prepare and accept requests.
 ///
-/// After each `handle_*` call, store what [`poll_persist`](Self::poll_persist) offers, return the
-/// ticket, and send what [`poll_transmit`](Self::poll_transmit) yields. A promise or a vote is sent
-/// only after it is durable.
+/// After each `handle_*` call, store what [`poll_persist`](Self::poll_persist) offers, and confirm
+/// the write by passing its [`Ticket`] to [`handle_persisted`](Self::handle_persisted). Then send
+/// what [`poll_transmit`](Self::poll_transmit) yields. A promise or a vote is sent only after it is
+/// durable.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Acceptor<V> {
@@ -111,11 +112,12 @@ impl<V: Clone + Eq> Acceptor<V> {
     /// Restores an acceptor from storage. Pass [`Memory::BLANK`] only if it has never stored
     /// anything.
     ///
-    /// `start` must differ at every start, so that tickets of earlier incarnations are recognised.
+    /// `incarnation` must differ at every start, so that tickets (write receipts) from before a
+    /// restart are recognised.
     #[must_use]
-    pub const fn restore(memory: Memory<V>, start: u32) -> Self {
+    pub const fn restore(memory: Memory<V>, incarnation: u32) -> Self {
         Self {
-            storage: StorageState::new(memory, start),
+            storage: StorageState::new(memory, incarnation),
             pending: PendingReplies {
                 promise: false,
                 accepted: false,
@@ -140,7 +142,7 @@ impl<V: Clone + Eq> Acceptor<V> {
 
     /// Whether no reply is pending.
     #[inline]
-    pub(crate) fn is_silent(&self) -> bool {
+    pub(crate) fn has_no_pending_reply(&self) -> bool {
         self.pending == PendingReplies::default()
     }
 
@@ -160,7 +162,7 @@ impl<V: Clone + Eq> Acceptor<V> {
             return;
         }
         if promised != Some(ballot) {
-            self.storage.change().promised = Some(ballot);
+            self.storage.fact_mut().promised = Some(ballot);
         }
         self.pending.promise = true;
     }
@@ -191,7 +193,7 @@ impl<V: Clone + Eq> Acceptor<V> {
         } else {
             // Accepting implies a promise: an acceptor that missed phase 1 must still reject lower
             // ballots from now on.
-            *self.storage.change() = Memory {
+            *self.storage.fact_mut() = Memory {
                 promised: Some(next),
                 vote: Some(vote),
             };

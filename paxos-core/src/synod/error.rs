@@ -1,4 +1,7 @@
 //! The errors of single-decree Paxos.
+//!
+//! An *epoch* is a period of fixed membership. A *witness* is a voter that stores ballots but no
+//! values.
 
 use super::message::Contradiction;
 

@@ -45,8 +45,8 @@ impl<V: Eq> Learner<V> {
         self.accepted
     }
 
-    /// The accept request for `to`, which also asks it to promise `next`. A witness is not sent the
-    /// value.
+    /// The accept request for `to`, which also asks it to promise `next`. A witness, which stores
+    /// no values, is sent `AcceptUnseen`: the request without the value.
     pub(crate) fn request(&self, to: Member, witnesses: MemberSet, next: Ballot) -> Message<V>
     where
         V: Clone,
@@ -90,7 +90,7 @@ impl<V: Eq> Learner<V> {
     /// Each acceptor of this proposal has then promised that ballot and accepted nothing higher.
     /// Returns `None` until they form a phase 1 quorum and include `me`, which must have stored the
     /// ballot so that it never reuses it.
-    pub(crate) fn renew(&self, me: Member, rule: &impl System) -> Option<Permit<V>>
+    pub(crate) fn next_permit(&self, me: Member, rule: &impl System) -> Option<Permit<V>>
     where
         V: Clone,
     {

@@ -1,4 +1,7 @@
 //! The messages of single-decree Paxos, and their encoding.
+//!
+//! A *witness* is an acceptor that stores ballots but no values. Its messages are called *unseen*,
+//! because it never sees the value.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use quorum::Member;

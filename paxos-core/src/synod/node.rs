@@ -3,6 +3,10 @@
 //! A ballot is sent only after the local acceptor has stored a promise for it. So a restart cannot
 //! reuse a ballot, and there is no separate counter to store. The cost is one write at the start of
 //! each attempt.
+//!
+//! `config.patience` is the timeout. `rule.read()` and `rule.write()` are the quorums of phases 1
+//! and 2. A *witness* is a voter that stores no values; the `Unseen` messages are its forms of
+//! promise and accept request, without the value.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, System};
@@ -71,19 +75,20 @@ pub struct Synod<V, P, A> {
     pub(super) acceptor: Acceptor<V>,
     proposer: Proposer,
     /// The value passed to `propose`.
-    mine: Option<V>,
+    own_value: Option<V>,
     pub(super) phase: Phase<V>,
     /// The members that are still to be sent this phase's message: a request, the chosen value or,
     /// while waiting, a query.
     pub(super) unsent: MemberSet,
     /// Queries sent since this node last saw an attempt.
-    pub(super) asked: u8,
+    pub(super) queries_sent: u8,
     pub(super) backoff: Backoff,
     witnesses: MemberSet,
 }
 
 impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
-    /// Restores a node from storage. Pass [`Memory::BLANK`] only if it has never taken part.
+    /// Restores a node from its stable storage. Pass the empty state, [`Memory::BLANK`], only if it
+    /// has never taken part.
     ///
     /// `seed` must differ between nodes and at every start.
     #[must_use]
@@ -93,19 +98,23 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
     )]
     pub fn restore(config: Config<P, A>, memory: Memory<V>, seed: u64, now: Instant) -> Self {
         let config = config.with_min_timeout();
-        let patience = config.patience;
+        let timeout = config.patience;
         let mut synod = Self {
-            proposer: Proposer::new(config.epoch, config.me, config.of_epoch(memory.promised())),
+            proposer: Proposer::new(
+                config.epoch,
+                config.me,
+                config.if_current_epoch(memory.promised()),
+            ),
             acceptor: Acceptor::restore(memory, seed as u32),
-            mine: None,
+            own_value: None,
             phase: Phase::Waiting,
             unsent: MemberSet::EMPTY,
-            asked: 0,
+            queries_sent: 0,
             backoff: Backoff::new(seed),
             witnesses: MemberSet::EMPTY,
             config,
         };
-        synod.backoff.wait(now, patience);
+        synod.backoff.wait_random(now, timeout);
         synod
     }
 
@@ -140,10 +149,10 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         if self.chosen().is_some() {
             return Err(ProposeError::Chosen);
         }
-        if self.mine.is_some() {
+        if self.own_value.is_some() {
             return Err(ProposeError::Proposing);
         }
-        self.mine = Some(value);
+        self.own_value = Some(value);
         if matches!(self.phase, Phase::Waiting) {
             self.become_preparing(now);
         }
@@ -179,21 +188,21 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             Message::PromiseUnseen { ballot, voted } => {
                 if let Phase::Preparing(preparation) = &mut self.phase {
                     preparation.handle_unseen(from, ballot, voted)?;
-                    self.maybe_accept(now);
+                    self.maybe_start_phase_2(now);
                 }
                 Ok(())
             }
             // This node is not a witness.
             Message::AcceptUnseen { .. } => Err(Dropped::Stranger),
         }?;
-        self.backoff.correct(now, self.config.patience);
+        self.backoff.correct_clock(now, self.config.patience);
         Ok(())
     }
 
     /// Fires the timers that are due. Calling it early is harmless.
     pub fn handle_timeout(&mut self, now: Instant) {
-        self.backoff.correct(now, self.config.patience);
-        if !self.backoff.is_due(now) {
+        self.backoff.correct_clock(now, self.config.patience);
+        if !self.backoff.has_expired(now) {
             return;
         }
         let answered = match &self.phase {
@@ -206,7 +215,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             }
         };
         self.unsent = self.config.others().difference(answered);
-        self.backoff.repeat(now, self.config.patience);
+        self.backoff.schedule_retransmit(now, self.config.patience);
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout) next.
@@ -248,12 +257,12 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
     /// The members that can be sent a message now. A witness is asked to accept a value only after
     /// this node has stored it, so that the value of every witness vote survives a crash.
     fn recipients(&self) -> MemberSet {
-        let is_for_witnesses = match &self.phase {
+        let includes_witnesses = match &self.phase {
             Phase::Preparing(_) => true,
             Phase::Accepting(learner) => learner.accepted().contains(self.config.me),
             Phase::Waiting | Phase::Chosen(_) => false,
         };
-        match is_for_witnesses {
+        match includes_witnesses {
             true => self.unsent,
             false => self.unsent.difference(self.witnesses),
         }
@@ -267,16 +276,17 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         ballot: Ballot,
         value: Option<V>,
     ) -> Result<(), Dropped> {
-        let reached = self.config.step_toward(self.proposer.latest(), ballot);
-        let reached = reached.filter(|_| ballot.member() == from);
-        let reached = reached.ok_or(Dropped::ForeignBallot)?;
+        let capped = self.config.cap_jump(self.proposer.latest(), ballot);
+        let capped = capped.filter(|_| ballot.member() == from);
+        let capped = capped.ok_or(Dropped::ForeignBallot)?;
         if self.chosen().is_some() {
             self.unsent.insert(from);
             return Ok(());
         }
-        self.proposer.observe(reached);
-        if reached != ballot {
-            // The ballot is too far ahead. The sender will retransmit.
+        self.proposer.observe(capped);
+        if capped != ballot {
+            // One message may raise the highest known ballot only by a bounded step, and this
+            // ballot is further ahead. The sender will retransmit.
             return Ok(());
         }
         match value {
@@ -284,9 +294,9 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             None => self.acceptor.handle_prepare(ballot),
         }
         // Give the sender time to finish, but keep a timer running in case it crashes.
-        self.asked = 0;
+        self.queries_sent = 0;
         if matches!(self.phase, Phase::Waiting) {
-            self.backoff.wait(now, self.config.patience);
+            self.backoff.wait_random(now, self.config.patience);
         }
         Ok(())
     }
@@ -300,7 +310,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
     ) -> Result<(), Dropped> {
         if let Phase::Preparing(preparation) = &mut self.phase {
             preparation.handle_promise(from, ballot, vote)?;
-            self.maybe_accept(now);
+            self.maybe_start_phase_2(now);
         }
         Ok(())
     }
@@ -315,12 +325,12 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
     /// Handles a refusal: abandons the current attempt and backs off if a higher ballot was
     /// promised.
     fn on_refused(&mut self, now: Instant, from: Member, promised: Ballot) -> Result<(), Dropped> {
-        let promised = self.config.step_toward(self.proposer.latest(), promised);
+        let promised = self.config.cap_jump(self.proposer.latest(), promised);
         let promised = promised.ok_or(Dropped::ForeignBallot)?;
         if self.chosen().is_some() {
             self.unsent.insert(from);
         }
-        if promised == self.lowest() {
+        if promised == self.lowest_ballot() {
             // The lowest ballot preempts nothing, so this is only a query.
             return Ok(());
         }
@@ -357,11 +367,11 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
                     // vote.
                     let _ =
                         preparation.handle_promise(self.config.me, ballot, stored.vote().cloned());
-                    self.maybe_accept(now);
+                    self.maybe_start_phase_2(now);
                 } else if !preparation.promised().contains(self.config.me) {
                     // A higher ballot preempted this one before it was sent.
                     self.become_waiting();
-                    self.backoff.wait(now, self.config.patience);
+                    self.backoff.wait_random(now, self.config.patience);
                 }
             }
             Phase::Accepting(learner) => {
@@ -378,17 +388,18 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         }
     }
 
+    /// Starts phase 1 or, if this node has no value to propose, asks for the chosen one.
     pub(super) fn become_preparing(&mut self, now: Instant) {
         self.backoff.stop();
-        let has_value = self.mine.is_some() || self.acceptor.memory().vote().is_some();
+        let has_value = self.own_value.is_some() || self.acceptor.memory().vote().is_some();
         if !has_value {
-            return self.maybe_ask(now);
+            return self.maybe_query(now);
         }
         if let Some(preparation) = self.proposer.prepare() {
             self.acceptor.handle_prepare(preparation.ballot());
             self.phase = Phase::Preparing(preparation);
             self.unsent = self.config.others();
-            self.backoff.repeat(now, self.config.patience);
+            self.backoff.schedule_retransmit(now, self.config.patience);
         }
     }
 
@@ -396,7 +407,8 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
         (self.phase, self.unsent) = (Phase::Waiting, MemberSet::EMPTY);
     }
 
-    fn maybe_accept(&mut self, now: Instant) {
+    /// Starts phase 2 once a quorum has promised, unless the promises show that a value is chosen.
+    fn maybe_start_phase_2(&mut self, now: Instant) {
         let Phase::Preparing(preparation) = core::mem::replace(&mut self.phase, Phase::Waiting)
         else {
             return;
@@ -405,7 +417,7 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             let value = value.clone();
             return self.become_chosen(value, self.config.others());
         }
-        let voted = || self.acceptor.memory().vote().map(|vote| vote.value.clone());
+        let last_voted_value = || self.acceptor.memory().vote().map(|vote| vote.value.clone());
         let permit = match preparation.permit(self.config.rule.read()) {
             Ok(permit) => permit,
             Err(preparation) => {
@@ -414,19 +426,19 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
             }
         };
         self.unsent = MemberSet::EMPTY;
-        let Some(mine) = self.mine.clone().or_else(voted) else {
+        let Some(own_value) = self.own_value.clone().or_else(last_voted_value) else {
             return;
         };
         if self.acceptor.memory().promised() > Some(permit.ballot()) {
             // The local acceptor has promised another proposer's higher ballot.
             return self.backoff.back_off(now, self.config.patience);
         }
-        let vote = permit.accept(mine);
+        let vote = permit.accept(own_value);
         // Cannot fail: nothing higher is promised, and the ballot is new.
         let _ = self.acceptor.handle_accept(vote.clone());
         self.phase = Phase::Accepting(Learner::new(vote));
         self.unsent = self.config.others();
-        self.backoff.repeat(now, self.config.patience);
+        self.backoff.schedule_retransmit(now, self.config.patience);
     }
 
     fn maybe_chosen(&mut self) {
@@ -440,8 +452,8 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
 
     fn become_chosen(&mut self, value: V, unsent: MemberSet) {
         self.phase = Phase::Chosen(value);
-        (self.mine, self.unsent) = (None, unsent);
-        self.backoff.succeed();
+        (self.own_value, self.unsent) = (None, unsent);
+        self.backoff.reset();
     }
 
     /// The ballot of the attempt in progress.
@@ -462,7 +474,7 @@ impl<V: Clone + Eq, P: Clone, A: Clone> Clone for Synod<V, P, A> {
             config: self.config.clone(),
             acceptor: self.acceptor.clone(),
             proposer: self.proposer.fork(),
-            mine: self.mine.clone(),
+            own_value: self.own_value.clone(),
             phase: match &self.phase {
                 Phase::Waiting => Phase::Waiting,
                 Phase::Preparing(preparation) => Phase::Preparing(preparation.fork()),
@@ -470,7 +482,7 @@ impl<V: Clone + Eq, P: Clone, A: Clone> Clone for Synod<V, P, A> {
                 Phase::Chosen(value) => Phase::Chosen(value.clone()),
             },
             unsent: self.unsent,
-            asked: self.asked,
+            queries_sent: self.queries_sent,
             backoff: self.backoff.clone(),
             witnesses: self.witnesses,
         }

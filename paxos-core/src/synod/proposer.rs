@@ -27,7 +27,7 @@ use crate::{Ballot, Epoch};
 pub struct Proposer {
     member: Member,
     epoch: Epoch,
-    /// Only ballots above this one will be issued.
+    /// The highest ballot issued or observed. Only higher ones will be issued.
     above: Option<Ballot>,
 }
 
@@ -72,14 +72,14 @@ impl Proposer {
         Some(Preparation {
             ballot,
             promised: MemberSet::EMPTY,
-            found: None,
-            holders: MemberSet::EMPTY,
-            unseen: None,
-            witnesses: MemberSet::EMPTY,
+            highest_vote: None,
+            reporters: MemberSet::EMPTY,
+            witness_ballot: None,
+            waiting_witnesses: MemberSet::EMPTY,
         })
     }
 
-    /// A copy for a forked simulation, in which each branch still uses each ballot once.
+    /// A copy for a simulation that forks into branches. Each branch still uses each ballot once.
     pub(crate) const fn fork(&self) -> Self {
         Self { ..*self }
     }
@@ -91,13 +91,14 @@ impl Proposer {
 pub struct Preparation<V> {
     ballot: Ballot,
     promised: MemberSet,
-    found: Option<Vote<V>>,
-    /// The members that reported the vote in `found`.
-    holders: MemberSet,
-    /// The ballot of the highest vote that a witness reported, while its value is unknown.
-    unseen: Option<Ballot>,
-    /// The witnesses that reported `unseen`.
-    witnesses: MemberSet,
+    highest_vote: Option<Vote<V>>,
+    /// The members that reported `highest_vote`.
+    reporters: MemberSet,
+    /// The ballot of the highest vote that a witness (an acceptor that stores no values) reported,
+    /// while the value of that vote is unknown.
+    witness_ballot: Option<Ballot>,
+    /// The witnesses that reported `witness_ballot`. Their promises do not count yet.
+    waiting_witnesses: MemberSet,
 }
 
 impl<V: Clone + Eq> Preparation<V> {
@@ -133,29 +134,31 @@ impl<V: Clone + Eq> Preparation<V> {
         }
         if let Some(vote) = vote {
             let reported = Some(vote.ballot);
-            let known = self.found.as_ref().map(|found| found.ballot);
-            let is_other = known == Some(vote.ballot) && self.found.as_ref() != Some(&vote);
-            if is_other || vote.ballot >= ballot {
+            let highest = self.highest_vote.as_ref().map(|vote| vote.ballot);
+            let is_conflicting =
+                highest == Some(vote.ballot) && self.highest_vote.as_ref() != Some(&vote);
+            if is_conflicting || vote.ballot >= ballot {
                 return Err(Contradiction {
                     ballot: vote.ballot,
                 });
             }
             // Keep the highest vote. It may have been chosen, and no other value can have been
             // chosen in a lower ballot.
-            if known < Some(vote.ballot) {
-                self.found = Some(vote);
-                self.holders = MemberSet::EMPTY;
+            if highest < Some(vote.ballot) {
+                self.highest_vote = Some(vote);
+                self.reporters = MemberSet::EMPTY;
             }
-            self.count_witnesses();
-            if known <= reported {
-                self.holders.insert(from);
+            self.count_waiting_witnesses();
+            if highest <= reported {
+                self.reporters.insert(from);
             }
         }
         self.promised.insert(from);
         Ok(())
     }
 
-    /// Handles the promise of a [witness](super::Witness) whose last vote was in ballot `voted`.
+    /// Handles the promise of a [witness](super::Witness), which reports the ballot of its last
+    /// vote, `voted`, but has never seen the value.
     ///
     /// The promise counts only once another member has reported the value of that ballot or of a
     /// higher one.
@@ -176,20 +179,20 @@ impl<V: Clone + Eq> Preparation<V> {
         if voted >= ballot {
             return Err(Contradiction { ballot: voted });
         }
-        let known = self.found.as_ref().map(|found| found.ballot);
-        if known >= Some(voted) {
-            if known == Some(voted) {
-                self.holders.insert(from);
+        let highest = self.highest_vote.as_ref().map(|vote| vote.ballot);
+        if highest >= Some(voted) {
+            if highest == Some(voted) {
+                self.reporters.insert(from);
             }
             self.promised.insert(from);
             return Ok(());
         }
         // Only the highest such vote is tracked. Witnesses with lower votes are asked again.
-        if self.unseen < Some(voted) {
-            (self.unseen, self.witnesses) = (Some(voted), MemberSet::EMPTY);
+        if self.witness_ballot < Some(voted) {
+            (self.witness_ballot, self.waiting_witnesses) = (Some(voted), MemberSet::EMPTY);
         }
-        if self.unseen == Some(voted) {
-            self.witnesses.insert(from);
+        if self.witness_ballot == Some(voted) {
+            self.waiting_witnesses.insert(from);
         }
         Ok(())
     }
@@ -197,29 +200,29 @@ impl<V: Clone + Eq> Preparation<V> {
     /// Whether a promise has reported a value.
     #[inline]
     pub(crate) const fn has_found(&self) -> bool {
-        self.found.is_some()
+        self.highest_vote.is_some()
     }
 
     /// Counts the waiting witnesses' promises, once a value of their vote's ballot or a higher one
     /// is known.
-    fn count_witnesses(&mut self) {
-        let known = self.found.as_ref().map(|found| found.ballot);
-        if self.unseen > known {
+    fn count_waiting_witnesses(&mut self) {
+        let highest = self.highest_vote.as_ref().map(|vote| vote.ballot);
+        if self.witness_ballot > highest {
             return;
         }
-        if self.unseen == known {
-            self.holders = self.witnesses;
+        if self.witness_ballot == highest {
+            self.reporters = self.waiting_witnesses;
         }
-        self.promised = self.promised.union(self.witnesses);
-        (self.unseen, self.witnesses) = (None, MemberSet::EMPTY);
+        self.promised = self.promised.union(self.waiting_witnesses);
+        (self.witness_ballot, self.waiting_witnesses) = (None, MemberSet::EMPTY);
     }
 
     /// The chosen value, if a phase 2 quorum has reported the same vote.
     #[inline]
     #[must_use]
     pub fn chosen(&self, rule: &impl System) -> Option<&V> {
-        let found = self.found.as_ref()?;
-        rule.is_quorum(self.holders).then_some(&found.value)
+        let found = self.highest_vote.as_ref()?;
+        rule.is_quorum(self.reporters).then_some(&found.value)
     }
 
     /// Ends phase 1 and returns the permit to propose one value.
@@ -231,7 +234,7 @@ impl<V: Clone + Eq> Preparation<V> {
         if rule.is_quorum(self.promised) {
             Ok(Permit {
                 ballot: self.ballot,
-                found: self.found.map(|vote| vote.value),
+                found: self.highest_vote.map(|vote| vote.value),
             })
         } else {
             Err(self)
@@ -243,10 +246,10 @@ impl<V: Clone + Eq> Preparation<V> {
         Self {
             ballot: self.ballot,
             promised: self.promised,
-            found: self.found.clone(),
-            holders: self.holders,
-            unseen: self.unseen,
-            witnesses: self.witnesses,
+            highest_vote: self.highest_vote.clone(),
+            reporters: self.reporters,
+            witness_ballot: self.witness_ballot,
+            waiting_witnesses: self.waiting_witnesses,
         }
     }
 }

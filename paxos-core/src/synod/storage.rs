@@ -1,4 +1,7 @@
 //! The storage interface of [`Synod`].
+//!
+//! The caller takes a [`Write`], stores the acceptor's state ([`Memory`]) from it, and reports the
+//! result with the write's [`Ticket`].
 
 use clocks::Instant;
 use quorum::System;
@@ -22,7 +25,8 @@ impl<V: Clone + Eq, P: System, A: System> Synod<V, P, A> {
     pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
         self.acceptor.handle_persisted(ticket)?;
         self.on_local_state_stored(now);
-        self.backoff.correct(now, self.config.patience);
+        // Restart the timer if the clock was set back. `patience` is the timeout.
+        self.backoff.correct_clock(now, self.config.patience);
         Ok(())
     }
 

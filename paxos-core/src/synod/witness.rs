@@ -1,4 +1,7 @@
 //! Witnesses: acceptors that break ties but store no values.
+//!
+//! A *full* member is one that does store values. `AcceptUnseen` and `PromiseUnseen` are phases 2a
+//! and 1b without the value. `rule.write()` gives the phase 2 quorums.
 
 use quorum::{Member, MemberSet, System};
 
@@ -116,7 +119,7 @@ pub struct Witness<P, A> {
     acceptor: Acceptor<[u8; 0]>,
     /// One message may raise the ballot only by a bounded step. This is the highest ballot reached
     /// by such steps towards ballots that were further ahead.
-    reached: Option<Ballot>,
+    highest_capped: Option<Ballot>,
 }
 
 impl<P: System, A: System> Witness<P, A> {
@@ -133,7 +136,7 @@ impl<P: System, A: System> Witness<P, A> {
         Self {
             config,
             acceptor: Acceptor::restore(memory, seed as u32),
-            reached: None,
+            highest_capped: None,
         }
     }
 
@@ -165,7 +168,8 @@ impl<P: System, A: System> Witness<P, A> {
                 };
                 self.acceptor.accept(vote, *ballot.max(next))?;
             }
-            // The sender does not know that this is a witness.
+            // A witness takes no other message, so the sender has a different idea of the
+            // membership. `Stranger` is the error for that.
             Message::Accept(_)
             | Message::Promise { .. }
             | Message::Accepted { .. }
@@ -233,16 +237,18 @@ impl<P: System, A: System> Witness<P, A> {
     /// Checks that a request comes from the owner of its ballot. Returns `false` if the ballot is
     /// still too far ahead, in which case the owner will retransmit.
     fn check_owner(&mut self, from: Member, ballot: Ballot) -> Result<bool, Dropped> {
-        let promised = self.config.of_epoch(self.acceptor.memory().promised());
-        let latest = promised.max(self.reached);
-        let reached = self.config.step_toward(latest, ballot);
-        let reached = reached.filter(|_| ballot.member() == from);
-        let reached = reached.ok_or(Dropped::ForeignBallot)?;
-        let is_in_range = reached == ballot;
-        if !is_in_range {
-            self.reached = Some(reached);
+        let promised = self
+            .config
+            .if_current_epoch(self.acceptor.memory().promised());
+        let latest = promised.max(self.highest_capped);
+        let capped = self.config.cap_jump(latest, ballot);
+        let capped = capped.filter(|_| ballot.member() == from);
+        let capped = capped.ok_or(Dropped::ForeignBallot)?;
+        let is_within_limit = capped == ballot;
+        if !is_within_limit {
+            self.highest_capped = Some(capped);
         }
-        Ok(is_in_range)
+        Ok(is_within_limit)
     }
 }
 

@@ -2,27 +2,30 @@
 //!
 //! The wait is counted in election rounds (the heartbeat periods of `crate::elect`), not read from
 //! the clock. So neither a paused process nor a wrong reading makes healthy storage look stalled.
+//!
+//! Storage is *stalled* once no write has succeeded for the *persist timeout*. The *window* is the
+//! fixed-size buffer of log slots that have not been compacted.
 
 use clocks::Duration;
 
 use super::{Durability, Log};
 use crate::multi::Role;
 
-/// The shortest persist timeout, in rounds. A round should be long enough for one write.
+/// The lower bound of the persist timeout, in rounds. One round should be enough for a write.
 const ROUNDS_MIN: u16 = 4;
 
-/// How many rounds cover `timeout`, from 1 to `u16::MAX`. This is long division, because the
-/// compiler's 64-bit division takes about a kilobyte of flash on 32-bit targets.
+/// `timeout / round`, rounded up and clamped to `1..=u16::MAX`. This is binary long division,
+/// because the compiler's 64-bit division takes about a kilobyte of flash on 32-bit targets.
 fn rounds_in(timeout: Duration, round: Duration) -> u16 {
     let round = round.as_micros().max(1);
-    let (mut rest, mut whole) = (timeout.as_micros().saturating_sub(1), 0_u16);
+    let (mut remainder, mut quotient) = (timeout.as_micros().saturating_sub(1), 0_u16);
     for bit in (0..u16::BITS).rev() {
-        if rest >> bit >= round {
-            rest -= round << bit;
-            whole |= 1 << bit;
+        if remainder >> bit >= round {
+            remainder -= round << bit;
+            quotient |= 1 << bit;
         }
     }
-    whole.saturating_add(1)
+    quotient.saturating_add(1)
 }
 
 impl<V: Clone + Eq, const W: usize> Log<V, W> {
@@ -34,28 +37,30 @@ impl<V: Clone + Eq, const W: usize> Log<V, W> {
 
     /// Counts an election round, and returns whether the wait has reached the persist timeout.
     ///
-    /// A leader whose window is full of chosen slots also waits for storage, namely for the
-    /// snapshot that lets it compact. That wait restarts each time it times out, because the member
-    /// can still vote.
+    /// Rounds also count while a leader's window is full of chosen slots, because the leader then
+    /// waits for the application to store a snapshot. That count is reset each time it reaches the
+    /// timeout: the member can still store votes, so it must not be considered stalled.
     pub(crate) fn count_round(&mut self, role: Role) -> bool {
-        let is_writing = self.promise != Durability::Durable || self.has_unstored();
-        let is_full = role == Role::Leader && self.chosen() >= self.limit();
+        let needs_write =
+            self.promise_durability != Durability::Durable || self.has_unwritten_votes();
+        let is_window_full = role == Role::Leader && self.chosen() >= self.window_end();
         self.rounds_waited = self.rounds_waited.saturating_add(1);
         let has_timed_out = self.is_stalled();
-        if !is_writing && (has_timed_out || !is_full) {
+        if !needs_write && (has_timed_out || !is_window_full) {
             self.rounds_waited = 0;
         }
-        has_timed_out && (is_writing || is_full)
+        has_timed_out && (needs_write || is_window_full)
     }
 
-    /// Whether no write has succeeded for a whole round, although one was needed.
+    /// Whether no write has succeeded for a whole round, although one was needed. The first round
+    /// counted may have been partial, so this takes two.
     #[inline]
     pub(crate) const fn is_slow(&self) -> bool {
         self.rounds_waited > 1
     }
 
-    /// Whether no write has succeeded for the persist timeout. The first round may have been
-    /// partial.
+    /// Whether no write has succeeded for the persist timeout. The comparison is strict because the
+    /// first round counted may have been partial.
     #[inline]
     pub(crate) const fn is_stalled(&self) -> bool {
         self.rounds_waited > self.rounds_waited_max

@@ -1,10 +1,13 @@
 //! Journal records: writing them, and replaying them after a restart.
+//!
+//! The *window* is the fixed-size buffer of log slots that have not been compacted. An *epoch* is a
+//! period of fixed membership, which a *stop* entry ends.
 
 use core::cmp::Ordering;
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 
-use super::{Durability, Log, Span};
+use super::{Durability, Log, SlotRange};
 use crate::durable::Ticket;
 use crate::multi::{Entry, Slot};
 use crate::{Ballot, EnterError, Epoch, enter};
@@ -40,7 +43,7 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
 
     /// The changed slots in order, each with the ballot and the entry of its vote.
     pub fn slots(&self) -> impl Iterator<Item = (Slot, Ballot, &Entry<V>)> {
-        let Span(from, to) = self.log.dirty;
+        let SlotRange(from, to) = self.log.dirty;
         (from.max(self.log.base)..to).filter_map(|slot| {
             let slot = Slot::new(slot);
             let (ballot, entry) = self.log.vote(slot)?;
@@ -52,11 +55,10 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
     #[doc(alias = "full_record")]
     pub fn everything(self) -> Self {
         let (base, end) = (self.log.base, self.log.end);
-        self.log.dirty = Span(base, end);
+        self.log.dirty = SlotRange(base, end);
         for slot in base..end {
-            if let Some(record) = super::record_at(&mut self.log.records, slot & Log::<V, W>::MASK)
-            {
-                record.durability = Durability::Dirty;
+            if let Some(vote) = super::vote_at(&mut self.log.votes, slot & Log::<V, W>::MASK) {
+                vote.durability = Durability::Dirty;
             }
         }
         self
@@ -73,8 +75,8 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
         V: Canonical,
     {
         let size = buffer.len();
-        let word = self.promised().map_or(0, Ballot::word);
-        let mut rest = word.put(&mut *buffer)?;
+        let bits = self.promised().map_or(0, Ballot::to_u64);
+        let mut rest = bits.put(&mut *buffer)?;
         rest = self.base().put(rest)?;
         rest = self.log.chosen().put(rest)?;
         for (slot, ballot, entry) in self.slots() {
@@ -89,23 +91,23 @@ impl<'a, V: Clone + Eq, const W: usize> Write<'a, V, W> {
     /// Marks the write as started. Return the ticket once the record is durable.
     pub fn into_ticket(self) -> Ticket {
         let log = self.log;
-        let span = core::mem::take(&mut log.dirty);
-        for slot in span.0.max(log.base)..span.1 {
-            if let Some(record) = super::record_at(&mut log.records, slot & Log::<V, W>::MASK)
-                && record.durability == Durability::Dirty
+        let range = core::mem::take(&mut log.dirty);
+        for slot in range.0.max(log.base)..range.1 {
+            if let Some(vote) = super::vote_at(&mut log.votes, slot & Log::<V, W>::MASK)
+                && vote.durability == Durability::Dirty
             {
-                record.durability = Durability::Writing;
+                vote.durability = Durability::Writing;
             }
         }
-        if log.promise == Durability::Dirty {
-            log.promise = Durability::Writing;
+        if log.promise_durability == Durability::Dirty {
+            log.promise_durability = Durability::Writing;
         }
-        log.writing = span;
+        log.writing = range;
         log.is_writing = true;
-        log.writes = log.writes.wrapping_add(1);
+        log.write_count = log.write_count.wrapping_add(1);
         Ticket {
-            start: log.start,
-            write: log.writes,
+            incarnation: log.incarnation,
+            write: log.write_count,
         }
     }
 }
@@ -118,7 +120,8 @@ pub struct Recovered<V, const W: usize> {
 }
 
 impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
-    /// The maximum length of a record.
+    /// The maximum length of a record: 24 bytes for the promise, the base and the chosen prefix,
+    /// and then `W` entries, each with its slot and ballot.
     pub const RECORD_BYTES_MAX: usize = 24 + W * (16 + Entry::<V>::LEN_MAX);
 
     /// The empty state of an acceptor that has **never** taken part. An acceptor that forgets a
@@ -126,7 +129,7 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
     #[doc(alias = "empty")]
     #[must_use]
     pub const fn blank() -> Self {
-        Self { log: Log::blank(0) }
+        Self { log: Log::empty(0) }
     }
 
     /// The state with which this member starts `epoch`, after the previous epoch ended at slot
@@ -156,7 +159,7 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
     /// No promise and no vote, with everything before `first` decided.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn starting_at(first: Slot) -> Self {
-        let mut log = Log::blank(0);
+        let mut log = Log::empty(0);
         log.install(first);
         Self { log }
     }
@@ -181,10 +184,10 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
     /// [`DecodeError`] if the record is corrupt, or was written with another window size or value
     /// type. Earlier records remain in effect.
     pub fn replay(&mut self, record: &[u8]) -> Result<(), DecodeError> {
-        let (word, rest) = u64::take(record)?;
-        let promised = match word {
+        let (bits, rest) = u64::take(record)?;
+        let promised = match bits {
             0 => None,
-            word => Some(Ballot::from_bytes(&word.to_be_bytes())?),
+            bits => Some(Ballot::from_bytes(&bits.to_be_bytes())?),
         };
         let (base, rest) = Slot::take(rest)?;
         let (chosen, mut slots) = Slot::take(rest)?;
@@ -203,22 +206,22 @@ impl<V: Canonical + Clone + Eq, const W: usize> Recovered<V, W> {
             unread = rest;
         }
         let log = &mut self.log;
-        if let (Some(known), Some(promised)) = (log.promised, promised) {
-            match promised.epoch().cmp(&known.epoch()) {
+        if let (Some(current), Some(promised)) = (log.promised, promised) {
+            match promised.epoch().cmp(&current.epoch()) {
                 Ordering::Less => return Ok(()),
                 Ordering::Equal => {}
                 Ordering::Greater => log.forget_epoch(),
             }
         }
         log.promised = log.promised.max(promised);
-        log.move_to(base);
+        log.advance_window(base);
         while !slots.is_empty() {
             let (slot, ballot, entry, rest) = take_vote(slots)?;
-            log.restore(slot, ballot, entry);
+            log.restore_vote(slot, ballot, entry);
             slots = rest;
         }
         log.chosen = log.chosen.max(chosen.number().min(log.end));
-        log.stored = log.chosen;
+        log.durable_end = log.chosen;
         Ok(())
     }
 }
