@@ -22,12 +22,12 @@ where
     T: Deserialize<'de> + Default,
     D: Deserializer<'de>,
 {
-    deserializer.deserialize_tuple(N, Elements(PhantomData))
+    deserializer.deserialize_tuple(N, ArrayVisitor(PhantomData))
 }
 
-struct Elements<T, const N: usize>(PhantomData<T>);
+struct ArrayVisitor<T, const N: usize>(PhantomData<T>);
 
-impl<'de, T: Deserialize<'de> + Default, const N: usize> Visitor<'de> for Elements<T, N> {
+impl<'de, T: Deserialize<'de> + Default, const N: usize> Visitor<'de> for ArrayVisitor<T, N> {
     type Value = [T; N];
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -26,14 +26,14 @@
 //!
 //! A clock takes its storage plus 8 bytes (Lamport) or 16 bytes (HLC) for its limits, rounded up to
 //! a multiple of 8. An uncontended call takes constant time. [`Words32`] allows [`CONTEXTS_MAX`]
-//! concurrent calls and rejects further ones, which is the only error that the non-atomic clocks
-//! lack.
+//! concurrent calls and rejects further ones with [`Crowded`]. That is the only error that the
+//! non-atomic clocks lack.
 //!
 //! # Memory ordering
 //!
-//! Each advance of the clock synchronises with the previous one. So a timestamp that reaches
-//! another thread by any means is smaller than the next one that this thread obtains.
-//! [`last`](AtomicHlc::last) is guaranteed to reflect that timestamp only if it arrived through a
+//! Each update of the clock synchronises with the previous one. So if a thread learns of a
+//! timestamp by any means, the next timestamp that it obtains is greater. [`last`](AtomicHlc::last)
+//! gives a weaker guarantee: it reflects that timestamp only if the thread learnt of it through a
 //! synchronising operation, such as a channel.
 
 #[cfg(any(all(test, not(loom)), not(target_has_atomic = "32")))]

@@ -9,10 +9,10 @@
 //! oscillator's maximum drift. If the synchronisation is too old or the local clock was disrupted,
 //! the clock returns [`Unknown`].
 //!
-//! A transaction takes the interval's upper end as its timestamp, and completes only once that time
-//! has definitely passed ([`Clock::commit_wait`]). Its timestamp is then lower than that of every
-//! transaction that starts later, on any machine and without communication. The paper calls this
-//! external consistency.
+//! Commit wait: a transaction takes the interval's upper end as its timestamp, and completes only
+//! once that time has definitely passed ([`Clock::commit_wait`]). Its timestamp is then lower than
+//! that of every transaction that starts later on any machine, even if the machines never
+//! communicate. The paper calls this external consistency.
 //!
 //! # Bounds
 //!

@@ -7,7 +7,8 @@
 //! Here integers are fixed-width and big-endian, and a value is the concatenation of its parts,
 //! most significant first. So fixed-length values with a total order sort bytewise in that order.
 //! Decoding rejects every other encoding, so equal values have equal bytes and can be compared by
-//! hash. Values without a total order (vectors, versions, trees) also have a single encoding.
+//! hash. Values without a total order (vector clocks, versions, trees) also have a single encoding,
+//! but its byte order means nothing.
 //!
 //! An encoding has at most [`Canonical::LEN_MAX`] bytes. Encoding and decoding take linear time,
 //! and any input decodes to a value or a [`DecodeError`].
@@ -50,8 +51,8 @@ pub trait Canonical: Sized {
     ///
     /// As [`put`](Canonical::put).
     fn to_bytes<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a [u8], BufferTooSmall> {
-        let left = self.put(buffer)?.len();
-        let used = buffer.len().saturating_sub(left);
+        let unused = self.put(buffer)?.len();
+        let used = buffer.len().saturating_sub(unused);
         buffer.get(..used).ok_or(BufferTooSmall)
     }
 
@@ -111,7 +112,7 @@ impl fmt::Display for DecodeError {
 
 impl core::error::Error for DecodeError {}
 
-macro_rules! numbers {
+macro_rules! impl_for_integers {
     ($($number:ty)*) => {
         $(impl Canonical for $number {
             const LEN_MAX: usize = size_of::<Self>();
@@ -130,7 +131,7 @@ macro_rules! numbers {
     };
 }
 
-numbers! { u8 u16 u32 u64 u128 }
+impl_for_integers! { u8 u16 u32 u64 u128 }
 
 /// The bytes unchanged, for identifiers such as a MAC address.
 impl<const N: usize> Canonical for [u8; N] {

@@ -23,7 +23,8 @@ pub enum Causality {
 }
 
 impl Causality {
-    /// Builds the relation from whether each side has seen an event that the other has not.
+    /// Builds the relation from which side is ahead. `left` says whether the left side has seen an
+    /// event that the right side has not, and `right` says the reverse.
     #[doc(alias = "from_ahead")]
     #[inline]
     #[must_use]

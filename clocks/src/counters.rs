@@ -58,13 +58,13 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
             .map_or(0, |entry| entry.1)
     }
 
-    /// Raises the counter of `id` to at least `to`.
+    /// Raises the counter of `id` to at least `minimum`.
     #[inline]
-    pub(crate) fn raise(&mut self, id: I, to: u64) -> Result<(), Full> {
+    pub(crate) fn raise(&mut self, id: I, minimum: u64) -> Result<(), Full> {
         let index = self.index(id);
         match index.and_then(|index| self.entries.get_mut(index)) {
-            Some(entry) => entry.1 = entry.1.max(to),
-            None if to > 0 => self.merge_entries(&[(id, to)])?,
+            Some(entry) => entry.1 = entry.1.max(minimum),
+            None if minimum > 0 => self.merge_entries(&[(id, minimum)])?,
             None => {}
         }
         Ok(())
@@ -83,29 +83,33 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
 
     /// Compares the counters pointwise.
     pub(crate) fn causality(&self, other: &Self) -> Causality {
-        let (mut left, mut right) = (false, false);
+        let (mut self_is_ahead, mut other_is_ahead) = (false, false);
         let (mut ours, mut theirs) = (self.entries.as_slice(), other.entries.as_slice());
         while let ([own, own_rest @ ..], [their, their_rest @ ..]) = (ours, theirs) {
             match own.0.cmp(&their.0) {
                 Ordering::Less => {
-                    left = true;
+                    self_is_ahead = true;
                     ours = own_rest;
                 }
                 Ordering::Greater => {
-                    right = true;
+                    other_is_ahead = true;
                     theirs = their_rest;
                 }
                 Ordering::Equal => {
-                    left |= own.1 > their.1;
-                    right |= own.1 < their.1;
+                    self_is_ahead |= own.1 > their.1;
+                    other_is_ahead |= own.1 < their.1;
                     (ours, theirs) = (own_rest, their_rest);
                 }
             }
-            if left & right {
+            if self_is_ahead & other_is_ahead {
                 return Causality::Concurrent;
             }
         }
-        Causality::from_news(left | !ours.is_empty(), right | !theirs.is_empty())
+        // A side with entries left over has counters that the other lacks, so it is ahead.
+        Causality::from_news(
+            self_is_ahead | !ours.is_empty(),
+            other_is_ahead | !theirs.is_empty(),
+        )
     }
 
     /// The non-zero counters, in order of id.
@@ -134,6 +138,8 @@ impl<I: Copy + Ord, const N: usize> Counters<I, N> {
         let Some(&filler) = others.first() else {
             return Ok(());
         };
+        // Our first `unmerged` entries have not been moved yet. `filler` only pads the new slots
+        // until they are overwritten.
         let mut unmerged = self.entries.len();
         let len = unmerged.saturating_add(self.count_missing(others));
         self.entries.resize(len, filler).map_err(|_| Full)?;

@@ -124,12 +124,12 @@ impl From<Duration> for core::time::Duration {
 impl From<core::time::Duration> for Duration {
     #[inline]
     fn from(duration: core::time::Duration) -> Self {
-        let part = u64::from(duration.subsec_nanos().div_ceil(1_000));
+        let subsec_micros = u64::from(duration.subsec_nanos().div_ceil(1_000));
         Self {
             micros: duration
                 .as_secs()
                 .saturating_mul(1_000_000)
-                .saturating_add(part),
+                .saturating_add(subsec_micros),
         }
     }
 }

@@ -4,10 +4,11 @@
 //! can give an effect an earlier timestamp than its cause. [Lamport clocks](crate::lamport) respect
 //! causality but are unrelated to wall time.
 //!
-//! An HLC timestamp is the physical time, unless the process has issued or observed a later
-//! timestamp. In that case it is that timestamp with its logical counter incremented
-//! `[Kulkarni14]`. So it never precedes a cause, and it leads the physical clock by at most the
-//! clock skew. Both parts are packed into one integer, and the algorithm is:
+//! An HLC timestamp is the physical time, unless the process has already issued or observed a
+//! timestamp that is at least as late. It is then the greatest such timestamp with its logical
+//! counter incremented `[Kulkarni14]`. So an effect is never stamped before its cause, and
+//! timestamps lead the physical clock by at most the clock skew. The physical time and the counter
+//! are packed into one integer, and the algorithm is:
 //!
 //! ```text
 //! send      next = max(last + 1, now << LOGICAL)
@@ -30,8 +31,8 @@
 //! # Deviations
 //!
 //! The paper's counter is unbounded. Here it carries into the physical part when it overflows. That
-//! preserves the order during a burst, and lets timestamps lead the physical clock by up to
-//! [`Limits::mint_ahead`].
+//! preserves the order during a burst, but lets timestamps run ahead of the physical clock.
+//! [`Limits::mint_ahead`] limits how far ahead a clock issues ("mints") them.
 
 mod clock;
 mod convert;

@@ -41,13 +41,14 @@
 //! of passes over the trees, without recursion, and uses several times the size of a stamp on the
 //! stack. An operation whose result does not fit fails and changes nothing.
 //!
-//! The number of leaves that a group needs depends on how it handles churn. A new member should
-//! fork from the member with the lowest [`id_depth`](Stamp::id_depth). A leaving member should be
-//! taken over by the one that ends up with the fewest [`id_leaves`](Stamp::id_leaves), which you
-//! can find by trying it on clones. When 1,000 members pass through a group of 8, it needs 8 leaves
-//! if each choice compares all members, 21 if it compares three random ones, and 50 with a random
-//! choice, because the ids fragment (see the test
-//! `churn_fragments_ids_unless_the_best_member_is_chosen`).
+//! The number of leaves that a group needs depends on how it handles churn, because ids fragment. A
+//! new member should fork from the member with the lowest [`id_depth`](Stamp::id_depth). A leaving
+//! member should be taken over by the member whose id would then have the fewest
+//! [`id_leaves`](Stamp::id_leaves). To find that member, try the takeover on clones.
+//!
+//! In the test `churn_fragments_ids_unless_the_best_member_is_chosen`, 1,000 members pass through a
+//! group of 8. The stamps need 8 leaves if each choice compares all members, 21 if it compares
+//! three random ones, and 50 if it is random.
 //!
 //! # Members that die
 //!
@@ -69,10 +70,12 @@
 //!
 //! The paper's trees have a number at each node, and a leaf's value is the sum along its path. This
 //! implementation stores only the leaves, with their sums. That represents the same functions with
-//! the same normal forms, in one array and half the memory. `fill` and `grow` make the same choices
-//! as in the paper. The paper's `grow` avoids new leaves by giving each a cost of 1,000. Here the
-//! cost is a triple that is compared lexicographically, with the number of new leaves first. The
-//! encoding differs from the paper's.
+//! the same normal forms, in one array and half the memory. The encoding also differs from the
+//! paper's.
+//!
+//! The two steps of recording an event, `fill` and `grow`, make the same choices as in the paper.
+//! The paper's `grow` avoids new leaves by giving each a cost of 1,000. Here the cost is a triple
+//! that is compared lexicographically, with the number of new leaves first.
 
 mod bytes;
 mod error;
@@ -92,7 +95,7 @@ use walk::overlay;
 
 /// An interval tree clock stamp: the events that a member knows of, and the id that it owns.
 ///
-/// It is not `Copy`. Clone it with care, because only one of two equal stamps may be used further.
+/// It is not `Copy`. After cloning it, use only one of the two stamps, or two members share an id.
 ///
 /// The paper's four operations are [`fork`](Self::fork), [`event`](Self::event),
 /// [`take_over`](Self::take_over) (its *join*) and [`peek`](Self::peek). [`send`](Self::send) and
@@ -173,7 +176,7 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
     ///
     /// [`ReceiveError`]: nothing changed.
     pub fn receive(&mut self, message: &Events<LEAVES>) -> Result<(), ReceiveError> {
-        let mut events = self.joined(message)?;
+        let mut events = self.joined_events(message)?;
         events.0.event(&self.id)?;
         self.events = events;
         Ok(())
@@ -194,7 +197,7 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
     ///
     /// [`NotTaken`]: nothing changed. The error returns the other stamp, which is still valid.
     pub fn take_over(&mut self, other: Self) -> Result<(), NotTaken<LEAVES>> {
-        match self.merge(&other) {
+        match self.join_stamp(&other) {
             Ok(()) => Ok(()),
             Err(error) => Err(NotTaken {
                 stamp: other,
@@ -217,12 +220,12 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
         note = "the joined stamp can still be used, which spoils the order of events: `take_over` consumes it"
     )]
     pub fn join(&mut self, other: &Self) -> Result<(), JoinError> {
-        self.merge(other)
+        self.join_stamp(other)
     }
 
-    fn merge(&mut self, other: &Self) -> Result<(), JoinError> {
+    fn join_stamp(&mut self, other: &Self) -> Result<(), JoinError> {
         let id = self.id.sum(&other.id)?;
-        self.events = self.joined(&other.events)?;
+        self.events = self.joined_events(&other.events)?;
         self.id = id;
         Ok(())
     }
@@ -237,12 +240,11 @@ impl<const LEAVES: usize> Stamp<LEAVES> {
     #[inline]
     #[must_use]
     pub fn id_leaves(&self) -> usize {
-        // `opens` has one element per leaf.
-        self.id.opens().len()
+        self.id.values().len()
     }
 
     /// The join of both event trees. Fails if `other` has a higher counter within this stamp's id.
-    fn joined(&self, other: &Events<LEAVES>) -> Result<Events<LEAVES>, JoinError> {
+    fn joined_events(&self, other: &Events<LEAVES>) -> Result<Events<LEAVES>, JoinError> {
         let both = overlay(self.events.0.leaves(), other.0.leaves());
         let mut owned = overlay(self.id.leaves(), both).filter(|(_, (owned, _))| *owned);
         if owned.any(|(_, (_, (ours, theirs)))| theirs > ours) {

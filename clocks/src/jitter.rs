@@ -25,7 +25,7 @@ const DRAWS_MAX: u32 = 64;
 /// Use a different seed for each member and each restart, so that members do not run in lockstep.
 /// Consecutive seeds such as `1`, `2` and `3` are fine.
 ///
-/// The type is not `Copy`, because a copy draws the same numbers and so should be explicit.
+/// The type is not `Copy`, because an accidental copy would draw the same numbers again.
 ///
 /// ```
 /// use clocks::{Duration, Jitter};
@@ -62,11 +62,11 @@ impl Jitter {
     /// A uniform number in `0..bound`. Returns 0 without drawing if `bound` is 0 or 1.
     ///
     /// This is rejection sampling on as many bits as `bound - 1` has, so fewer than half of the
-    /// draws are rejected. After 64 rejections in a row, which has a probability below 2^-64, the
-    /// last draw is folded into the range.
+    /// draws are rejected. After 64 rejections in a row, which has a probability below 2^-64, it
+    /// returns the last draw minus `bound`.
     #[inline]
     pub const fn below(&mut self, bound: u64) -> u64 {
-        self.below_within(bound, DRAWS_MAX)
+        self.below_with_draw_limit(bound, DRAWS_MAX)
     }
 
     /// A uniform duration in `min..max`, in microsecond steps. Returns `min` without drawing if the
@@ -77,7 +77,7 @@ impl Jitter {
         min.saturating_add(Duration::from_micros(self.below(width.as_micros())))
     }
 
-    const fn below_within(&mut self, bound: u64, draws_max: u32) -> u64 {
+    const fn below_with_draw_limit(&mut self, bound: u64, draws_max: u32) -> u64 {
         if bound <= 1 {
             return 0;
         }
@@ -103,7 +103,7 @@ mod tests {
         for bound in [2, 3, 5, 9, 1_000, (1 << 63) + 1, u64::MAX] {
             for seed in 0..1_000 {
                 let mut jitter = Jitter::new(seed);
-                assert!(jitter.below_within(bound, 1) < bound);
+                assert!(jitter.below_with_draw_limit(bound, 1) < bound);
                 let mut drawn_once = Jitter::new(seed);
                 drawn_once.next_u64();
                 assert_eq!(jitter, drawn_once);

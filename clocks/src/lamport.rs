@@ -8,9 +8,9 @@
 //! vector clock to tell the two cases apart.
 //!
 //! A message with a counter near `u64::MAX` would exhaust the clock, so a clock rejects counters
-//! that are too far ahead of its own. This does not stop a Byzantine sender, which can advance one
-//! clock in small steps until correct processes reject its messages. Messages from untrusted
-//! senders need a signature.
+//! that are too far ahead of its own. This does not stop a Byzantine sender. It can push a victim's
+//! clock ahead in small steps, until correct processes reject the victim's messages. Messages from
+//! untrusted senders need a signature.
 //!
 //! A clock is 16 bytes, and every call takes constant time. At a million events per second the
 //! counter lasts half a million years. It then returns an error and never wraps.

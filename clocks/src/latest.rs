@@ -1,16 +1,18 @@
-//! The latest time that a state machine has seen, and the rule for a wrong clock.
+//! The latest time that a state machine has seen, and recovery from a wrong clock reading.
 //!
-//! A state machine's time never goes back: a reading before the latest one counts as the latest, so
-//! no promise expires early. With only that rule, one reading far in the future would stop every
-//! timer until that time is reached.
+//! A state machine's time never goes back: a reading before the latest one is treated as equal to
+//! it, so that no lease or timeout ends early. With only that rule, one reading far in the future
+//! would stop every timer until that time is reached.
 //!
-//! So two advancing readings in a row that are both more than [`Latest::FAR`] behind mean that the
-//! clock was corrected, and the machine continues from the second one. A single low reading changes
-//! nothing, however many calls it is passed to.
+//! So there is one exception. If two readings in a row are more than [`Latest::FAR`] behind, and
+//! the second is later than the first, the clock is taken to have been corrected. Time then
+//! continues from the second reading. A single low reading changes nothing, however many calls it
+//! is passed to.
 //!
-//! Bounds: a reading that is at most [`Latest::FAR`] ahead stops the timers for as long as it is
-//! ahead. A reading far ahead cannot be told from a long pause, so the timers that it expires stay
-//! expired; leases are safe only while clocks keep their declared drift.
+//! Limits: a wrong reading that is at most [`Latest::FAR`] ahead is never corrected, so timers stop
+//! until the clock reaches it. A reading far ahead looks like a long pause, so the timers that it
+//! expires stay expired. Leases are therefore safe only while clocks stay within their declared
+//! drift.
 
 use crate::{Duration, Instant};
 
@@ -34,7 +36,7 @@ use crate::{Duration, Instant};
 pub struct Latest {
     now: Instant,
     /// The previous reading if it was far behind, and otherwise [`Instant::MAX`].
-    behind: Instant,
+    far_behind: Instant,
 }
 
 /// How [`Latest::observe`] classified a reading.
@@ -62,7 +64,7 @@ impl Latest {
     pub const FAR: Duration = Duration::from_secs(10);
 
     /// How soon to read the clock again after a reading that is far behind.
-    const RECHECK: Duration = Duration::from_millis(1);
+    const RECHECK_DELAY: Duration = Duration::from_millis(1);
 
     /// Starts at `now`.
     #[inline]
@@ -70,7 +72,7 @@ impl Latest {
     pub const fn new(now: Instant) -> Self {
         Self {
             now,
-            behind: Instant::MAX,
+            far_behind: Instant::MAX,
         }
     }
 
@@ -94,12 +96,13 @@ impl Latest {
     #[cold]
     #[inline(never)]
     fn observe_earlier(&mut self, now: Instant) -> Reading {
-        // `now` is the earlier one, so this cannot wrap. Saturating would take more flash.
+        // `now < self.now`, so this cannot wrap. A saturating subtraction would compile to more
+        // code.
         let by = Duration::from_micros(self.now.as_micros().wrapping_sub(now.as_micros()));
         if by <= Self::FAR {
-            self.behind = Instant::MAX;
-        } else if now <= self.behind {
-            self.behind = now;
+            self.far_behind = Instant::MAX;
+        } else if now <= self.far_behind {
+            self.far_behind = now;
         } else {
             *self = Self::new(now);
             return Reading::Corrected { by };
@@ -114,7 +117,8 @@ impl Latest {
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<Instant> {
-        self.behind.checked_add(Self::RECHECK)
+        // If no reading was far behind, this overflows from `Instant::MAX` and gives `None`.
+        self.far_behind.checked_add(Self::RECHECK_DELAY)
     }
 }
 

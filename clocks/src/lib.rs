@@ -84,8 +84,9 @@
 //! # Limits
 //!
 //! Timestamps and NTP packets are not authenticated. A replica that is wiped or restored from a
-//! backup must take a new id. A time that was issued from a clock reading far in the future cannot
-//! be taken back, so check wall times with a [`hybrid::Watch`]. The README has the details.
+//! backup must take a new id. A timestamp that was issued from a clock reading far in the future
+//! cannot be taken back, so check wall times with the jump detector, [`hybrid::Watch`]. The README
+//! has the details.
 
 #[cfg(all(feature = "serde", any(feature = "vector", feature = "sync")))]
 mod array;

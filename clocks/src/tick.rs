@@ -9,7 +9,7 @@
 //! below 2^32, so its conversion fits in 64 bits. The result is always exactly
 //! `total_ticks * 1_000_000 / hertz`, rounded down.
 //!
-//! An observation takes at most three 64-bit divisions, and one within the same second.
+//! An observation takes one 64-bit division, or three if it crosses a whole second.
 
 use core::num::{NonZeroU32, NonZeroU64};
 
@@ -48,9 +48,9 @@ pub struct Tick32 {
     /// The last value observed.
     last: u32,
     /// Whole seconds, in microseconds.
-    whole: Instant,
+    whole_seconds: Instant,
     /// Ticks since the last whole second, fewer than `hertz`.
-    rest: u64,
+    remainder_ticks: u64,
 }
 
 impl Tick32 {
@@ -66,27 +66,27 @@ impl Tick32 {
         Self {
             hertz,
             last: 0,
-            whole: Instant::ZERO,
-            rest: 0,
+            whole_seconds: Instant::ZERO,
+            remainder_ticks: 0,
         }
     }
 
     /// Converts the counter reading `ticks` to an instant. The results never decrease.
     pub fn observe(&mut self, ticks: u32) -> Instant {
-        // This cannot overflow: `rest` is below 2^33 after the addition, and below 2^32 again when
-        // it is multiplied by a million, which gives less than 2^52.
-        self.rest = self
-            .rest
+        // This cannot overflow: `remainder_ticks` is below 2^33 after the addition, and below 2^32
+        // again when it is multiplied by a million, which gives less than 2^52.
+        self.remainder_ticks = self
+            .remainder_ticks
             .wrapping_add(u64::from(ticks.wrapping_sub(self.last)));
         self.last = ticks;
-        if self.rest >= self.hertz.get() {
-            self.whole = self
-                .whole
-                .saturating_add(Duration::from_secs(self.rest / self.hertz));
-            self.rest %= self.hertz;
+        if self.remainder_ticks >= self.hertz.get() {
+            self.whole_seconds = self
+                .whole_seconds
+                .saturating_add(Duration::from_secs(self.remainder_ticks / self.hertz));
+            self.remainder_ticks %= self.hertz;
         }
-        self.whole.saturating_add(Duration::from_micros(
-            self.rest.wrapping_mul(MICROS_PER_SEC) / self.hertz,
+        self.whole_seconds.saturating_add(Duration::from_micros(
+            self.remainder_ticks.wrapping_mul(MICROS_PER_SEC) / self.hertz,
         ))
     }
 

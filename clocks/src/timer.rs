@@ -1,12 +1,12 @@
 //! A table of a state machine's timers that tracks the next deadline.
 //!
-//! With one field per timer, the code that computes the next wake-up must list them all, and a
-//! timer that it omits never fires. Here timers are keyed by an enum, and one table answers both
-//! [`deadline`](TimerTable::deadline) and [`next`](TimerTable::next).
+//! If each timer is a separate field, the code that computes the next wake-up must list them all,
+//! and a timer that it omits never fires. Here timers are keyed by an enum and kept in one table,
+//! so [`next`](TimerTable::next) covers them all.
 //!
 //! The most frequent query is whether any timer is due, and usually none is. So the earliest
 //! deadline is cached, and the table is scanned only when the earliest timer is postponed or
-//! cleared. A heap would make that logarithmic, but for a dozen timers a scan is smaller.
+//! cleared. A heap would make that logarithmic, but for a dozen timers a scan needs less code.
 //!
 //! A table has at most 32 timers and takes `8 * COUNT + 16` bytes. [`next`](TimerTable::next),
 //! [`deadline`](TimerTable::deadline) and a [`pop_expired`](TimerTable::pop_expired) with nothing
@@ -107,6 +107,7 @@ pub struct TimerTable<K, const COUNT: usize> {
     /// Zero for a timer that is not set. With the bitmap `set`, this takes half the space of
     /// `Option`s.
     deadlines: [Instant; COUNT],
+    /// A bitmap of the timers that are set.
     set: u32,
     /// The cached index and deadline of the earliest timer, with ties going to the lowest index.
     /// Always up to date, but meaningless if no timer is set.
@@ -147,7 +148,7 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
         if was_empty || (deadline, index) <= earliest {
             self.cache_earliest(index, deadline);
         } else if index == earliest.1 {
-            self.search();
+            self.recompute_earliest();
         }
     }
 
@@ -159,8 +160,8 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
 
     /// Clears and returns the earliest timer that is due at `now`. Ties go to the lowest index.
     ///
-    /// Call it until it returns `None`, which costs one comparison. A timer that is meanwhile set
-    /// to `now` or earlier is returned again.
+    /// Call it until it returns `None`. That last call costs one comparison. A timer that is set to
+    /// `now` or earlier between the calls is returned again.
     #[inline]
     pub fn pop_expired(&mut self, now: Instant) -> Option<K> {
         while self.set != 0 && self.earliest_deadline <= now {
@@ -200,13 +201,13 @@ impl<K: TimerKey, const COUNT: usize> TimerTable<K, COUNT> {
             *slot = Instant::ZERO;
             self.set &= !bit(index);
             if index == usize::from(self.earliest) {
-                self.search();
+                self.recompute_earliest();
             }
         }
     }
 
     /// Recomputes the cached earliest timer.
-    fn search(&mut self) {
+    fn recompute_earliest(&mut self) {
         let mut earliest: Option<(usize, Instant)> = None;
         for (index, deadline) in self.deadlines.iter().enumerate() {
             // The comparison is strict, so that ties go to the lowest index.

@@ -101,9 +101,9 @@ impl<W, const N: usize> Event<W, N> {
         self.stamp.causality(&other.stamp)
     }
 
-    /// Whether this event sent the message that `arrival` receives.
-    fn is_cause_of(&self, arrival: &Self) -> bool {
-        match arrival.kind {
+    /// Whether this event sent the message that `receive` receives.
+    fn is_send_of(&self, receive: &Self) -> bool {
+        match receive.kind {
             Kind::Receive { from, sent } => {
                 self.process == from && self.stamp.get(from) == Some(sent)
             }
@@ -116,7 +116,7 @@ impl<W, const N: usize> Event<W, N> {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recorder<W, const N: usize, const LEN: usize> {
     events: Deque<Event<W, N>, LEN>,
-    forgotten: u64,
+    dropped: u64,
 }
 
 impl<W, const N: usize, const LEN: usize> Recorder<W, N, LEN> {
@@ -125,7 +125,7 @@ impl<W, const N: usize, const LEN: usize> Recorder<W, N, LEN> {
     pub const fn new() -> Self {
         Self {
             events: Deque::new(),
-            forgotten: 0,
+            dropped: 0,
         }
     }
 
@@ -133,7 +133,7 @@ impl<W, const N: usize, const LEN: usize> Recorder<W, N, LEN> {
     pub fn record(&mut self, event: Event<W, N>) {
         if self.events.is_full() {
             self.events.pop_front();
-            self.forgotten = self.forgotten.saturating_add(1);
+            self.dropped = self.dropped.saturating_add(1);
         }
         // This cannot fail, because a capacity of zero does not compile.
         let _ = self.events.push_back(event);
@@ -147,7 +147,7 @@ impl<W, const N: usize, const LEN: usize> Recorder<W, N, LEN> {
     /// The number of events that were dropped.
     #[must_use]
     pub const fn forgotten(&self) -> u64 {
-        self.forgotten
+        self.dropped
     }
 }
 
@@ -170,7 +170,7 @@ impl<W: defmt::Format, const N: usize, const LEN: usize> defmt::Format for Recor
 /// It sorts by the sum of the counters, which is greater for an effect than for its cause.
 pub fn arrange<W, const N: usize>(events: &mut [Event<W, N>]) {
     events.sort_unstable_by_key(|event| {
-        let known: u128 = event.stamp.counters().iter().copied().map(u128::from).sum();
-        (known, event.process)
+        let counter_sum: u128 = event.stamp.counters().iter().copied().map(u128::from).sum();
+        (counter_sum, event.process)
     });
 }

@@ -20,8 +20,8 @@
 //!
 //! Causal broadcast delivers a message only after all those that its sender had seen `[Birman91]`.
 //! It counts only send events, so call [`merge`](Dense::merge) on delivery.
-//! [`observe`](Dense::observe) would count deliveries too, and the other processes would wait for
-//! messages that were never sent.
+//! [`observe`](Dense::observe) would count deliveries too. Other processes would take those counts
+//! for broadcasts, and wait for messages that were never sent.
 //!
 //! ```
 //! use clocks::vector::Dense;
@@ -59,9 +59,9 @@
 //! `version`.
 //!
 //! Counters are trusted, so a Byzantine process corrupts the order for all that receive its
-//! messages. A process that loses its own counter in a restart reuses timestamps. It then rejects
-//! the first message that has a higher counter for it with [`ObserveError::Forgotten`]. Persist the
-//! clock, or rejoin as a new process.
+//! messages. A process that loses its own counter in a restart reuses timestamps. It detects the
+//! loss when a message has a higher counter for it than its own, and rejects that message with
+//! [`ObserveError::Forgotten`]. Persist the clock, or rejoin as a new process.
 
 mod bloom;
 pub mod delta;
@@ -82,8 +82,8 @@ use core::fmt;
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum TickError {
-    /// The vector has no slot for this process: the caller's mistake, or a group larger than
-    /// planned for.
+    /// The vector has no slot for this process. Either its index is wrong, or the group has
+    /// outgrown the vector.
     #[doc(alias = "NoSlot")]
     NoPlace,
     /// The counter has reached `u64::MAX`, possibly through a forged message. Continue as a new

@@ -26,19 +26,19 @@
 //! concurrent versions, so replaced values reappear as conflicts at every synchronisation. Instead,
 //! the replicas can agree to `retire` it:
 //!
-//! 1. The leaving replica stops making updates. Confirm that every other replica has its last
-//!    update and holds none of its values, before any of them continues.
+//! 1. The leaving replica stops making updates. Before any replica goes on to step 2, confirm that
+//!    all of them have its last update, and that none still holds a value that it wrote.
 //! 2. Each replica calls `retire` with that last update, on every value of these types that it
 //!    keeps.
-//! 3. From then on, it does the same before merging any incoming context or replica state that
-//!    still [has](VersionVector::get) an entry for the retired replica. If that fails, the input
-//!    predates the agreement and must be discarded.
-//! 4. It drops late copies of the retired replica's individual updates. All replicas have seen
-//!    them, but no vector records that any more.
+//! 3. From then on, each replica also calls `retire` on any incoming context or replica state that
+//!    still [has](VersionVector::get) an entry for the retired replica, before merging it. If that
+//!    call fails, the input predates the agreement and must be discarded.
+//! 4. Each replica drops late copies of the retired replica's individual updates. All replicas have
+//!    seen them, but no vector records that any more.
 //!
 //! A replica that rejoins or loses its state must not count from 1 again under its old id, because
 //! its new updates would look like ones that were already seen. Use an [`Incarnation`] as the id,
-//! and give it a new epoch. [`Siblings::sync_checked`] reports a violation if the two sets show it.
+//! and give it a new epoch. [`Siblings::sync_checked`] detects some cases of reused counters.
 //!
 //! # Limits
 //!

@@ -4,8 +4,8 @@
 //! `critical-section` crate is the standard interface for that. `portable-atomic` would do the same
 //! on these targets, inside a retry loop.
 //!
-//! Unlike the other two storages, this one has no loom test, because a critical section allows no
-//! interleavings.
+//! Unlike `Word64` and `Words32`, this storage has no loom test, because a critical section allows
+//! no interleavings.
 
 use core::cell::Cell;
 

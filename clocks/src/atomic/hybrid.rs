@@ -58,10 +58,11 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
     ///
     /// # Errors
     ///
-    /// [`Refused`]; nothing changed.
+    /// [`Refused`] with a [`TickError`], or if there are too many concurrent calls. Nothing
+    /// changed.
     #[inline]
     pub fn tick(&self, now: WallTime) -> Result<Time<LOGICAL>, Refused<TickError>> {
-        self.mint(|last| self.rule.tick(last, now, 0))
+        self.issue(|last| self.rule.tick(last, now, 0))
     }
 
     /// Issues a timestamp for a receive event, later than `remote` and all that this clock has
@@ -69,14 +70,14 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
     ///
     /// # Errors
     ///
-    /// [`Refused`]; nothing changed.
+    /// [`Refused`] if `remote` is too far ahead, and as for [`tick`](Self::tick). Nothing changed.
     #[inline]
     pub fn observe(
         &self,
         now: WallTime,
         remote: Time<LOGICAL>,
     ) -> Result<Time<LOGICAL>, Refused<ObserveError>> {
-        self.mint(|last| self.rule.observe(last, now, remote))
+        self.issue(|last| self.rule.observe(last, now, remote))
     }
 
     /// Reserves `count` consecutive timestamps in one atomic update, which reduces contention.
@@ -84,14 +85,14 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
     ///
     /// # Errors
     ///
-    /// [`Refused`]; nothing changed.
+    /// [`Refused`] if `count` is too large, and as for [`tick`](Self::tick). Nothing changed.
     #[inline]
     pub fn tick_run(
         &self,
         now: WallTime,
         count: NonZeroU32,
     ) -> Result<Run<LOGICAL>, Refused<RunError>> {
-        let last = self.mint(|last| self.rule.tick_run(last, now, count))?;
+        let last = self.issue(|last| self.rule.tick_run(last, now, count))?;
         Ok(Run::ending_at(last, count))
     }
 
@@ -100,7 +101,7 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
     ///
     /// # Errors
     ///
-    /// [`Crowded`]; nothing changed.
+    /// [`Crowded`] if there are too many concurrent calls. Nothing changed.
     pub fn resume_after(&self, last: Time<LOGICAL>) -> Result<(), Crowded> {
         self.last.raise(last.bits())
     }
@@ -109,14 +110,15 @@ impl<const LOGICAL: u32, S: Storage> AtomicHlc<LOGICAL, S> {
     ///
     /// # Errors
     ///
-    /// [`Crowded`].
+    /// [`Crowded`] if there are too many concurrent calls.
     #[inline]
     pub fn last(&self) -> Result<Time<LOGICAL>, Crowded> {
         self.last.load().map(Time::from_bits)
     }
 
+    /// Atomically replaces the last timestamp with `next(last)`, and returns the new one.
     #[inline]
-    fn mint<E>(
+    fn issue<E>(
         &self,
         next: impl Fn(Time<LOGICAL>) -> Result<Time<LOGICAL>, E>,
     ) -> Result<Time<LOGICAL>, Refused<E>> {

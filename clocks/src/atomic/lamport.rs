@@ -23,7 +23,7 @@ pub struct AtomicLamport<S = Native> {
 }
 
 impl<S: Storage> AtomicLamport<S> {
-    /// Creates a clock at zero. `accept_ahead` is as in
+    /// Creates a clock at zero that accepts remote counters up to `accept_ahead` above its own; see
     /// [`lamport::Clock::new`](crate::lamport::Clock::new).
     #[cfg(not(loom))]
     #[must_use]
@@ -43,7 +43,8 @@ impl<S: Storage> AtomicLamport<S> {
     ///
     /// # Errors
     ///
-    /// [`Refused`]; nothing changed.
+    /// [`Refused`] if the counter is exhausted or there are too many concurrent calls. Nothing
+    /// changed.
     #[inline]
     pub fn tick(&self) -> Result<u64, Refused<Exhausted>> {
         self.last.advance(next_local)
@@ -54,7 +55,7 @@ impl<S: Storage> AtomicLamport<S> {
     ///
     /// # Errors
     ///
-    /// [`Refused`]; nothing changed.
+    /// [`Refused`] if `remote` is too far ahead, and as for [`tick`](Self::tick). Nothing changed.
     #[inline]
     pub fn observe(&self, remote: u64) -> Result<u64, Refused<ObserveError>> {
         self.last
@@ -66,7 +67,7 @@ impl<S: Storage> AtomicLamport<S> {
     ///
     /// # Errors
     ///
-    /// [`Crowded`]; nothing changed.
+    /// [`Crowded`] if there are too many concurrent calls. Nothing changed.
     pub fn resume_after(&self, last: u64) -> Result<(), Crowded> {
         self.last.raise(last)
     }
@@ -75,7 +76,7 @@ impl<S: Storage> AtomicLamport<S> {
     ///
     /// # Errors
     ///
-    /// [`Crowded`].
+    /// [`Crowded`] if there are too many concurrent calls.
     #[inline]
     pub fn last(&self) -> Result<u64, Crowded> {
         self.last.load()

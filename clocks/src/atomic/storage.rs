@@ -21,32 +21,36 @@ pub trait Number: Sized {
     /// Atomically replaces the value with `next(value)` and returns the new value. If `next` fails,
     /// the value is unchanged.
     ///
-    /// `next` may be called several times, also with torn values, and only its last result is used.
-    /// So it must be pure and accept any input.
+    /// `next` may be called several times, and only its last result is used. An earlier call may
+    /// get a torn value, whose halves come from different updates. So `next` must be pure and
+    /// accept any input.
     fn advance<E>(&self, next: impl Fn(u64) -> Result<u64, E>) -> Result<u64, Refused<E>>;
 
-    /// Reads the value, through an update that fails with the value as its error.
+    /// Reads the value. It passes `Err` as `next`, so the update changes nothing and its error
+    /// carries the current value.
     #[inline]
     fn load(&self) -> Result<u64, Crowded> {
         match self.advance(Err) {
-            Ok(number) | Err(Refused::Clock(number)) => Ok(number),
+            Ok(value) | Err(Refused::Clock(value)) => Ok(value),
             Err(Refused::Crowded) => Err(Crowded),
         }
     }
 
-    /// Raises the value to at least `least`.
-    fn raise(&self, least: u64) -> Result<(), Crowded> {
-        match self.advance(|number| Ok::<_, Infallible>(number.max(least))) {
+    /// Raises the value to at least `minimum`.
+    fn raise(&self, minimum: u64) -> Result<(), Crowded> {
+        match self.advance(|value| Ok::<_, Infallible>(value.max(minimum))) {
             Ok(_) => Ok(()),
             Err(Refused::Crowded) => Err(Crowded),
         }
     }
 }
 
-/// More than [`CONTEXTS_MAX`](super::CONTEXTS_MAX) calls were in progress at once. Nothing changed.
+/// Too many concurrent calls: more than [`CONTEXTS_MAX`](super::CONTEXTS_MAX) were in progress at
+/// once. Nothing changed.
 ///
-/// Retry after one of them has finished. An interrupt handler must return to allow that. Only
-/// [`Words32`](super::Words32) has this error.
+/// Retry after one of them has finished. An interrupt handler must not retry in a loop, because the
+/// calls that it interrupted cannot finish until it returns. Only [`Words32`](super::Words32) has
+/// this error.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -67,7 +71,7 @@ impl core::error::Error for Crowded {}
 pub enum Refused<E> {
     /// An error that the non-atomic clock also returns.
     Clock(E),
-    /// As [`Crowded`].
+    /// Too many concurrent calls; see [`Crowded`].
     Crowded,
 }
 

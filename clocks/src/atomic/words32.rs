@@ -15,11 +15,11 @@
 //! 3. releases its claim and marks all other slots stale, which makes its slot the current one.
 //!
 //! Steps 1 and 3 each update the word by CAS. If the writer's slot is stale in step 3, another
-//! writer has committed first, so it marks the slot fresh again and repeats step 2. If the slot is
-//! still fresh, the slot that it read was current throughout, and a current slot is never claimed
-//! or written. So the read was not torn, and no update is lost. This argument depends only on the
-//! two bits, so it does not matter if the word returns to an earlier value: there is no ABA
-//! problem.
+//! writer has committed first, so this writer marks its slot fresh again and repeats step 2. If its
+//! slot is still fresh, no writer has committed since step 1. The slot that it read was then
+//! current throughout, and a current slot is never claimed or written. So the read was not torn,
+//! and no update is lost. This argument depends only on the writer's own two bits, so it does not
+//! matter if the word returns to an earlier value: there is no ABA problem.
 //!
 //! No caller blocks. An interrupt handler claims a different slot than the interrupted thread, and
 //! an attempt fails only because another one succeeded.
@@ -55,7 +55,7 @@ pub const CONTEXTS_MAX: usize = SLOTS - 1;
 /// its slot for longer only if it is preempted.
 #[derive(Debug)]
 pub struct Words32 {
-    roles: AtomicU32,
+    states: AtomicU32,
     slots: [Slot; SLOTS],
 }
 
@@ -134,36 +134,39 @@ impl SlotStates {
         if free == 0 {
             return (self, None);
         }
+        // Isolate the lowest set bit.
         let own = free & free.wrapping_neg();
-        let (roles, claim) = self.renew(own);
-        (roles, Some(claim))
+        let (states, claim) = self.renew(own);
+        (states, Some(claim))
     }
 
     /// Marks the slot claimed and fresh. It stays fresh until another writer commits.
     #[inline]
     const fn renew(self, own: SlotMask) -> (Self, Claim) {
-        let roles = Self::new(self.claimed() | own, self.fresh() | own);
+        let states = Self::new(self.claimed() | own, self.fresh() | own);
         let current = self.current();
-        (roles, Claim { own, current })
+        (states, Claim { own, current })
     }
 
     /// Makes the claimed slot current, or renews the claim if another writer has committed first.
     #[inline]
-    const fn install(self, own: SlotMask) -> (Self, Option<Claim>) {
+    const fn commit(self, own: SlotMask) -> (Self, Option<Claim>) {
         self.release(own, own)
     }
 
     /// Frees the claimed slot, or renews the claim if another writer has committed first.
     #[inline]
-    const fn withdraw(self, own: SlotMask) -> (Self, Option<Claim>) {
+    const fn abort(self, own: SlotMask) -> (Self, Option<Claim>) {
         self.release(own, self.fresh() & !own)
     }
 
+    /// Gives up the claim on `own` and sets the fresh bits to `fresh`. If `own` has become stale,
+    /// it renews the claim instead, and returns it for a retry.
     #[inline]
     const fn release(self, own: SlotMask, fresh: u32) -> (Self, Option<Claim>) {
         if self.fresh() & own == 0 {
-            let (roles, claim) = self.renew(own);
-            return (roles, Some(claim));
+            let (states, claim) = self.renew(own);
+            return (states, Some(claim));
         }
         (Self::new(self.claimed() & !own, fresh), None)
     }
@@ -186,18 +189,19 @@ impl Words32 {
             .unwrap_or(first)
     }
 
-    /// Applies `change` to the slot states in a CAS loop, and returns its second result.
+    /// Applies `change` to the slot states in a CAS loop. `change` returns the new states and a
+    /// result for the caller.
     #[inline]
-    fn change<T>(&self, change: impl Fn(SlotStates) -> (SlotStates, T)) -> T {
-        let mut roles = self.roles.load(Ordering::Relaxed);
+    fn update_states<T>(&self, change: impl Fn(SlotStates) -> (SlotStates, T)) -> T {
+        let mut states = self.states.load(Ordering::Relaxed);
         loop {
-            let (SlotStates(new), result) = change(SlotStates(roles));
+            let (SlotStates(new), result) = change(SlotStates(states));
             let exchanged =
-                self.roles
-                    .compare_exchange_weak(roles, new, Ordering::AcqRel, Ordering::Relaxed);
+                self.states
+                    .compare_exchange_weak(states, new, Ordering::AcqRel, Ordering::Relaxed);
             match exchanged {
                 Ok(_) => return result,
-                Err(newer) => roles = newer,
+                Err(newer) => states = newer,
             }
         }
     }
@@ -208,30 +212,34 @@ impl Storage for Words32 {}
 impl Number for Words32 {
     #[cfg(not(loom))]
     const ZERO: Self = Self {
-        roles: AtomicU32::new(SlotStates::NEW.0),
+        states: AtomicU32::new(SlotStates::NEW.0),
         slots: [const { Slot::new() }; SLOTS],
     };
 
     #[cfg(loom)]
     fn zero() -> Self {
         Self {
-            roles: AtomicU32::new(SlotStates::NEW.0),
+            states: AtomicU32::new(SlotStates::NEW.0),
             slots: core::array::from_fn(|_| Slot::new()),
         }
     }
 
     #[inline]
     fn advance<E>(&self, next: impl Fn(u64) -> Result<u64, E>) -> Result<u64, Refused<E>> {
-        let mut claim = self.change(SlotStates::claim).ok_or(Refused::Crowded)?;
+        let mut claim = self
+            .update_states(SlotStates::claim)
+            .ok_or(Refused::Crowded)?;
         loop {
             let Claim { own, current } = claim;
             let result = next(self.slot(current).read());
             let renewed = match result {
                 Ok(number) => {
                     self.slot(own).write(number);
-                    self.change(|roles| roles.install(own))
+                    self.update_states(|states| states.commit(own))
                 }
-                Err(_) => self.change(|roles| roles.withdraw(own)),
+                // The error may come from a torn read, so it counts only if no other writer has
+                // committed.
+                Err(_) => self.update_states(|states| states.abort(own)),
             };
             match renewed {
                 None => return result.map_err(Refused::Clock),
@@ -316,7 +324,7 @@ mod tests {
         for _ in 0..=SLOTS {
             assert_eq!(clock.advance(|_| Err("no")), Err(Refused::Clock("no")));
         }
-        assert_eq!(clock.roles.load(Ordering::Relaxed), SlotStates::NEW.0);
+        assert_eq!(clock.states.load(Ordering::Relaxed), SlotStates::NEW.0);
     }
 
     #[test]

@@ -59,63 +59,66 @@ use crate::{Duration, Estimate, Instant, Latest, Reading, WallTime};
 pub struct Clock {
     drift: Drift,
     validity: Duration,
-    /// The latest local instant seen, so that a clock that goes back cannot lower an interval's
-    /// end.
-    seen: Latest,
-    known: Known,
+    /// The latest reading of the local clock. Intervals are computed from it, so that their upper
+    /// end does not fall when the local clock goes back.
+    latest_reading: Latest,
+    state: State,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-enum Known {
+enum State {
     Estimate(Estimate),
-    /// No estimate. Estimates from before `from` are ignored.
-    Nothing {
-        why: Unknown,
-        from: Instant,
+    /// No estimate. Estimates dated before `valid_from` are ignored.
+    NoEstimate {
+        reason: Unknown,
+        valid_from: Instant,
     },
 }
 
 impl Clock {
     /// Creates an unsynchronised clock.
     ///
-    /// An estimate expires after `validity`. Choose it so that the interval is still narrow enough
-    /// to be useful by then, and the drift bound is still credible.
+    /// An estimate expires after `validity`. Choose it so that the interval, which widens with the
+    /// estimate's age, is still narrow enough to be useful, and the drift bound still holds.
     #[must_use]
     pub const fn new(drift: Drift, validity: Duration) -> Self {
         Self {
             drift,
             validity,
-            seen: Latest::new(Instant::ZERO),
-            known: Known::Nothing {
-                why: Unknown::NeverSynchronised,
-                from: Instant::ZERO,
+            latest_reading: Latest::new(Instant::ZERO),
+            state: State::NoEstimate {
+                reason: Unknown::NeverSynchronised,
+                valid_from: Instant::ZERO,
             },
         }
     }
 
     /// The interval that contains the true time when the local clock read `local`.
     ///
-    /// Read the local clock after the event that you are timestamping, not before. A `local` below
-    /// an earlier reading moves the interval's start back but not its end, so no time that was
-    /// considered possible is excluded.
+    /// Read the local clock after the event that you are timestamping, not before. If `local` is
+    /// below an earlier reading, the interval's start moves back but its end does not. So the
+    /// interval covers both readings.
     ///
-    /// When [`Latest`] finds that the local clock was corrected, as after a reading far in the
-    /// future, the clock is [`Unknown::Disrupted`] until the next estimate. Detection takes two
-    /// readings, and both must be more than 10 s before the latest one. Any other step back goes
-    /// unnoticed, so call [`disrupt`](Clock::disrupt) if you know of one.
+    /// Two advancing readings in a row that are more than 10 s before the latest one mean that the
+    /// local clock was set back (see [`Latest`]). The result is then [`Unknown::Disrupted`] until
+    /// the next estimate. Any other step back goes unnoticed, so call [`disrupt`](Clock::disrupt)
+    /// if you know of one.
     ///
     /// # Errors
     ///
     /// [`Unknown`], until the next synchronisation.
     #[inline]
     pub fn now(&mut self, local: Instant) -> Result<Interval, Unknown> {
-        if let Reading::Corrected { .. } = self.seen.observe(local) {
+        if let Reading::Corrected { .. } = self.latest_reading.observe(local) {
             self.disrupt(local);
         }
-        let seen = self.seen.now();
-        let interval = self.estimate()?.carried_to(seen, self.drift).interval();
-        Ok(interval.extend_back(seen.saturating_since(local)))
+        let latest_reading = self.latest_reading.now();
+        let interval = self
+            .estimate()?
+            .carried_to(latest_reading, self.drift)
+            .interval();
+        Ok(interval.extend_back(latest_reading.saturating_since(local)))
     }
 
     /// The local instant at which `stamp` will definitely have passed, or `None` if it already has
@@ -141,17 +144,17 @@ impl Clock {
         let earliest = i128::from(estimate.at.as_micros())
             + i128::from(estimate.offset.as_micros())
             - i128::from(estimate.error.as_micros());
-        let missing = i128::from(stamp.as_micros()) - earliest;
-        let until = u64::try_from(missing.max(0))
+        let remaining = i128::from(stamp.as_micros()) - earliest;
+        let until = u64::try_from(remaining.max(0))
             .ok()
-            .and_then(|missing| {
+            .and_then(|remaining| {
                 self.drift
-                    .local_duration_exceeding(Duration::from_micros(missing))
+                    .local_duration_exceeding(Duration::from_micros(remaining))
             })
             .filter(|wait| *wait <= self.validity)
             .and_then(|wait| estimate.at.checked_add(wait))
-            // A clock that went back must first catch up.
-            .map(|until| until.max(self.seen.now()))
+            // If the local clock went back, it must first reach its latest reading again.
+            .map(|until| until.max(self.latest_reading.now()))
             // At `Instant::MAX` the wait would never end.
             .filter(|until| *until > local);
         until.map(Some).ok_or(Unknown::Expired)
@@ -162,31 +165,32 @@ impl Clock {
     /// If they contradict each other, both are discarded, because the clock cannot tell which is
     /// wrong or whether the local clock jumped. The next estimate then counts as the first.
     pub fn synchronise(&mut self, estimate: Estimate) -> Synchronised {
-        let verdict = match self.known {
-            Known::Nothing { from, .. } if estimate.at < from => return Synchronised::Outdated,
-            Known::Nothing { .. } => Synchronised::First,
-            Known::Estimate(old) if estimate.at < old.at => return Synchronised::Outdated,
-            Known::Estimate(old) if estimate.at.saturating_since(old.at) > self.validity => {
+        let outcome = match self.state {
+            State::NoEstimate { valid_from, .. } if estimate.at < valid_from => {
+                return Synchronised::Outdated;
+            }
+            State::NoEstimate { .. } => Synchronised::First,
+            State::Estimate(old) if estimate.at < old.at => return Synchronised::Outdated,
+            State::Estimate(old) if estimate.at.saturating_since(old.at) > self.validity => {
                 Synchronised::First
             }
-            Known::Estimate(old) if estimate.contradicts(old, self.drift) => {
+            State::Estimate(old) if estimate.contradicts(old, self.drift) => {
                 Synchronised::Contradicts
             }
-            Known::Estimate(_) => Synchronised::Agrees,
+            State::Estimate(_) => Synchronised::Agrees,
         };
-        self.known = if verdict == Synchronised::Contradicts {
-            Known::Nothing {
-                why: Unknown::Contradicted,
-                from: estimate.at,
+        self.state = if outcome == Synchronised::Contradicts {
+            State::NoEstimate {
+                reason: Unknown::Contradicted,
+                valid_from: estimate.at,
             }
         } else {
-            Known::Estimate(estimate)
+            State::Estimate(estimate)
         };
-        // Outdated estimates were rejected above, so a clock correction here cannot bring back an
-        // estimate from before a disruption. The result can be ignored, because this estimate
-        // replaces all earlier state.
-        let _: Reading = self.seen.observe(estimate.at);
-        verdict
+        // This may detect that the local clock was set back, which needs no handling here. The
+        // state was just replaced, and estimates from before a disruption were rejected above.
+        let _: Reading = self.latest_reading.observe(estimate.at);
+        outcome
     }
 
     /// Reports an event that the declared drift does not cover. `local` is the current reading.
@@ -194,16 +198,17 @@ impl Clock {
     /// Examples are a VM migration or restore, a sleep that stopped the local clock, and a step of
     /// that clock.
     ///
-    /// The time is unknown until an estimate arrives whose exchange began after `local`. An
-    /// exchange that began exactly at `local` may predate a sleep that stopped the clock. If the
-    /// clock was set back, discard earlier estimates, because they appear newer than `local`. An
-    /// NTP client must reset its state for every server, because its estimates build on earlier
-    /// responses.
+    /// The time is unknown until an estimate arrives that is dated after `local`. One dated exactly
+    /// `local` is ignored, because it may predate a sleep that stopped the clock.
+    ///
+    /// If the local clock was set back, the caller must discard estimates made before that, because
+    /// they appear newer than `local`. An NTP client must also reset its state for every server,
+    /// because its estimates build on earlier responses.
     pub const fn disrupt(&mut self, local: Instant) {
-        self.seen = Latest::new(local);
-        self.known = Known::Nothing {
-            why: Unknown::Disrupted,
-            from: local.saturating_add(Duration::from_micros(1)),
+        self.latest_reading = Latest::new(local);
+        self.state = State::NoEstimate {
+            reason: Unknown::Disrupted,
+            valid_from: local.saturating_add(Duration::from_micros(1)),
         };
     }
 
@@ -217,14 +222,14 @@ impl Clock {
 
     #[inline]
     fn estimate(&self) -> Result<Estimate, Unknown> {
-        match self.known {
-            Known::Estimate(estimate) => {
-                if self.seen.now().saturating_since(estimate.at) > self.validity {
+        match self.state {
+            State::Estimate(estimate) => {
+                if self.latest_reading.now().saturating_since(estimate.at) > self.validity {
                     return Err(Unknown::Expired);
                 }
                 Ok(estimate)
             }
-            Known::Nothing { why, .. } => Err(why),
+            State::NoEstimate { reason, .. } => Err(reason),
         }
     }
 }
@@ -245,8 +250,8 @@ pub enum Synchronised {
     Contradicts,
 }
 
-/// Why a [`Clock`] does not know the time. The remedy is a synchronisation; after a local time
-/// far in the future it may take two.
+/// Why a [`Clock`] does not know the time. Pass it a new estimate. After a local reading far in the
+/// future, it may need two.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -30,7 +30,8 @@ pub struct Drift {
 impl Drift {
     /// A drift in parts per billion, or nanoseconds per second. 1 ppm is 1,000 ppb.
     ///
-    /// At 500,000,000 or more, which allows half speed, [`growth`](Drift::growth) is unbounded.
+    /// At 500,000,000 ppb (50 %) or more, the error counts as unbounded, and
+    /// [`growth`](Drift::growth) returns the maximum duration.
     #[must_use]
     pub const fn from_ppb(ppb: u32) -> Self {
         if ppb >= PPB_UNBOUNDED {
@@ -39,14 +40,14 @@ impl Drift {
                 rate: u32::MAX,
             };
         }
-        // A clock that is slow by p counts 1 - p per unit of true time, so its relative error is p
-        // / (1 - p).
-        let counted = 1_000_000_000 - ppb;
-        let rate = ((ppb as u64) << 32).div_ceil(counted as u64);
+        // A clock that is slow by the fraction `p` counts `1 - p` per unit of true time. So its
+        // error per unit of local time is `p / (1 - p)`.
+        let slowest_speed = 1_000_000_000 - ppb;
+        let rate = ((ppb as u64) << 32).div_ceil(slowest_speed as u64);
         Self {
             ppb,
             // The ratio is below 1 because p is below 1/2, so it fits in 32 bits.
-            rate: low(rate),
+            rate: low_32_bits(rate),
         }
     }
 
@@ -65,11 +66,11 @@ impl Drift {
         if self.ppb >= PPB_UNBOUNDED && elapsed > 0 {
             return Duration::MAX;
         }
-        // Two products of 32-bit factors cannot overflow, and a microcontroller computes them in
-        // hardware.
+        // Compute `elapsed * rate / 2^32` separately for the two halves of `elapsed`. Products of
+        // 32-bit factors cannot overflow, and a microcontroller computes them in hardware.
         let rate = self.rate as u64;
         let high = (elapsed >> 32) * rate;
-        let low = (low(elapsed) as u64 * rate).div_ceil(1 << 32);
+        let low = (low_32_bits(elapsed) as u64 * rate).div_ceil(1 << 32);
         Duration::from_micros(high + low)
     }
 
@@ -85,11 +86,11 @@ impl Drift {
         let Some(target) = duration.as_micros().checked_add(1) else {
             return None;
         };
-        let (whole, rest) = (target / min_speed, target % min_speed);
-        if whole >> 32 != 0 {
+        let (quotient, remainder) = (target / min_speed, target % min_speed);
+        if quotient >> 32 != 0 {
             return None;
         }
-        match (whole << 32).checked_add((rest << 32).div_ceil(min_speed)) {
+        match (quotient << 32).checked_add((remainder << 32).div_ceil(min_speed)) {
             Some(micros) => Some(Duration::from_micros(micros)),
             None => None,
         }
@@ -97,7 +98,7 @@ impl Drift {
 }
 
 /// The low 32 bits.
-const fn low(number: u64) -> u32 {
+const fn low_32_bits(number: u64) -> u32 {
     let [.., a, b, c, d] = number.to_be_bytes();
     u32::from_be_bytes([a, b, c, d])
 }

@@ -1,4 +1,4 @@
-//! HLC timestamps with an uncertainty bound.
+//! Hybrid logical clock (HLC) timestamps with an uncertainty bound.
 
 use super::Interval;
 use crate::hybrid::Time;
@@ -51,8 +51,8 @@ pub struct Stamp<const LOGICAL: u32 = 12> {
 impl<const LOGICAL: u32> Stamp<LOGICAL> {
     /// Combines the HLC timestamp `time` with the interval `now` in which it was issued.
     ///
-    /// Returns `None` if `time` is definitely in the future. That means that this clock has
-    /// observed a clock that is ahead of true time, so the assumptions do not hold.
+    /// Returns `None` if `time` is later than all of `now`. The HLC has then observed a timestamp
+    /// from a clock that is ahead of true time, so the assumptions do not hold.
     #[inline]
     #[must_use]
     pub const fn new(time: Time<LOGICAL>, now: Interval) -> Option<Self> {

@@ -99,10 +99,10 @@ impl<const LOGICAL: u32> Clock<LOGICAL> {
         Ok(Run::ending_at(self.last, count))
     }
 
-    /// How far timestamps may be ahead of the physical clock.
+    /// How far ahead of the physical clock this clock may issue timestamps.
     #[inline]
-    pub(super) const fn mint_ahead(&self) -> Duration {
-        self.rule.mint_ahead()
+    pub(super) const fn issue_ahead_max(&self) -> Duration {
+        self.rule.issue_ahead_max()
     }
 
     /// The last timestamp issued, or [`Time::ZERO`] before the first.

@@ -1,9 +1,11 @@
 //! Order-preserving conversions between HLC timestamps and NTP64 or UUIDv7.
 //!
-//! Both formats have binary fractions that are finer than a microsecond. A microsecond maps to its
-//! fraction rounded up, and its counter values map to the values that follow. The reverse
-//! conversion rounds down to the latest timestamp that is not after the foreign value. So after a
-//! clock has observed a foreign value, its next timestamp converts to a greater one.
+//! Both formats have binary fractions that are finer than a microsecond, so each microsecond spans
+//! several of their values. A timestamp with counter 0 maps to the first of them, and higher
+//! counters map to the values that follow.
+//!
+//! The reverse conversion rounds down, to the latest timestamp that is not after the NTP64 or UUID
+//! value. So after a clock has observed such a value, its next timestamp converts to a greater one.
 
 use super::Time;
 use crate::WallTime;
@@ -17,8 +19,8 @@ const UUID_VARIANT: u64 = 0b10;
 const UUID_COUNTER_SHIFT: u32 = 46;
 
 impl<const LOGICAL: u32> Time<LOGICAL> {
-    /// This time as 32 bits of seconds and 32 bits of a fraction, or `None` from 2^32 seconds on
-    /// (the year 2106). A later time gives a greater number, and nothing is lost.
+    /// Converts to 32 bits of seconds and a 32-bit fraction, or returns `None` from 2^32 seconds on
+    /// (the year 2106). The conversion is lossless and preserves the order.
     ///
     /// The epoch is unchanged, and is 1970 for the `NTP64` of uhlc and Zenoh. Timestamps in NTP
     /// packets count from 1900 and wrap in 2036, so they have no order; see `sync::ntp::Timestamp`.
@@ -28,7 +30,8 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
     /// assert_eq!(time.to_ntp64(), Some(0x0000_0001_8000_0007));
     /// ```
     ///
-    /// A microsecond has room for 4,294 values, so more than 12 logical bits do not compile.
+    /// A microsecond spans only 4,294 NTP64 values, so this does not compile with more than 12
+    /// logical bits.
     #[must_use]
     pub const fn to_ntp64(self) -> Option<u64> {
         const { assert!(LOGICAL <= 12, "NTP64 has room for 12 logical bits") };
@@ -43,7 +46,8 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
 
     /// The inverse of [`to_ntp64`](Self::to_ntp64), or `None` beyond [`HORIZON`](Self::HORIZON).
     ///
-    /// Two values of another program within one microsecond can become equal, but never swap.
+    /// Two NTP64 values from another program that are within one microsecond may convert to the
+    /// same timestamp, but their order is never reversed.
     #[must_use]
     pub const fn from_ntp64(ntp64: u64) -> Option<Self> {
         let (seconds, fraction) = (ntp64 >> 32, ntp64 & 0xffff_ffff);
@@ -81,7 +85,8 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
     /// The inverse of [`to_uuid_v7`](Self::to_uuid_v7), or `None` for another kind of UUID and
     /// beyond [`HORIZON`](Self::HORIZON).
     ///
-    /// Two UUIDs of another program within one millisecond can become equal, but never swap.
+    /// Two UUIDs from another program that are within one millisecond may convert to the same
+    /// timestamp, but their order is never reversed.
     #[must_use]
     #[expect(clippy::cast_possible_truncation, reason = "each half has 64 bits")]
     pub const fn from_uuid_v7(uuid: u128) -> Option<Self> {
@@ -91,6 +96,9 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
         }
         let (millis, fraction) = (high >> 16, high & 0xfff);
         let micros = (fraction * MICROS_PER_MILLI) >> 12;
+        // Another program's fraction may lie between two microseconds. Such a UUID sorts after
+        // every counter value of the earlier microsecond, so a non-zero `excess` saturates the
+        // counter.
         let excess = fraction - (micros << 12).div_ceil(MICROS_PER_MILLI);
         let counter = (excess << 16) | ((low >> UUID_COUNTER_SHIFT) & 0xffff);
         let wall = WallTime::from_micros(millis * MICROS_PER_MILLI + micros);

@@ -7,14 +7,15 @@
 //! So the clock persists an upper bound ahead of time, and issues no timestamp above the durable
 //! bound. After a restart it continues above that bound.
 //!
-//! The bound is [`Limits::mint_ahead`] plus a reserve ahead of the physical clock, and is renewed
-//! when less than half of the reserve is left. No timestamp is more than `mint_ahead` ahead, so a
+//! Two durations decide the bound. [`Limits::mint_ahead`] is how far ahead of the physical clock a
+//! timestamp may be issued, and the *reserve* is an extra margin that the caller chooses. The bound
+//! is the physical time plus both, and is renewed when less than half of the reserve is left. So a
 //! burst or a message from a fast clock neither waits for storage nor causes a write. Only the
 //! passage of time causes writes.
 //!
-//! A reading far in the future stores a bound far in the future. If no timestamp was issued from
-//! that reading, the next write lowers the bound again, and it is due as soon as the clock gets a
-//! correct reading. A bound at the maximum timestamp is never lowered.
+//! A wrong clock reading far in the future leads to a stored bound far in the future. If no
+//! timestamp was issued from that reading, a write that lowers the bound is due as soon as the
+//! clock gets a correct reading. A bound at the maximum timestamp is never lowered.
 //!
 //! # Bounds
 //!
@@ -102,17 +103,20 @@ pub struct Persisted<const LOGICAL: u32 = 12> {
     clock: Clock<LOGICAL>,
     reserve: Duration,
     /// The durable bound: the greatest timestamp that may be issued.
-    durable: Time<LOGICAL>,
+    durable_bound: Time<LOGICAL>,
     /// Whether the driver has yet to report the latest write.
     is_writing: bool,
-    /// The last timestamp issued since that write began, or the maximum timestamp if there is none.
-    minted: Time<LOGICAL>,
+    /// The last timestamp issued since the latest write began, or the maximum timestamp if there is
+    /// none.
+    issued_since_write: Time<LOGICAL>,
+    /// The id of this incarnation, which tickets carry.
     start: u64,
-    version: u64,
+    /// The number of writes started in this incarnation.
+    write_number: u64,
 }
 
 impl<const LOGICAL: u32> Persisted<LOGICAL> {
-    /// Bootstraps the clock of a process that has never issued a timestamp.
+    /// Bootstraps ("founds") the clock of a process that has never issued a timestamp.
     ///
     /// `reserve` is how far ahead bounds are stored. There is one write per half reserve, and a
     /// pause of up to one reserve after a crash; see [how to choose it](Self#choosing-the-reserve).
@@ -128,8 +132,8 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
     /// If there are several valid records, use the newest, or the largest if their order is
     /// unknown. Erased flash is not a valid record.
     ///
-    /// `start` must be unique to this incarnation and this clock, so that foreign tickets are
-    /// detected. Take it from an entropy source or a counter.
+    /// `start` identifies this incarnation of this clock, so that the [`Ticket`] of any other is
+    /// rejected. It must be unique, so take it from an entropy source or a counter.
     #[must_use]
     pub const fn restore(
         limits: Limits,
@@ -140,11 +144,11 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         Self {
             clock: Clock::restore(limits, bound),
             reserve,
-            durable: bound,
+            durable_bound: bound,
             is_writing: false,
-            minted: Time::from_bits(u64::MAX),
+            issued_since_write: Time::from_bits(u64::MAX),
             start,
-            version: 0,
+            write_number: 0,
         }
     }
 
@@ -191,8 +195,9 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
     /// Returns `None` if enough of the reserve is left, if a write is in flight, or if `now` is
     /// beyond [`Time::HORIZON`].
     ///
-    /// The new bound is lower than the stored one if the next write would otherwise be due more
-    /// than the reserve plus [`Latest::FAR`] after `now`. It is never below an issued timestamp.
+    /// The new bound may be lower than the stored one. That happens if the stored one is so far
+    /// ahead that its renewal would be due more than the reserve plus [`Latest::FAR`] after `now`.
+    /// The bound is never below an issued timestamp.
     ///
     /// Check `now` with a [`Watch`](super::Watch) first. After a crash with a bound far in the
     /// future, the process can only wait for that time, or bootstrap a new clock with
@@ -202,14 +207,15 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
         // No timestamp exists beyond the horizon, and such a bound would block every later
         // incarnation.
         let is_in_range = now <= Time::<LOGICAL>::HORIZON;
-        if !is_in_range || now < self.due(now.min(self.minted.wall()))? {
+        if !is_in_range || now < self.write_due_at(now.min(self.issued_since_write.wall()))? {
             return None;
         }
-        let last = now
-            .saturating_add(self.clock.mint_ahead())
+        let covered_until = now
+            .saturating_add(self.clock.issue_ahead_max())
             .saturating_add(self.reserve);
-        // Use the start of the next microsecond, so that all counter values of `last` are covered.
-        let bound = Time::first_at(last.saturating_add(Duration::from_micros(1)));
+        // Use the start of the next microsecond, so that all counter values of `covered_until` are
+        // covered.
+        let bound = Time::first_at(covered_until.saturating_add(Duration::from_micros(1)));
         Some(Write {
             bound: bound.unwrap_or(Time::from_bits(u64::MAX)),
             clock: self,
@@ -227,34 +233,37 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
     #[inline]
     #[must_use]
     pub const fn poll_timeout(&self) -> Option<WallTime> {
-        self.due(self.minted.wall())
+        self.write_due_at(self.issued_since_write.wall())
     }
 
-    /// When the next write is due. `reading` is newer than the latest write, and at most the
-    /// horizon: the latest time that a timestamp can represent.
+    /// The physical time at which the next write is due, or `None` if none can start. `reading` is
+    /// a physical time seen since the latest write began, and at most [`Time::HORIZON`]. It shows
+    /// whether the stored bound is implausibly far ahead and should be lowered.
     #[inline]
-    const fn due(&self, reading: WallTime) -> Option<WallTime> {
+    const fn write_due_at(&self, reading: WallTime) -> Option<WallTime> {
         if self.is_writing {
             return None;
         }
-        let Some(beyond) = self.durable.bits().checked_add(1) else {
+        let Some(first_uncovered) = self.durable_bound.bits().checked_add(1) else {
             return None;
         };
-        // `renew_at` and `next` are on the scale of timestamps, and `mint_ahead` is subtracted at
-        // the end. The last timestamp is below `beyond`, so incrementing it does not wrap.
+        // `renew_at` and `next` are the physical parts of timestamps, which may lead the physical
+        // clock by `mint_ahead`, so that is subtracted at the end. The last timestamp is below
+        // `first_uncovered`, so incrementing it does not wrap.
         let (reserve, mint_ahead) = (
             self.reserve.as_micros(),
-            self.clock.mint_ahead().as_micros(),
+            self.clock.issue_ahead_max().as_micros(),
         );
-        let renew_at = (beyond >> LOGICAL).saturating_sub(reserve / 2);
+        let renew_at = (first_uncovered >> LOGICAL).saturating_sub(reserve / 2);
         let next = self.clock.last().bits().wrapping_add(1) >> LOGICAL;
         // The horizon has at most 63 bits and `mint_ahead` 48, so this does not wrap either.
-        let near = reading.as_micros().wrapping_add(mint_ahead);
-        let near = near.wrapping_add(Latest::FAR.as_micros());
-        let is_far = renew_at > near && renew_at.wrapping_sub(near) > reserve;
+        let plausible_max = reading.as_micros().wrapping_add(mint_ahead);
+        let plausible_max = plausible_max.wrapping_add(Latest::FAR.as_micros());
+        let is_bound_far_ahead =
+            renew_at > plausible_max && renew_at.wrapping_sub(plausible_max) > reserve;
         // No timestamp can be issued before `next`. An earlier write would only lengthen the pause
         // after the next crash, or store a bound below an issued timestamp.
-        let due = if is_far || renew_at < next {
+        let due = if is_bound_far_ahead || renew_at < next {
             next
         } else {
             renew_at
@@ -268,9 +277,9 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
     ///
     /// [`ForeignTicket`]; nothing changed.
     pub const fn handle_persisted(&mut self, ticket: Ticket) -> Result<(), ForeignTicket> {
-        match self.finish(&ticket) {
+        match self.finish_write(&ticket) {
             Ok(Some(bound)) => {
-                self.durable = bound;
+                self.durable_bound = bound;
                 Ok(())
             }
             Ok(None) => Ok(()),
@@ -280,14 +289,15 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
 
     /// Reports that the write failed, so its bound may or may not be in storage.
     ///
-    /// The write is offered again. If it was meant to lower the stored bound, it is instead
-    /// replaced within half a reserve. A second report changes nothing.
+    /// [`poll_persist`](Persisted::poll_persist) returns a write again at once. If the failed write
+    /// was meant to lower the stored bound, the next one is instead due within half a reserve. A
+    /// second report changes nothing.
     ///
     /// # Errors
     ///
     /// [`ForeignTicket`]; nothing changed.
     pub const fn handle_persist_failed(&mut self, ticket: Ticket) -> Result<(), ForeignTicket> {
-        match self.finish(&ticket) {
+        match self.finish_write(&ticket) {
             Ok(_) => Ok(()),
             Err(error) => Err(error),
         }
@@ -316,40 +326,45 @@ impl<const LOGICAL: u32> Persisted<LOGICAL> {
     }
 
     /// Completes the outstanding write if the ticket belongs to it, and returns its bound.
-    const fn finish(&mut self, ticket: &Ticket) -> Result<Option<Time<LOGICAL>>, ForeignTicket> {
-        if ticket.start != self.start || ticket.version > self.version {
+    const fn finish_write(
+        &mut self,
+        ticket: &Ticket,
+    ) -> Result<Option<Time<LOGICAL>>, ForeignTicket> {
+        if ticket.start != self.start || ticket.write_number > self.write_number {
             return Err(ForeignTicket);
         }
-        if ticket.version < self.version || !self.is_writing {
+        if ticket.write_number < self.write_number || !self.is_writing {
             return Ok(None);
         }
         self.is_writing = false;
         Ok(Some(Time::from_bits(ticket.bound)))
     }
 
-    /// Runs `mint` on a copy of the clock, and keeps the copy only if it is within the durable
+    /// Runs `issue` on a copy of the clock, and keeps the copy only if it is within the durable
     /// bound.
     #[inline]
     fn within_durable_bound<T, E>(
         &mut self,
-        mint: impl FnOnce(&mut Clock<LOGICAL>) -> Result<T, E>,
+        issue: impl FnOnce(&mut Clock<LOGICAL>) -> Result<T, E>,
     ) -> Result<T, Refused<E>> {
         let mut clock = self.clock.clone();
-        let minted = mint(&mut clock).map_err(Refused::Clock)?;
-        if clock.last() > self.durable {
+        let result = issue(&mut clock).map_err(Refused::Clock)?;
+        if clock.last() > self.durable_bound {
             return Err(Refused::NotDurable);
         }
-        self.minted = clock.last();
+        self.issued_since_write = clock.last();
         self.clock = clock;
-        Ok(minted)
+        Ok(result)
     }
 }
 
-/// A bound to store. If it is dropped without taking the ticket, it is offered again.
+/// A bound to store. If this is dropped without [`into_ticket`](Write::into_ticket), the next poll
+/// returns a write again.
 ///
 /// Storage must detect torn writes, and must never replace a bound with an older one. A newer bound
-/// may be lower. Storage that keeps the largest bound is safe, but cannot recover from a wrong one.
-/// It must report the write of a lower bound as persisted, not as failed.
+/// may be lower. Storage that keeps only the largest bound is safe, but the clock then cannot
+/// recover from a bound far in the future. Such storage must report the write of a lower bound as
+/// persisted, not as failed.
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "store it, then call into_ticket"]
@@ -368,16 +383,16 @@ impl<const LOGICAL: u32> Write<'_, LOGICAL> {
 
     /// Starts the write. The driver reports its outcome with the returned ticket.
     pub const fn into_ticket(self) -> Ticket {
-        self.clock.version = self.clock.version.wrapping_add(1);
+        self.clock.write_number = self.clock.write_number.wrapping_add(1);
         self.clock.is_writing = true;
-        self.clock.minted = Time::from_bits(u64::MAX);
+        self.clock.issued_since_write = Time::from_bits(u64::MAX);
         // A lower bound may be in storage from now on, whether or not the write is reported.
-        if self.bound.bits() < self.clock.durable.bits() {
-            self.clock.durable = self.bound;
+        if self.bound.bits() < self.clock.durable_bound.bits() {
+            self.clock.durable_bound = self.bound;
         }
         Ticket {
             start: self.clock.start,
-            version: self.clock.version,
+            write_number: self.clock.write_number,
             bound: self.bound.bits(),
         }
     }
@@ -395,7 +410,7 @@ impl<const LOGICAL: u32> Write<'_, LOGICAL> {
 #[must_use = "hand it back with handle_persisted or handle_persist_failed"]
 pub struct Ticket {
     start: u64,
-    version: u64,
+    write_number: u64,
     bound: u64,
 }
 

@@ -1,7 +1,7 @@
 //! The HLC algorithm as pure functions, shared by [`Clock`](super::Clock) and the atomic clock.
 //!
-//! The tests check it exhaustively for small field widths. There is no harness for a prover such as
-//! Kani, which would need its own compiler.
+//! A timestamp is one integer: the physical time in microseconds, shifted left by `LOGICAL` bits,
+//! plus a logical counter. The tests check the algorithm exhaustively for small field widths.
 
 use core::fmt;
 use core::num::NonZeroU32;
@@ -21,11 +21,11 @@ pub struct Limits {
     /// cannot pull all others forward.
     ///
     /// A correct sender is ahead by up to the clock skew. After a burst, a crash or a step back of
-    /// its clock, it can be ahead by its `mint_ahead` in addition. Allow for both, or its
-    /// timestamps are rejected until physical time has caught up.
+    /// its clock, it can also be ahead by its own [`mint_ahead`](Self::mint_ahead). Allow for the
+    /// sum, or its timestamps are rejected until physical time has caught up.
     pub accept_ahead: Duration,
-    /// How far this clock's own timestamps may be ahead. This is the headroom for bursts, for a
-    /// physical clock that is set back, and for following peers that are ahead.
+    /// How far ahead this clock may issue ("mint") its own timestamps. This is the headroom for
+    /// bursts, for a physical clock that is set back, and for following peers that are ahead.
     ///
     /// A remote timestamp between this limit and `accept_ahead` is valid, but can be observed only
     /// after a wait. The limit is capped at about eight years.
@@ -40,8 +40,8 @@ pub enum TickError {
     /// The timestamp would be more than [`Limits::mint_ahead`] ahead of the physical clock, after a
     /// burst, a crash or a step back of that clock. Retry at `retry_at`.
     Exhausted {
-        /// The earliest physical time at which the call succeeds, if the clock does not advance
-        /// before.
+        /// The earliest physical time at which the call succeeds, provided that no other timestamp
+        /// is issued first.
         retry_at: WallTime,
     },
     /// The physical clock or the last timestamp has reached [`Time::HORIZON`]. Either the clock is
@@ -106,7 +106,7 @@ impl fmt::Display for ObserveError {
 impl core::error::Error for ObserveError {}
 
 /// The cap on [`Limits::mint_ahead`], on which the overflow check in [`Rule::tick`] relies.
-const MINT_AHEAD_MAX: Duration = Duration::from_micros((1 << 48) - 1);
+const ISSUE_AHEAD_CAP: Duration = Duration::from_micros((1 << 48) - 1);
 
 /// Capped [`Limits`] with the functions that compute the next timestamp. The caller stores the last
 /// one.
@@ -118,20 +118,20 @@ pub(crate) struct Rule {
 
 impl Rule {
     pub(crate) const fn new(mut limits: Limits) -> Self {
-        if limits.mint_ahead.as_micros() > MINT_AHEAD_MAX.as_micros() {
-            limits.mint_ahead = MINT_AHEAD_MAX;
+        if limits.mint_ahead.as_micros() > ISSUE_AHEAD_CAP.as_micros() {
+            limits.mint_ahead = ISSUE_AHEAD_CAP;
         }
         Self { limits }
     }
 
-    pub(crate) const fn mint_ahead(&self) -> Duration {
+    pub(crate) const fn issue_ahead_max(&self) -> Duration {
         self.limits.mint_ahead
     }
 
-    /// The last of `1 + more` consecutive timestamps that are after `last`, not before `now`, and
+    /// The last of `1 + extra` consecutive timestamps that are after `last`, not before `now`, and
     /// within `mint_ahead` of `now`.
     ///
-    /// With `more == 0` this is the send rule of `[Kulkarni14]`. Both parts are packed into one
+    /// With `extra == 0` this is the send rule of `[Kulkarni14]`. Both parts are packed into one
     /// integer, so adding one increments the logical counter, and `max` compares the physical parts
     /// first.
     #[inline]
@@ -139,21 +139,21 @@ impl Rule {
         &self,
         last: Time<LOGICAL>,
         now: WallTime,
-        more: u32,
+        extra: u32,
     ) -> Result<Time<LOGICAL>, TickError> {
         let now = now.as_micros();
         let next = last.bits().checked_add(1);
-        let next = next.and_then(|next| next.max(now << LOGICAL).checked_add(more.into()));
+        let next = next.and_then(|next| next.max(now << LOGICAL).checked_add(extra.into()));
         match next {
-            // Beyond the horizon, the shift drops up to 16 high bits of `now`. The difference is
-            // then negative and wraps to at least 2^48, which exceeds every limit. So one
-            // comparison checks both the limit and the horizon.
+            // If `now` is beyond `Time::HORIZON`, the shift above dropped up to 16 of its high
+            // bits. The difference is then negative and wraps to at least 2^48, which exceeds every
+            // limit. So one comparison checks both the limit and the horizon.
             Some(next)
                 if (next >> LOGICAL).wrapping_sub(now) <= self.limits.mint_ahead.as_micros() =>
             {
                 Ok(Time::from_bits(next))
             }
-            _ => Err(self.refusal(next.map(Time::<LOGICAL>::from_bits), now)),
+            _ => Err(self.tick_error(next.map(Time::<LOGICAL>::from_bits), now)),
         }
     }
 
@@ -165,11 +165,11 @@ impl Rule {
         now: WallTime,
         count: NonZeroU32,
     ) -> Result<Time<LOGICAL>, RunError> {
-        let more = count.get().saturating_sub(1);
-        if u64::from(more) >> LOGICAL > self.limits.mint_ahead.as_micros() {
+        let extra = count.get().saturating_sub(1);
+        if u64::from(extra) >> LOGICAL > self.limits.mint_ahead.as_micros() {
             return Err(RunError::TooLong);
         }
-        Ok(self.tick(last, now, more)?)
+        Ok(self.tick(last, now, extra)?)
     }
 
     /// The receive rule: as [`tick`](Rule::tick), but also after `remote`.
@@ -187,8 +187,9 @@ impl Rule {
         Ok(self.tick(last.max(remote), now, 0)?)
     }
 
+    /// Why `tick` cannot issue `next`, which is `None` if it overflowed.
     #[cold]
-    fn refusal<const LOGICAL: u32>(&self, next: Option<Time<LOGICAL>>, now: u64) -> TickError {
+    fn tick_error<const LOGICAL: u32>(&self, next: Option<Time<LOGICAL>>, now: u64) -> TickError {
         match next {
             Some(next) if now <= Time::<LOGICAL>::HORIZON.as_micros() => TickError::Exhausted {
                 retry_at: next.wall().saturating_sub(self.limits.mint_ahead),

@@ -1,4 +1,4 @@
-//! A batch of timestamps reserved in one call.
+//! A run: a batch of consecutive timestamps that are reserved in one call.
 
 use core::fmt;
 use core::iter::FusedIterator;
@@ -8,26 +8,27 @@ use super::{TickError, Time};
 
 /// An iterator over consecutive timestamps that were reserved together, in increasing order.
 ///
-/// They reflect what the clock had observed when they were reserved. Use them for events known at
-/// that point, such as the entries of a batch, however long that takes. An event that depends on a
-/// message observed later needs a new timestamp, so drop the rest of the run.
+/// They are later than everything that the clock had observed when they were reserved. Use them for
+/// events that were known at that point, such as the entries of a batch. They do not expire. An
+/// event that depends on a message observed later needs a new timestamp, so drop the rest of the
+/// run.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[must_use = "the times are taken whether they are used or not"]
 pub struct Run<const LOGICAL: u32 = 12> {
     /// The predecessor of the next timestamp.
-    before: u64,
-    left: u32,
+    previous: u64,
+    remaining: u32,
 }
 
 impl<const LOGICAL: u32> Run<LOGICAL> {
     /// The `count` timestamps that end at `last`. `last >= count`, because no clock issues zero.
     #[inline]
     pub(crate) const fn ending_at(last: Time<LOGICAL>, count: NonZeroU32) -> Self {
-        let left = count.get();
+        let remaining = count.get();
         Self {
-            before: last.bits().saturating_sub(left as u64),
-            left,
+            previous: last.bits().saturating_sub(remaining as u64),
+            remaining,
         }
     }
 }
@@ -37,15 +38,15 @@ impl<const LOGICAL: u32> Iterator for Run<LOGICAL> {
 
     #[inline]
     fn next(&mut self) -> Option<Time<LOGICAL>> {
-        self.left = self.left.checked_sub(1)?;
-        self.before = self.before.saturating_add(1);
-        Some(Time::from_bits(self.before))
+        self.remaining = self.remaining.checked_sub(1)?;
+        self.previous = self.previous.saturating_add(1);
+        Some(Time::from_bits(self.previous))
     }
 
     #[inline]
     fn size_hint(&self) -> (usize, Option<usize>) {
-        let left = usize::try_from(self.left).unwrap_or(usize::MAX);
-        (left, Some(left))
+        let remaining = usize::try_from(self.remaining).unwrap_or(usize::MAX);
+        (remaining, Some(remaining))
     }
 }
 
@@ -58,8 +59,8 @@ impl<const LOGICAL: u32> FusedIterator for Run<LOGICAL> {}
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum RunError {
-    /// A run of this length always exceeds [`Limits::mint_ahead`](super::Limits::mint_ahead).
-    /// Request a shorter one.
+    /// A run of this length would always end further ahead of the physical clock than
+    /// [`Limits::mint_ahead`](super::Limits::mint_ahead) allows. Request a shorter one.
     TooLong,
     /// The run cannot be reserved now.
     Tick(TickError),

@@ -1,8 +1,9 @@
 //! The text form of hybrid timestamps, for JSON, URLs and logs.
 //!
-//! A [`Time`] exceeds 2^53, so JavaScript rounds it as a JSON number. Its text is the microseconds,
-//! a hyphen and the counter, both padded with zeros, so that texts of one layout sort as the times
-//! do. A [`Stamp`] adds `@` and its id, which is not padded.
+//! A [`Time`] exceeds 2^53, so JavaScript would round it as a JSON number. Its text is the
+//! microseconds, a hyphen and the logical counter. Both numbers are padded with zeros, so texts
+//! with the same `LOGICAL` sort in time order. A [`Stamp`] adds `@` and its id, which is not
+//! padded.
 //!
 //! ```
 //! use clocks::hybrid::{Stamp, Time};
@@ -29,7 +30,7 @@ use crate::WallTime;
 pub enum ParseError {
     /// The time is not two decimal numbers with a hyphen between them.
     Malformed,
-    /// A number does not fit this layout. Parse with the writer's `LOGICAL`.
+    /// A number is too large for this number of logical bits. Parse with the writer's `LOGICAL`.
     OutOfRange,
     /// A stamp lacks its `@`, or the id failed to parse.
     Id,
@@ -61,7 +62,10 @@ impl<const LOGICAL: u32> FromStr for Time<LOGICAL> {
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let (wall, counter) = split(text, b'-').ok_or(ParseError::Malformed)?;
-        let (wall, counter) = (WallTime::from_micros(number(wall)?), number(counter)?);
+        let (wall, counter) = (
+            WallTime::from_micros(parse_decimal(wall)?),
+            parse_decimal(counter)?,
+        );
         let time = Self::saturating_at(wall, counter).filter(|time| time.logical() == counter);
         time.ok_or(ParseError::OutOfRange)
     }
@@ -84,20 +88,22 @@ impl<I: FromStr, const LOGICAL: u32> FromStr for Stamp<I, LOGICAL> {
     }
 }
 
-/// Like `str::split_once`, whose pattern searcher would link in panicking index operations.
+/// Like `str::split_once`, which is avoided because it would link in code that can panic.
 fn split(text: &str, separator: u8) -> Option<(&str, &str)> {
     let at = text.bytes().position(|byte| byte == separator)?;
     Some((text.get(..at)?, text.get(at + 1..)?))
 }
 
-fn number(digits: &str) -> Result<u64, ParseError> {
+fn parse_decimal(digits: &str) -> Result<u64, ParseError> {
     if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
         return Err(ParseError::Malformed);
     }
-    let push = |sum: u64, digit: u8| sum.checked_mul(10)?.checked_add(u64::from(digit & 15));
+    // The low four bits of an ASCII digit are its value.
+    let append_digit =
+        |sum: u64, digit: u8| sum.checked_mul(10)?.checked_add(u64::from(digit & 15));
     digits
         .bytes()
-        .try_fold(0, push)
+        .try_fold(0, append_digit)
         .ok_or(ParseError::OutOfRange)
 }
 
@@ -123,9 +129,9 @@ pub fn serialize<T: fmt::Display, S: serde::Serializer>(
 pub fn deserialize<'de, T: FromStr<Err = ParseError>, D: serde::Deserializer<'de>>(
     deserializer: D,
 ) -> Result<T, D::Error> {
-    struct Text<T>(core::marker::PhantomData<T>);
+    struct TextVisitor<T>(core::marker::PhantomData<T>);
 
-    impl<T: FromStr<Err = ParseError>> serde::de::Visitor<'_> for Text<T> {
+    impl<T: FromStr<Err = ParseError>> serde::de::Visitor<'_> for TextVisitor<T> {
         type Value = T;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -137,5 +143,5 @@ pub fn deserialize<'de, T: FromStr<Err = ParseError>, D: serde::Deserializer<'de
         }
     }
 
-    deserializer.deserialize_str(Text(core::marker::PhantomData))
+    deserializer.deserialize_str(TextVisitor(core::marker::PhantomData))
 }

@@ -54,20 +54,21 @@ impl<const LOGICAL: u32> Time<LOGICAL> {
     /// The minimum timestamp. No clock issues it.
     pub const ZERO: Self = Self::from_bits(0);
 
-    /// The last wall time that this layout can represent.
+    /// The latest wall time that a timestamp with `LOGICAL` counter bits can represent.
     pub const HORIZON: WallTime = Self::from_bits(u64::MAX).wall();
 
     /// The inverse of [`bits`](Time::bits). Every `u64` is a valid timestamp.
     #[inline]
     #[must_use]
     pub const fn from_bits(bits: u64) -> Self {
+        // Naming the constant triggers its range check.
         let _: u32 = Self::SHIFT;
         Self(bits)
     }
 
     /// The first timestamp of the microsecond `wall`, or `None` beyond [`HORIZON`](Time::HORIZON).
     ///
-    /// Every earlier timestamp was issued at a physical time before `wall`.
+    /// Every smaller timestamp was issued when its issuer's physical clock was before `wall`.
     #[inline]
     #[must_use]
     pub const fn first_at(wall: WallTime) -> Option<Self> {

@@ -8,8 +8,9 @@ use crate::{Duration, Instant, Latest, WallTime};
 ///
 /// The limits of a [`Clock`](super::Clock) are relative to its own physical clock. If that jumps a
 /// year ahead, the clock issues timestamps a year ahead without an error, and only its peers
-/// notice. So check each reading before issuing a timestamp, and before writing the bound of a
-/// [`Persisted`](super::Persisted) clock, which a crash makes permanent.
+/// notice. So check each reading before issuing a timestamp. Also check it before a
+/// [`Persisted`](super::Persisted) clock stores its upper bound, because a wrong bound cannot be
+/// corrected after a crash.
 ///
 /// The monotonic clock must keep running during sleep, or every sleep looks like a jump ahead. A
 /// physical clock that was wrong from the start is not detected. If that is possible, wait until it
@@ -34,7 +35,9 @@ use crate::{Duration, Instant, Latest, WallTime};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Watch {
     tolerance: Duration,
+    /// The monotonic reading at the last successful check.
     now: Instant,
+    /// The wall-clock reading at the last successful check.
     wall: WallTime,
 }
 
@@ -79,8 +82,9 @@ impl Watch {
     /// Accepts the current wall time as correct, for example after it was set from a reliable
     /// source.
     ///
-    /// A `now` that is more than [`Latest::FAR`] below the last one seen is accepted too, because
-    /// then the monotonic clock was wrong or has restarted.
+    /// A `now` slightly before the latest monotonic time is ignored. If it is more than
+    /// [`Latest::FAR`] (10 s) before, it replaces that time, because the monotonic clock was wrong
+    /// or has restarted.
     #[inline]
     pub fn trust(&mut self, now: Instant, wall: WallTime) {
         if now > self.now || self.now.saturating_since(now) > Latest::FAR {
@@ -98,21 +102,21 @@ pub enum Jump {
     /// A step forward. Issue no timestamps until you know which time is right, because peers would
     /// either reject them or be pulled forward.
     Ahead(Duration),
-    /// A step back. HLC timestamps keep increasing, for as long as
-    /// [`Limits::mint_ahead`](super::Limits::mint_ahead) allows.
+    /// A step back. HLC timestamps keep increasing, until they lead the physical clock by more than
+    /// [`Limits::mint_ahead`](super::Limits::mint_ahead).
     Back(Duration),
 }
 
 impl fmt::Display for Jump {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (by, direction) = match self {
-            Self::Ahead(by) => (by, "ahead"),
-            Self::Back(by) => (by, "back"),
+        let (step, direction) = match self {
+            Self::Ahead(step) => (step, "ahead"),
+            Self::Back(step) => (step, "back"),
         };
         write!(
             f,
             "the physical clock jumped {direction} by {} us; set it right, or trust it",
-            by.as_micros()
+            step.as_micros()
         )
     }
 }

@@ -1,10 +1,12 @@
 //! The bit-level encoding of trees.
 //!
-//! Each leaf is a 1 bit for each inner node whose leftmost leaf it is, a 0 bit, and its value. In
-//! an id the value is one bit. In an event tree it is the zigzag-encoded difference from the
+//! A tree is encoded in preorder: a 1 bit for an inner node, and a 0 bit and a value for a leaf. In
+//! the code, a leaf's `opens` is the number of inner nodes directly before it in that order. The
+//! shape shows where a tree ends, so it needs no length. The last byte is padded with zeros.
+//!
+//! In an id tree, a value is one bit. In an event tree it is the zigzag-encoded difference from the
 //! previous leaf, as a varint: groups of four bits, least significant first, each after a
-//! continuation bit. A tree ends with its last right child, so it needs no length. The last byte is
-//! padded with zeros.
+//! continuation bit.
 
 use core::mem;
 
@@ -14,14 +16,14 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 
 const GROUP_BITS: u32 = 4;
 /// The continuation bit.
-const MORE: u8 = 1 << GROUP_BITS;
+const CONTINUATION: u8 = 1 << GROUP_BITS;
 
-/// The value of a leaf.
+/// The value of a leaf, which is encoded relative to that of the `previous` leaf.
 trait Value: Copy + Default + PartialEq {
     const BITS_MAX: usize;
 
-    fn put(self, before: Self, bits: &mut Writer<'_>) -> Result<(), BufferTooSmall>;
-    fn take(before: Self, bits: &mut Reader<'_>) -> Result<Self, DecodeError>;
+    fn put(self, previous: Self, bits: &mut Writer<'_>) -> Result<(), BufferTooSmall>;
+    fn take(previous: Self, bits: &mut Reader<'_>) -> Result<Self, DecodeError>;
 }
 
 impl Value for bool {
@@ -41,34 +43,34 @@ impl Value for u64 {
     /// 16 groups of 5 bits.
     const BITS_MAX: usize = 80;
 
-    fn put(self, before: Self, bits: &mut Writer<'_>) -> Result<(), BufferTooSmall> {
+    fn put(self, previous: Self, bits: &mut Writer<'_>) -> Result<(), BufferTooSmall> {
         // Zigzag-encode the wrapping difference: 0, -1, 1, -2, 2, ... become 0, 1, 2, 3, 4, ...
-        let difference = self.wrapping_sub(before);
+        let difference = self.wrapping_sub(previous);
         let mut number = (difference << 1) ^ 0_u64.wrapping_sub(difference >> 63);
         loop {
             let [.., lowest] = number.to_be_bytes();
-            let group = lowest & (MORE - 1);
+            let group = lowest & (CONTINUATION - 1);
             number >>= GROUP_BITS;
             if number == 0 {
                 return bits.put(group, GROUP_BITS + 1);
             }
-            bits.put(group | MORE, GROUP_BITS + 1)?;
+            bits.put(group | CONTINUATION, GROUP_BITS + 1)?;
         }
     }
 
-    fn take(before: Self, bits: &mut Reader<'_>) -> Result<Self, DecodeError> {
+    fn take(previous: Self, bits: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (mut number, mut shift) = (0_u64, 0);
         loop {
             let group = bits.take(GROUP_BITS + 1)?;
-            let digit = u64::from(group & (MORE - 1));
+            let digit = u64::from(group & (CONTINUATION - 1));
             number |= digit.checked_shl(shift).ok_or(DecodeError::NotCanonical)?;
-            if group & MORE == 0 {
+            if group & CONTINUATION == 0 {
                 // A leading zero group is an overlong encoding.
                 if digit == 0 && shift > 0 {
                     return Err(DecodeError::NotCanonical);
                 }
                 let difference = (number >> 1) ^ 0_u64.wrapping_sub(number & 1);
-                return Ok(before.wrapping_add(difference));
+                return Ok(previous.wrapping_add(difference));
             }
             shift = shift.saturating_add(GROUP_BITS);
         }
@@ -76,19 +78,19 @@ impl Value for u64 {
 }
 
 impl<V: Value, const LEAVES: usize> Canonical for Tree<V, LEAVES> {
-    /// A tree has one inner node fewer than it has leaves.
+    /// Each leaf takes a 0 bit and its value, and each of the `LEAVES - 1` inner nodes a 1 bit.
     const LEN_MAX: usize = (LEAVES * (2 + V::BITS_MAX) - 1).div_ceil(8);
 
     fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
         let mut bits = Writer::new(buffer);
-        let mut before = V::default();
+        let mut previous = V::default();
         for (opens, value) in self.leaves() {
             for _ in 0..opens {
                 bits.put(1, 1)?;
             }
             bits.put(0, 1)?;
-            value.put(before, &mut bits)?;
-            before = value;
+            value.put(previous, &mut bits)?;
+            previous = value;
         }
         bits.finish()
     }
@@ -96,20 +98,21 @@ impl<V: Value, const LEAVES: usize> Canonical for Tree<V, LEAVES> {
     fn take(bytes: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
         let mut bits = Reader::new(bytes);
         let mut tree = Decoder::new();
-        let mut before = V::default();
+        let mut previous = V::default();
         while !tree.is_complete() {
             let mut opens = 0_u8;
             while bits.take(1)? == 1 {
                 opens = opens.checked_add(1).ok_or(DecodeError::Capacity)?;
             }
-            before = V::take(before, &mut bits)?;
-            tree.push(opens, before)?;
+            previous = V::take(previous, &mut bits)?;
+            tree.push(opens, previous)?;
         }
         Ok((tree.finish()?, bits.finish()?))
     }
 }
 
-/// Two bytes for a member that has heard from no other, and usually one or two more per leaf.
+/// The encoding takes two bytes for a member that has heard from no other, and usually one or two
+/// more per leaf.
 impl<const LEAVES: usize> Canonical for Events<LEAVES> {
     const LEN_MAX: usize = Tree::<u64, LEAVES>::LEN_MAX;
 
@@ -141,79 +144,80 @@ impl<const LEAVES: usize> Canonical for Stamp<LEAVES> {
 
 /// Writes bits, starting at the most significant bit of each byte.
 struct Writer<'a> {
-    left: &'a mut [u8],
-    /// The latest bits. The low `held_count` of them, fewer than eight, are not written yet.
-    held: u16,
-    held_count: u32,
+    rest: &'a mut [u8],
+    /// A bit buffer. Its low `pending_bits` bits, fewer than eight, are not written yet.
+    pending: u16,
+    pending_bits: u32,
 }
 
 impl<'a> Writer<'a> {
-    fn new(left: &'a mut [u8]) -> Self {
+    fn new(rest: &'a mut [u8]) -> Self {
         Self {
-            left,
-            held: 0,
-            held_count: 0,
+            rest,
+            pending: 0,
+            pending_bits: 0,
         }
     }
 
     /// Writes the low `count` bits of `bits`, at most eight. Its other bits must be zero.
     #[inline]
     fn put(&mut self, bits: u8, count: u32) -> Result<(), BufferTooSmall> {
-        self.held = (self.held << count) | u16::from(bits);
-        self.held_count = self.held_count.saturating_add(count);
-        if let Some(count) = self.held_count.checked_sub(8) {
-            let (slot, left) = mem::take(&mut self.left)
+        self.pending = (self.pending << count) | u16::from(bits);
+        self.pending_bits = self.pending_bits.saturating_add(count);
+        if let Some(count) = self.pending_bits.checked_sub(8) {
+            let (slot, rest) = mem::take(&mut self.rest)
                 .split_first_mut()
                 .ok_or(BufferTooSmall)?;
-            [_, *slot] = (self.held >> count).to_be_bytes();
-            self.left = left;
-            self.held_count = count;
+            [_, *slot] = (self.pending >> count).to_be_bytes();
+            self.rest = rest;
+            self.pending_bits = count;
         }
         Ok(())
     }
 
     fn finish(mut self) -> Result<&'a mut [u8], BufferTooSmall> {
-        if self.held_count > 0 {
-            self.put(0, 8_u32.saturating_sub(self.held_count))?;
+        if self.pending_bits > 0 {
+            self.put(0, 8_u32.saturating_sub(self.pending_bits))?;
         }
-        Ok(self.left)
+        Ok(self.rest)
     }
 }
 
 /// Reads the bits that a [`Writer`] wrote.
 struct Reader<'a> {
-    left: &'a [u8],
-    held: u16,
-    held_count: u32,
+    rest: &'a [u8],
+    /// A bit buffer. Its low `pending_bits` bits have not been returned yet.
+    pending: u16,
+    pending_bits: u32,
 }
 
 impl<'a> Reader<'a> {
-    fn new(left: &'a [u8]) -> Self {
+    fn new(rest: &'a [u8]) -> Self {
         Self {
-            left,
-            held: 0,
-            held_count: 0,
+            rest,
+            pending: 0,
+            pending_bits: 0,
         }
     }
 
     /// The next `count` bits, at most eight.
     #[inline]
     fn take(&mut self, count: u32) -> Result<u8, DecodeError> {
-        if self.held_count < count {
-            let (byte, left) = self.left.split_first().ok_or(DecodeError::TooShort)?;
-            self.held = (self.held << 8) | u16::from(*byte);
-            self.held_count = self.held_count.saturating_add(8);
-            self.left = left;
+        if self.pending_bits < count {
+            let (byte, rest) = self.rest.split_first().ok_or(DecodeError::TooShort)?;
+            self.pending = (self.pending << 8) | u16::from(*byte);
+            self.pending_bits = self.pending_bits.saturating_add(8);
+            self.rest = rest;
         }
-        self.held_count = self.held_count.saturating_sub(count);
-        let [_, bits] = (self.held >> self.held_count).to_be_bytes();
+        self.pending_bits = self.pending_bits.saturating_sub(count);
+        let [_, bits] = (self.pending >> self.pending_bits).to_be_bytes();
         Ok(bits & !(u8::MAX << count))
     }
 
     /// Checks that the padding is zero, and returns the remaining bytes.
     fn finish(mut self) -> Result<&'a [u8], DecodeError> {
-        match self.take(self.held_count)? {
-            0 => Ok(self.left),
+        match self.take(self.pending_bits)? {
+            0 => Ok(self.rest),
             _ => Err(DecodeError::NotCanonical),
         }
     }

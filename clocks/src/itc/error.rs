@@ -6,8 +6,8 @@ use super::Stamp;
 
 /// The result needs more than `LEAVES` leaves. Nothing changed.
 ///
-/// Trees shrink when adjacent ids are joined. [The module](super) explains how to choose members
-/// for that, and how many leaves a group needs.
+/// A stamp's trees shrink when it takes over an adjacent id. The [module documentation](super)
+/// explains which member should take over a leaving one, and how many leaves a group needs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -35,9 +35,9 @@ pub enum JoinError {
     /// The ids overlap, or the other side has events within this stamp's id that this stamp did not
     /// record.
     ///
-    /// Either two members use copies of one stamp, or this stamp was already joined, was restored
-    /// from an old backup, or was reclaimed too early. If it is in use twice, one of the two
-    /// members needs a new stamp.
+    /// Either two members use copies of one stamp, or this stamp is out of date: it was already
+    /// joined into another, restored from an old backup, or taken over while its member was still
+    /// alive. If two members use it, one of them needs a new stamp.
     Overlap,
 }
 
@@ -71,7 +71,7 @@ const EXHAUSTED: &str = "the counter is exhausted: leave, and come back with a n
 const OVERLAP: &str =
     "a copy of one of the stamps is in use: give one of the two members a new stamp";
 
-macro_rules! errors {
+macro_rules! impl_errors {
     ($($error:ident { $($variant:pat => $text:ident),* })*) => {
         $(impl fmt::Display for $error {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -85,7 +85,7 @@ macro_rules! errors {
     };
 }
 
-errors! {
+impl_errors! {
     Full { Self => FULL }
     EventError { Self::Full => FULL, Self::Exhausted => EXHAUSTED }
     JoinError { Self::Full => FULL, Self::Overlap => OVERLAP }

@@ -1,5 +1,9 @@
-//! The paper's `event` operation: `fill` simplifies the event tree if it can, and otherwise `grow`
-//! increments a counter.
+//! The `event` operation of interval tree clocks `[Almeida08]`. `fill` raises counters if that
+//! simplifies the event tree, and otherwise `grow` increments one.
+//!
+//! A `Tree<bool>` is an id, whose `true` leaves are the parts of the interval that it owns. A
+//! `Tree<u64>` is an event tree. Both are stored as leaves, from left to right. A leaf's `opens` is
+//! the number of inner nodes whose leftmost leaf it is.
 
 use core::cmp::Reverse;
 
@@ -13,21 +17,22 @@ struct CounterRange {
     lowest: u64,
     highest: u64,
     /// The last leaf of the event tree that overlaps this leaf of the id.
-    leaf: usize,
+    event_leaf: usize,
 }
 
 impl CounterRange {
-    const UNSEEN: Self = Self {
+    const EMPTY: Self = Self {
         lowest: u64::MAX,
         highest: 0,
-        leaf: 0,
+        event_leaf: 0,
     };
 }
 
 /// A subtree of the id that the left-to-right pass has completed.
 #[derive(Clone, Copy, Default)]
 struct Subtree {
-    /// The number of consecutive ancestors, from its parent up, in whose left half it lies.
+    /// The number of inner nodes above it that start with it. Zero means that it is a right child,
+    /// or the root.
     opens: u8,
     /// Its leaf index, if it is a single leaf that the id owns.
     owned: Option<u8>,
@@ -38,56 +43,64 @@ struct Subtree {
 impl<const LEAVES: usize> Tree<u64, LEAVES> {
     /// Records an event for `id`.
     pub(super) fn event(&mut self, id: &Tree<bool, LEAVES>) -> Result<(), EventError> {
-        if let Some(counted) = self.count(id)? {
-            *self = self.merge(&counted, Ord::max)?;
+        if let Some(raised) = self.raise_owned_counters(id)? {
+            *self = self.merge(&raised, Ord::max)?;
         }
         Ok(())
     }
 
     /// The new counters for the parts that `id` owns, with zeros elsewhere. Returns `None` if it
     /// was enough to increment one existing leaf in place.
-    fn count(&mut self, id: &Tree<bool, LEAVES>) -> Result<Option<Self>, EventError> {
-        let mut ranges = [CounterRange::UNSEEN; LEAVES];
+    fn raise_owned_counters(
+        &mut self,
+        id: &Tree<bool, LEAVES>,
+    ) -> Result<Option<Self>, EventError> {
+        let mut ranges = [CounterRange::EMPTY; LEAVES];
         self.find_ranges(id, &mut ranges);
         fill(id, &mut ranges);
         let mut owned = ranges.iter().zip(id.values()).filter(|(_, owned)| **owned);
+        // If `fill` raises no counter, `grow` must increment one.
         if owned.all(|(range, _)| range.highest == range.lowest) {
-            let (new_leaves, index) = self.cheapest(id, &ranges);
+            let (new_leaves, index) = self.cheapest_to_grow(id, &ranges);
             let Some(range) = ranges.get_mut(index) else {
                 return Ok(None);
             };
             range.highest = range.highest.checked_add(1).ok_or(EventError::Exhausted)?;
             if new_leaves == 0 {
-                if let Some(counter) = self.values_mut().get_mut(range.leaf) {
+                if let Some(counter) = self.values_mut().get_mut(range.event_leaf) {
                     *counter = range.highest;
                 }
                 return Ok(None);
             }
         }
-        let mut counted = Self::empty();
+        let mut raised = Self::empty();
         for ((opens, owned), range) in id.leaves().zip(&ranges) {
-            counted.push(opens, if owned { range.highest } else { 0 })?;
+            raised.push(opens, if owned { range.highest } else { 0 })?;
         }
-        Ok(Some(counted))
+        Ok(Some(raised))
     }
 
     /// Computes the range of counters within each leaf of the id.
     fn find_ranges(&self, id: &Tree<bool, LEAVES>, ranges: &mut [CounterRange; LEAVES]) {
         let indexes = id.opens().iter().copied().zip(0_usize..);
         let leaves = self.leaves().zip(0_usize..);
-        let leaves = leaves.map(|((opens, value), leaf)| (opens, (value, leaf)));
-        for (_, (index, (value, leaf))) in overlay(indexes, leaves) {
+        let leaves = leaves.map(|((opens, value), event_leaf)| (opens, (value, event_leaf)));
+        for (_, (index, (value, event_leaf))) in overlay(indexes, leaves) {
             if let Some(range) = ranges.get_mut(index) {
                 range.lowest = range.lowest.min(value);
                 range.highest = range.highest.max(value);
-                range.leaf = leaf;
+                range.event_leaf = event_leaf;
             }
         }
     }
 
     /// Chooses the owned leaf to `grow`, as in the paper: the one that adds the fewest leaves, then
     /// the shallowest, then the rightmost. Returns the number of new leaves and the leaf's index.
-    fn cheapest(&self, id: &Tree<bool, LEAVES>, ranges: &[CounterRange; LEAVES]) -> (u8, usize) {
+    fn cheapest_to_grow(
+        &self,
+        id: &Tree<bool, LEAVES>,
+        ranges: &[CounterRange; LEAVES],
+    ) -> (u8, usize) {
         let mut leaf_depths = [0; LEAVES];
         let mut depths = Depths::<LEAVES>::new();
         for (depth, opens) in leaf_depths.iter_mut().zip(self.opens()) {
@@ -97,7 +110,8 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
         let costs = id.leaves().zip(ranges).enumerate();
         let costs = costs.filter_map(|(index, ((opens, owned), range))| {
             let depth = depths.next(opens);
-            let leaf_depth = *leaf_depths.get(range.leaf)?;
+            // Where the id is deeper than the event tree, each extra level needs one new leaf.
+            let leaf_depth = *leaf_depths.get(range.event_leaf)?;
             owned.then_some((depth.saturating_sub(leaf_depth), depth, Reverse(index)))
         });
         let (new_leaves, _, Reverse(index)) = costs.min().unwrap_or_default();
@@ -112,7 +126,7 @@ impl<const LEAVES: usize> Tree<u64, LEAVES> {
 /// of its own maximum and its sibling's minimum. Owned parts of the sibling are left out of that
 /// minimum, because they are raised to the minimum of the rest themselves.
 fn fill<const LEAVES: usize>(id: &Tree<bool, LEAVES>, ranges: &mut [CounterRange; LEAVES]) {
-    let mut waiting = Stack::<Subtree, LEAVES>::new();
+    let mut left_siblings = Stack::<Subtree, LEAVES>::new();
     for ((opens, owned), index) in id.leaves().zip(0..=u8::MAX) {
         let range = ranges.get(usize::from(index));
         let lowest = range.map_or(u64::MAX, |range| range.lowest);
@@ -121,14 +135,15 @@ fn fill<const LEAVES: usize>(id: &Tree<bool, LEAVES>, ranges: &mut [CounterRange
             owned: owned.then_some(index),
             lowest: if owned { u64::MAX } else { lowest },
         };
+        // A right child completes its parent, so combine it with its left sibling.
         while subtree.opens == 0
-            && let Some(left) = waiting.pop()
+            && let Some(left) = left_siblings.pop()
         {
             // At most one child is owned, because two owned children would be a single leaf.
-            for (half, other) in [(left, subtree), (subtree, left)] {
-                let index = half.owned.map(usize::from);
+            for (child, sibling) in [(left, subtree), (subtree, left)] {
+                let index = child.owned.map(usize::from);
                 if let Some(range) = index.and_then(|index| ranges.get_mut(index)) {
-                    range.highest = range.highest.max(other.lowest);
+                    range.highest = range.highest.max(sibling.lowest);
                 }
             }
             subtree = Subtree {
@@ -137,6 +152,6 @@ fn fill<const LEAVES: usize>(id: &Tree<bool, LEAVES>, ranges: &mut [CounterRange
                 lowest: left.lowest.min(subtree.lowest),
             };
         }
-        waiting.push(subtree);
+        left_siblings.push(subtree);
     }
 }

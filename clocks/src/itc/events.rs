@@ -1,4 +1,4 @@
-//! The event tree of a stamp.
+//! The event tree of an interval tree clock stamp.
 
 use super::Full;
 use super::tree::Tree;
@@ -7,8 +7,8 @@ use crate::Causality;
 
 /// A causal history without an id, to attach to a message or a version of some data.
 ///
-/// The paper calls it an anonymous stamp. It has a counter for each part of the interval from 0 to
-/// 1, which the owners of that part have raised.
+/// The paper `[Almeida08]` calls it an anonymous stamp. Members own disjoint parts of the interval
+/// from 0 to 1. This tree has a counter for each part, which only the part's owner raises.
 ///
 /// ```
 /// use clocks::{Causality, itc::{Events, Stamp}};

@@ -57,16 +57,16 @@ impl<const LEAVES: usize> Tree<bool, LEAVES> {
     /// taken.
     fn split_point(&self, first: usize, last: usize) -> usize {
         let mut pending = 1_usize;
-        let mut highest = (usize::MAX, first);
+        let mut shallowest = (usize::MAX, first);
         for (leaf, opens) in self.opens().iter().enumerate() {
             if leaf > first && leaf <= last {
-                highest = highest.min((pending, leaf));
+                shallowest = shallowest.min((pending, leaf));
             }
             pending = pending
                 .saturating_add(usize::from(*opens))
                 .saturating_sub(1);
         }
-        highest.1
+        shallowest.1
     }
 
     /// The union of two ids, which must be disjoint.

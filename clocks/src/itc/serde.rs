@@ -1,5 +1,6 @@
-//! `serde` support. A tree is a sequence of leaves. Each is a pair: the number of inner nodes whose
-//! leftmost leaf it is, and its value.
+//! `serde` support for interval tree clocks. A tree is a sequence of leaves, each a pair
+//! `(opens, value)`. `opens` is the number of inner nodes whose leftmost leaf it is, which
+//! determines the tree's shape.
 
 use core::fmt;
 use core::marker::PhantomData;
@@ -24,13 +25,13 @@ where
     V: Copy + Default + PartialEq + Deserialize<'de>,
 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(Leaves(PhantomData))
+        deserializer.deserialize_seq(TreeVisitor(PhantomData))
     }
 }
 
-struct Leaves<V, const LEAVES: usize>(PhantomData<V>);
+struct TreeVisitor<V, const LEAVES: usize>(PhantomData<V>);
 
-impl<'de, V, const LEAVES: usize> Visitor<'de> for Leaves<V, LEAVES>
+impl<'de, V, const LEAVES: usize> Visitor<'de> for TreeVisitor<V, LEAVES>
 where
     V: Copy + Default + PartialEq + Deserialize<'de>,
 {

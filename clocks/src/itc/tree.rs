@@ -1,9 +1,9 @@
-//! The binary tree behind ids and events: a piecewise constant function on the interval from 0 to
-//! 1.
+//! The binary tree behind the ids and event trees of interval tree clocks. It represents a
+//! piecewise constant function on the interval `[0, 1)`, which each inner node halves.
 //!
 //! Storing only the leaves avoids recursion and inner nodes, and gives each tree one
-//! representation. The cost is that values are absolute, so small differences take as much memory
-//! as large ones. The encoding stores differences and is compact.
+//! representation. The cost is that each leaf holds a full counter, where the paper holds a small
+//! offset from its parent. The wire encoding stores differences and is compact.
 
 use core::{fmt, hash};
 
@@ -13,9 +13,9 @@ use crate::DecodeError;
 
 /// A binary tree, stored as its leaves from left to right.
 ///
-/// A leaf *opens* the inner nodes that lie between the previous leaf and itself in preorder. These
-/// counts determine the shape: `((a, b), c)` is `2 a, 0 b, 0 c`, and `(a, (b, c))` is
-/// `1 a, 1 b, 0 c`.
+/// A leaf *opens* the inner nodes whose leftmost leaf it is: one for each opening parenthesis
+/// directly before it. These counts determine the shape. `((a, b), c)` has the counts 2, 0, 0, and
+/// `(a, (b, c))` has 1, 1, 0.
 ///
 /// The tree is always in normal form, in which no node has two equal leaves as children. So equal
 /// functions have equal trees.
@@ -62,8 +62,8 @@ impl<V: Copy + Default + PartialEq, const LEAVES: usize> Tree<V, LEAVES> {
         self.values.get(..self.len).unwrap_or_default()
     }
 
-    /// A change that makes sibling leaves equal breaks the normal form, and needs a rebuild of the
-    /// tree.
+    /// The leaf values. The caller must not make sibling leaves equal, which would break the normal
+    /// form.
     #[inline]
     pub(super) fn values_mut(&mut self) -> &mut [V] {
         self.values.get_mut(..self.len).unwrap_or_default()
@@ -83,18 +83,18 @@ impl<V: Copy + Default + PartialEq, const LEAVES: usize> Tree<V, LEAVES> {
         Ok(())
     }
 
-    /// Combines two trees pointwise with `value`.
+    /// Combines two trees pointwise with `combine`.
     ///
     /// Equal leaves collapse only when the last of them is pushed, so the scratch space holds the
     /// leaves of both trees. Only the result has to fit in `LEAVES`.
     #[inline]
-    pub(super) fn merge(&self, other: &Self, value: impl Fn(V, V) -> V) -> Result<Self, Full> {
+    pub(super) fn merge(&self, other: &Self, combine: impl Fn(V, V) -> V) -> Result<Self, Full> {
         let mut opens = [[0; LEAVES]; 2];
         let mut values = [[V::default(); LEAVES]; 2];
         let mut len = 0;
-        for (opened, (left, right)) in overlay(self.leaves(), other.leaves()) {
+        for (leaf_opens, (left, right)) in overlay(self.leaves(), other.leaves()) {
             let (opens, values) = (opens.as_flattened_mut(), values.as_flattened_mut());
-            len = push(opens, values, len, opened, value(left, right))?;
+            len = push(opens, values, len, leaf_opens, combine(left, right))?;
         }
         if len > LEAVES {
             return Err(Full);
@@ -110,20 +110,20 @@ fn push<V: Copy + PartialEq>(
     opens: &mut [u8],
     values: &mut [V],
     mut len: usize,
-    mut opened: u8,
+    mut leaf_opens: u8,
     value: V,
 ) -> Result<usize, Full> {
     // A leaf that opens no node is a right child. If the previous leaf opened a node, it is the
     // left sibling. Equal siblings collapse into one leaf, which may be a right child in turn.
-    while opened == 0
+    while leaf_opens == 0
         && let Some(last) = len.checked_sub(1)
         && values.get(last) == Some(&value)
-        && let Some(above) = opens.get(last).and_then(|before| before.checked_sub(1))
+        && let Some(parent_opens) = opens.get(last).and_then(|count| count.checked_sub(1))
     {
-        opened = above;
+        leaf_opens = parent_opens;
         len = last;
     }
-    *opens.get_mut(len).ok_or(Full)? = opened;
+    *opens.get_mut(len).ok_or(Full)? = leaf_opens;
     *values.get_mut(len).ok_or(Full)? = value;
     Ok(len.saturating_add(1))
 }
@@ -159,7 +159,7 @@ where
             }
             write!(f, "{value:?}")?;
             let depth = depths.next(opens);
-            for _ in depths.here()..depth {
+            for _ in depths.next_subtree()..depth {
                 f.write_str(")")?;
             }
         }

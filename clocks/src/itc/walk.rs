@@ -1,11 +1,12 @@
-//! Iterative traversals of trees that are stored as leaves.
+//! Iterative traversals of binary trees that are stored as their leaves, from left to right.
 //!
-//! A leaf *opens* the inner nodes whose leftmost leaf it is. A subtree is *pending* if a preorder
-//! walk has yet to visit it.
+//! A leaf *opens* the inner nodes whose leftmost leaf it is, and is stored with their number,
+//! `opens`. A subtree is *pending* if a preorder walk has yet to visit it.
 
 use core::cmp::Ordering;
 
-/// Zips two trees: yields the leaves of their coarsest common refinement, each with both values.
+/// Lays one tree over the other. It yields the leaves of the tree that has the inner nodes of both,
+/// each as its `opens` and the values of both trees there.
 ///
 /// Where one tree has a leaf and the other a subtree, the leaf is repeated for each leaf of the
 /// subtree. This takes time linear in the number of leaves.
@@ -27,7 +28,8 @@ struct Overlay<L, R, A, B> {
     wider: Wider<A, B>,
 }
 
-/// The leaf that spans a subtree of the other tree, and the number of subtrees pending within it.
+/// Which tree's current leaf spans a whole subtree of the other tree. It holds that leaf's value
+/// and the number of subtrees pending within the span.
 enum Wider<A, B> {
     Neither,
     Left(A, u8),
@@ -47,11 +49,11 @@ where
             Wider::Neither => {
                 let (left_opens, left) = self.lefts.next()?;
                 let (right_opens, right) = self.rights.next()?;
-                let apart = left_opens.abs_diff(right_opens);
+                let pending = left_opens.abs_diff(right_opens);
                 self.wider = match left_opens.cmp(&right_opens) {
-                    Ordering::Less => Wider::Left(left, apart),
+                    Ordering::Less => Wider::Left(left, pending),
                     Ordering::Equal => Wider::Neither,
-                    Ordering::Greater => Wider::Right(right, apart),
+                    Ordering::Greater => Wider::Right(right, pending),
                 };
                 Some((left_opens.max(right_opens), (left, right)))
             }
@@ -85,35 +87,35 @@ fn pending_after(pending: u8, opens: u8) -> u8 {
 /// Computes the depth of each leaf in a left-to-right pass.
 pub(super) struct Depths<const LEAVES: usize> {
     /// The depths of the pending right children.
-    waiting: Stack<u8, LEAVES>,
-    here: u8,
+    pending_depths: Stack<u8, LEAVES>,
+    next_subtree: u8,
 }
 
 impl<const LEAVES: usize> Depths<LEAVES> {
     #[inline]
     pub(super) fn new() -> Self {
         Self {
-            waiting: Stack::new(),
-            here: 0,
+            pending_depths: Stack::new(),
+            next_subtree: 0,
         }
     }
 
     /// The depth at which the next subtree starts. It is zero before the first leaf and after the
     /// last.
     #[inline]
-    pub(super) fn here(&self) -> u8 {
-        self.here
+    pub(super) fn next_subtree(&self) -> u8 {
+        self.next_subtree
     }
 
     /// The depth of the next leaf, which opens `opens` nodes.
     #[inline]
     pub(super) fn next(&mut self, opens: u8) -> u8 {
         for _ in 0..opens {
-            self.here = self.here.saturating_add(1);
-            self.waiting.push(self.here);
+            self.next_subtree = self.next_subtree.saturating_add(1);
+            self.pending_depths.push(self.next_subtree);
         }
-        let depth = self.here;
-        self.here = self.waiting.pop().unwrap_or_default();
+        let depth = self.next_subtree;
+        self.next_subtree = self.pending_depths.pop().unwrap_or_default();
         depth
     }
 }

@@ -19,8 +19,8 @@
 //!
 //! # Deviations
 //!
-//! The set must contain a majority of the clocks that responded. Otherwise two halves of a group
-//! that disagree could win in turn, with no reason to prefer either.
+//! The averaged set must contain a majority of the clocks that responded. Otherwise, if two halves
+//! of a group disagree, the average could alternate between them from round to round.
 
 use core::cmp::Reverse;
 use core::fmt;
@@ -88,8 +88,8 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
         Self { gamma, clocks }
     }
 
-    /// Records that the clock of `member` is `ahead` of the coordinator's, or behind if that is
-    /// negative. A second response replaces the first.
+    /// Records a member's response: its clock leads the coordinator's by `ahead`, which is negative
+    /// if it lags. A second response replaces the first.
     ///
     /// To measure it, query the member with a [`cristian::Exchange`](super::cristian::Exchange).
     /// `ahead` is the offset of that estimate minus the offset of the coordinator's own wall time.
@@ -120,22 +120,27 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
             return Err(Disagreement::NobodyAnswered);
         }
         // Every set has an earliest clock, so it is enough to try each clock as the earliest.
-        let sets = self.offsets().map(|first| {
-            let width = self.within_gamma(first).max();
-            (self.within_gamma(first).count(), Reverse(width), first)
+        let sets = self.offsets().map(|earliest| {
+            let width = self.within_gamma(earliest).max();
+            (
+                self.within_gamma(earliest).count(),
+                Reverse(width),
+                earliest,
+            )
         });
-        let Some((count, _, first)) = sets.max().filter(|(count, ..)| *count > answered / 2) else {
+        let Some((count, _, earliest)) = sets.max().filter(|(count, ..)| *count > answered / 2)
+        else {
             return Err(Disagreement::NoMajority);
         };
-        // Divide before summing, so that the sum cannot overflow.
+        // Sum the quotients and the remainders separately, so that the sum cannot overflow.
         let count = u64::try_from(count).unwrap_or(u64::MAX);
-        let (whole, rest) = self
-            .within_gamma(first)
+        let (quotients, remainders) = self
+            .within_gamma(earliest)
             .map(|ahead| (ahead / count, ahead % count))
             .fold((0, 0), |sum, part| (sum.0 + part.0, sum.1 + part.1));
-        let average = first
+        let average = earliest
             .as_micros()
-            .saturating_add_unsigned(whole + rest / count);
+            .saturating_add_unsigned(quotients + remainders / count);
         Ok(Offset::from_micros(average))
     }
 
@@ -154,11 +159,12 @@ impl<I: Copy + Ord, const N: usize> Round<I, N> {
         self.clocks.iter().flatten().map(|(_, offset)| *offset)
     }
 
-    /// The distances from `first`, in microseconds, of the clocks in `first..=first + gamma`.
-    fn within_gamma(&self, first: Offset) -> impl Iterator<Item = u64> {
+    /// The distances from `earliest`, in microseconds, of the clocks in `earliest..=earliest +
+    /// gamma`.
+    fn within_gamma(&self, earliest: Offset) -> impl Iterator<Item = u64> {
         self.offsets()
-            .filter(move |offset| *offset >= first)
-            .map(move |offset| offset.distance(first).as_micros())
+            .filter(move |offset| *offset >= earliest)
+            .map(move |offset| offset.distance(earliest).as_micros())
             .filter(|ahead| *ahead <= self.gamma.as_micros())
     }
 }

@@ -1,10 +1,10 @@
 //! Cristian's algorithm: an offset and an error bound from one request to a time server.
 //!
 //! The server reads its clock at some point between the client's request and the arrival of the
-//! response `[Cristian89]`, and at least the minimum one-way delay away from both. So the estimate
-//! is the midpoint, and the error is half the round trip minus that minimum delay. One short round
-//! trip is more accurate than the average of many, so query several times and keep the best result
-//! ([`Estimate::better`]).
+//! response `[Cristian89]`. That point is at least the minimum one-way delay away from both. So the
+//! estimate assumes the midpoint, and its error is half the round trip minus that minimum delay.
+//! One short round trip is more accurate than the average of many, so query several times and keep
+//! the best result ([`Estimate::better`]).
 //!
 //! The error covers any asymmetry of the delays, because it relies only on the minimum delay that a
 //! [`Path`] declares. A faulty server is not detected, so query several.
@@ -54,13 +54,13 @@ impl Exchange {
     ///
     /// [`TooFast`] if the timestamps are impossible for this path.
     pub fn estimate(self, path: Path, drift: Drift) -> Result<Estimate, TooFast> {
-        let shortest = i128::from(path.one_way_min().as_micros());
+        let delay_min = i128::from(path.one_way_min().as_micros());
         let [sent, received] = [self.sent, self.received].map(|at| i128::from(at.as_micros()));
         let [earliest, latest] =
             [self.server.earliest(), self.server.latest()].map(|time| i128::from(time.as_micros()));
-        // A reading of `x` stands for a time in `x..x + 1`.
-        let offset_min = earliest - (received + 1) + shortest;
-        let offset_max = latest + 1 - sent - shortest;
+        // Readings are rounded down to a microsecond, so the true time may be up to 1 µs later.
+        let offset_min = earliest - (received + 1) + delay_min;
+        let offset_max = latest + 1 - sent - delay_min;
         path::estimate((self.sent, self.received), (offset_min, offset_max), drift)
     }
 }

@@ -4,11 +4,11 @@
 //! reported so far. Applying it directly could report 12:00:01 and then 12:00:00, which gives
 //! negative durations and misordered events.
 //!
-//! The discipline keeps two times. The *model* is the best estimate of true time and of the
+//! The discipline keeps two times. The *model* is the best estimate of true time, together with the
 //! oscillator's frequency error. A proportional-integral controller corrects both from each
-//! estimate. The *displayed* time, which callers see, follows the model by slewing at a bounded
-//! rate. The model does not depend on the displayed time, so a long slew does not distort the
-//! frequency.
+//! estimate. The *displayed* time, which callers see, follows the model by slewing, that is, by
+//! running slightly fast or slow. The model does not depend on the displayed time, so a long slew
+//! does not distort the frequency.
 //!
 //! If the displayed time is behind by more than a threshold, it steps forward. If it is ahead, it
 //! never steps, and runs slow until true time catches up. At 500 ppm that takes 2,000 times the
@@ -22,8 +22,8 @@
 //! characteristic polynomial `z² - (2 - r - r²/4) z + (1 - r)`, whose roots are real, non-negative
 //! and below 1 for every `r`. So it decays without oscillating, whether estimates arrive every
 //! second or once a day. A longer time constant averages out more noise but learns the frequency
-//! more slowly. It therefore starts as an eighth of the time since the first estimate, and grows to
-//! the configured value.
+//! more slowly. So the effective time constant is an eighth of the time since the first estimate,
+//! until that reaches the configured value.
 //!
 //! # Bounds
 //!
@@ -64,9 +64,9 @@ pub struct Config {
     /// The displayed time steps forward if it is behind by more than this. [`Duration::MAX`]
     /// disables steps.
     ///
-    /// An estimate that differs from the model, in either direction, by more than this plus the
-    /// possible drift since the last estimate resets the model's time and leaves its frequency
-    /// unchanged.
+    /// It is also the threshold for resetting the model. If an estimate differs from the model by
+    /// more than this plus the possible drift since the last estimate, the model's time is set to
+    /// the estimate. Its frequency stays unchanged.
     pub step_min: Duration,
     /// The controller's time constant. It should be several times the usual interval between
     /// estimates.
@@ -125,18 +125,18 @@ pub struct Discipline {
 struct Running {
     /// The latest local instant seen.
     local: Latest,
-    /// Set when the local clock is corrected. A displayed time that is ahead then stops instead of
-    /// slewing.
+    /// Set when the local clock is found to have been set back. If the displayed time is ahead of
+    /// the model, it then stands still until the model reaches it, instead of slewing.
     is_paused: bool,
     /// The instants of the first estimate and of the last one.
-    started: Instant,
-    estimated: Instant,
+    first_estimate_at: Instant,
+    last_estimate_at: Instant,
     model: FixedTime,
     displayed: FixedTime,
     /// The frequency correction, as a [`Rate`] with [`EXTRA_BITS`] more fractional bits.
     frequency: i64,
-    /// The distance of the displayed time from the last estimate before that was applied, or `None`
-    /// for the first estimate.
+    /// How far the displayed time was from the last estimate when that estimate arrived, or `None`
+    /// if it was the first.
     difference: Option<Duration>,
 }
 
@@ -182,8 +182,8 @@ impl Discipline {
             self.running = Some(Running {
                 local: Latest::new(estimate.at),
                 is_paused: false,
-                started: estimate.at,
-                estimated: estimate.at,
+                first_estimate_at: estimate.at,
+                last_estimate_at: estimate.at,
                 model: start,
                 displayed: start,
                 frequency: 0,
@@ -191,14 +191,15 @@ impl Discipline {
             });
             return Steered::Started;
         };
-        if estimate.at <= running.estimated {
+        if estimate.at <= running.last_estimate_at {
             return Steered::Outdated;
         }
-        // An estimate may be old, so do not let its instant look like a correction of the local
-        // clock.
-        running.run_to(estimate.at.max(running.local.now()), self.slew);
+        // An estimate may be old. Passing its instant directly could look as if the local clock had
+        // been set back.
+        running.advance_to(estimate.at.max(running.local.now()), self.slew);
         let step_min = fixed_duration(self.step_min);
-        // The past cannot be changed, so extrapolate the estimate to the latest local instant.
+        // The model has already advanced to the latest local instant, so extrapolate the estimate
+        // to it.
         let lag = running.local.now().saturating_since(estimate.at);
         let measured = fixed_time(estimate.offset.wall(estimate.at));
         let measured = advance(measured, lag, running.rate());
@@ -206,14 +207,17 @@ impl Discipline {
         let difference = wall(measured.abs_diff(running.displayed)).as_micros();
         running.difference = Some(Duration::from_micros(difference));
         // In the worst case, the drift and the frequency correction are both maximal and add up.
-        let elapsed = estimate.at.saturating_since(running.estimated).as_micros();
-        let drifted = u128::from(elapsed) * u128::from(2 * self.drift_max.unsigned_abs());
-        if measured.abs_diff(running.model) > drifted + step_min {
+        let elapsed = estimate
+            .at
+            .saturating_since(running.last_estimate_at)
+            .as_micros();
+        let drift_bound = u128::from(elapsed) * u128::from(2 * self.drift_max.unsigned_abs());
+        if measured.abs_diff(running.model) > drift_bound + step_min {
             running.model = measured;
         } else {
             running.correct_model(measured, elapsed, self.time_constant, self.drift_max);
         }
-        running.estimated = estimate.at;
+        running.last_estimate_at = estimate.at;
         running.is_paused &= running.displayed > running.model;
 
         let behind = running.model.saturating_sub(running.displayed);
@@ -227,9 +231,9 @@ impl Discipline {
 
     /// The displayed time at the local instant `local`, or `None` before the first estimate.
     ///
-    /// The result never decreases. If the local clock goes back, the displayed time stops until the
-    /// clock has caught up or [`Latest`] detects a correction. Then it advances again, and
-    /// estimates are accepted again.
+    /// The result never decreases. If the local clock goes back, the displayed time stops, and
+    /// estimates count as outdated. Both last until the local clock has caught up, or [`Latest`]
+    /// concludes that it was set back for good.
     ///
     /// After a `local` far in the future, the displayed time stops until true time has caught up.
     /// After the next estimate, [`remaining`](Self::remaining) reports how long that will take. To
@@ -237,7 +241,7 @@ impl Discipline {
     #[inline]
     pub fn now(&mut self, local: Instant) -> Option<WallTime> {
         let running = self.running.as_mut()?;
-        running.run_to(local, self.slew);
+        running.advance_to(local, self.slew);
         Some(wall(running.displayed))
     }
 
@@ -279,10 +283,10 @@ impl Running {
     ///
     /// Nothing is rounded, so the result does not depend on how often this is called.
     #[inline]
-    fn run_to(&mut self, local: Instant, slew: Rate) {
+    fn advance_to(&mut self, local: Instant, slew: Rate) {
         let elapsed = local.saturating_since(self.local.now());
         if let Reading::Corrected { .. } = self.local.observe(local) {
-            (self.started, self.estimated) = (local, local);
+            (self.first_estimate_at, self.last_estimate_at) = (local, local);
             (self.is_paused, self.difference) = (true, None);
         }
         let rate = self.rate();
@@ -303,35 +307,44 @@ impl Running {
         &mut self,
         measured: FixedTime,
         elapsed: u64,
-        constant: Duration,
+        time_constant: Duration,
         drift_max: Rate,
     ) {
-        let age = self.estimated.saturating_since(self.started).as_micros();
+        let age = self
+            .last_estimate_at
+            .saturating_since(self.first_estimate_at)
+            .as_micros();
         let age = age.saturating_add(elapsed);
-        let constant = constant.as_micros().min(age / 8).max(1);
-        // `r` from the module documentation, in units of 2^-32, with as much precision as fits.
-        let bits = constant.leading_zeros().min(32);
-        let gain = (elapsed.min(constant) << bits).checked_div(constant >> (32 - bits));
+        let time_constant = time_constant.as_micros().min(age / 8).max(1);
+        // `gain` is `elapsed / time_constant` (`r` in the module documentation), in units of 2^-32.
+        // The shift is split between both operands to avoid overflow.
+        let shift = time_constant.leading_zeros().min(32);
+        let gain = (elapsed.min(time_constant) << shift).checked_div(time_constant >> (32 - shift));
         let gain = gain.map_or(0, |gain| gain.min(1 << 32));
 
         let is_ahead = measured < self.model;
         let difference = measured.abs_diff(self.model);
-        let part = ((difference >> 16) * u128::from(gain)) >> 16;
+        let time_correction = ((difference >> 16) * u128::from(gain)) >> 16;
         self.model = if is_ahead {
-            self.model.saturating_sub(part)
+            self.model.saturating_sub(time_correction)
         } else {
-            self.model.saturating_add(part)
+            self.model.saturating_add(time_correction)
         };
 
         // The error divided by the time over which it arose, or by the time constant if that is
         // longer.
-        let slope = u64::try_from(difference).unwrap_or(u64::MAX) / elapsed.max(constant);
-        let slope = slope.min(RATE_MAX.unsigned_abs());
-        let correction = (slope * gain / 4).cast_signed();
-        let correction = if is_ahead { -correction } else { correction };
+        let frequency_error =
+            u64::try_from(difference).unwrap_or(u64::MAX) / elapsed.max(time_constant);
+        let frequency_error = frequency_error.min(RATE_MAX.unsigned_abs());
+        let frequency_correction = (frequency_error * gain / 4).cast_signed();
+        let frequency_correction = if is_ahead {
+            -frequency_correction
+        } else {
+            frequency_correction
+        };
         let frequency_max = drift_max << EXTRA_BITS;
         // `clamp` would link in a panic for the case of a negative maximum.
-        let frequency = self.frequency + correction;
+        let frequency = self.frequency + frequency_correction;
         self.frequency = frequency.max(-frequency_max).min(frequency_max);
     }
 
@@ -345,14 +358,15 @@ impl Running {
 fn advance(from: FixedTime, elapsed: Duration, rate: Rate) -> FixedTime {
     let elapsed = elapsed.as_micros();
     // The rate's magnitude is below 1/2, so neither product overflows and time always advances.
-    let size = rate.unsigned_abs();
-    let [high, low] = [elapsed >> 32, elapsed & 0xffff_ffff].map(|half| u128::from(half * size));
-    let gained = (high << 32) + low;
-    let passed = from + (u128::from(elapsed) << 32);
+    let magnitude = rate.unsigned_abs();
+    let [high, low] =
+        [elapsed >> 32, elapsed & 0xffff_ffff].map(|half| u128::from(half * magnitude));
+    let correction = (high << 32) + low;
+    let uncorrected = from + (u128::from(elapsed) << 32);
     if rate < 0 {
-        passed - gained
+        uncorrected - correction
     } else {
-        passed + gained
+        uncorrected + correction
     }
 }
 
@@ -371,9 +385,9 @@ fn wall(fixed_time: FixedTime) -> WallTime {
     WallTime::from_micros(u64::try_from(fixed_time >> 32).unwrap_or(u64::MAX))
 }
 
-/// `parts / whole` as a rate, rounded down and capped at [`RATE_MAX`].
-const fn rate(parts: u32, whole: u32) -> Rate {
-    match ((parts as u64) << 32).checked_div(whole as u64) {
+/// `numerator / denominator` as a rate, rounded down and capped at [`RATE_MAX`].
+const fn rate(numerator: u32, denominator: u32) -> Rate {
+    match ((numerator as u64) << 32).checked_div(denominator as u64) {
         Some(rate) if rate < RATE_MAX.unsigned_abs() => rate.cast_signed(),
         _ => RATE_MAX,
     }

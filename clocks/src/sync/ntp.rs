@@ -1,10 +1,10 @@
 //! The Network Time Protocol (NTP): packets, client exchanges and the clock filter.
 //!
-//! The client reads its clock when it sends a request (T1) and receives the response (T4). The
-//! server reads its own when it receives (T2) and responds (T3) [Mills10 §8]. No packet arrives
-//! before it is sent, so the offset is between T3 - T4 and T2 - T1. The midpoint is the estimate.
-//! Half the width, which is half the network delay, bounds the error *for any asymmetry of the
-//! path*.
+//! The client reads its clock when it sends a request (T1) and when it receives the response (T4).
+//! The server reads its own when it receives the request (T2) and when it responds (T3)
+//! [Mills10 §8]. No packet arrives before it is sent, so the offset is between T3 - T4 and T2 - T1.
+//! The midpoint of that range is the estimate. Half its width, which is half the round-trip delay,
+//! bounds the error *for any asymmetry of the path*.
 //!
 //! - A request carries a nonce ([`Nonces`]) in place of the client's time, which stays private. A
 //!   response without that nonce is forged or stale.
@@ -29,8 +29,8 @@
 //! # Deviations
 //!
 //! A response is rejected if the server claims to have held the request for longer than the round
-//! trip, beyond the clocks' precision. [Mills10 §8] raises any negative delay to the clock's
-//! precision, which makes a wrong offset look exact.
+//! trip, by more than the clocks' precision. That would be a negative network delay. [Mills10 §8]
+//! instead raises such a delay to the clock's precision, which makes a wrong offset look exact.
 
 mod exchange;
 mod filter;

@@ -7,8 +7,9 @@ use crate::{Duration, Estimate, Instant, Offset};
 /// and is always safe.
 ///
 /// An exchange measures the round trip, but not how it divides between the directions. If one is
-/// slower, the offset is wrong by half the difference, and no number of exchanges reveals it. So a
-/// minimum delay must come with a bound on the asymmetry, which is added to the error.
+/// slower, the offset is wrong by half the difference, and no number of exchanges reveals it. A
+/// known minimum delay reduces the error bound, but only as far as it holds in both directions. So
+/// it is declared together with a bound on the asymmetry.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -48,9 +49,9 @@ impl core::fmt::Display for TooFast {
 
 impl core::error::Error for TooFast {}
 
-/// The estimate from one message in each direction, which bound the offset to
-/// `offset_min..=offset_max` microseconds. `first` and `last` are the local instants at which they
-/// were sent or received.
+/// Builds the estimate from one message in each direction. The two messages bound the offset to
+/// `offset_min..=offset_max` microseconds. `first` and `last` are the local instants at which the
+/// exchange began and ended.
 pub(super) fn estimate(
     (first, last): (Instant, Instant),
     (offset_min, offset_max): (i128, i128),
@@ -61,12 +62,12 @@ pub(super) fn estimate(
     }
     // The two bounds held at different moments, so allow for drift in between. Add 2 µs for two
     // readings that are rounded down: `last`, and the one that the estimate will be used with.
-    let apart = last.saturating_since(first);
-    let growth = drift.growth(apart.saturating_add(Duration::from_micros(2)));
+    let elapsed = last.saturating_since(first);
+    let drift_error = drift.growth(elapsed.saturating_add(Duration::from_micros(2)));
 
     let width = offset_max.saturating_sub(offset_min);
-    let half = (width >> 1).saturating_add(width & 1);
-    let error = u128::try_from(half.saturating_add(i128::from(growth.as_micros())));
+    let half_width = (width >> 1).saturating_add(width & 1);
+    let error = u128::try_from(half_width.saturating_add(i128::from(drift_error.as_micros())));
     let error = error.map_err(|_| TooFast)?;
 
     let middle = offset_min.saturating_add(width >> 1);

@@ -6,8 +6,8 @@
 //! The network hardware timestamps each message as it leaves and arrives. In two-step mode, the
 //! exact departure time follows in a second message `[IEEE1588]`. Switches add their residence time
 //! to the message's *correction field*, which leaves only the propagation delay. The master's
-//! message and the slave's each give a difference between the clocks, with that delay in opposite
-//! directions.
+//! `Sync` message and the slave's `Delay_Req` each measure the offset between the clocks. One
+//! result is too low by that delay and the other too high, so together they bound the offset.
 //!
 //! This module has only the arithmetic. Packets, ports and master selection are up to the driver.
 //! Cables, fibres and transceivers have asymmetric delays, which no protocol can measure, so
@@ -64,14 +64,14 @@ impl Exchange {
     /// resolution than an [`Estimate`].
     #[must_use]
     pub const fn offset_nanos(self) -> i64 {
-        let (min, max) = self.bounds();
+        let (min, max) = self.offset_bounds();
         max.midpoint(min)
     }
 
     /// The mean path delay. It is negative only if the timestamps are inconsistent.
     #[must_use]
     pub const fn delay_nanos(self) -> i64 {
-        let (min, max) = self.bounds();
+        let (min, max) = self.offset_bounds();
         max.saturating_sub(min) / 2
     }
 
@@ -84,23 +84,24 @@ impl Exchange {
         let (received, sent) = (self.sync_received_nanos, self.request_sent_nanos);
         let first = Instant::from_micros(received.min(sent) / 1_000);
         let last = Instant::from_micros(received.max(sent) / 1_000);
-        let shortest = i128::from(path.one_way_min().as_micros());
-        let (min, max) = self.bounds();
+        let delay_min = i128::from(path.one_way_min().as_micros());
+        let (min, max) = self.offset_bounds();
         // Round outwards to microseconds, and add one more for the truncation of readings and
         // corrections.
-        let offset_min = i128::from(min.div_euclid(1_000) - 1) + shortest;
-        let offset_max = i128::from(max.div_euclid(1_000) + 2) - shortest;
+        let offset_min = i128::from(min.div_euclid(1_000) - 1) + delay_min;
+        let offset_max = i128::from(max.div_euclid(1_000) + 2) - delay_min;
         path::estimate((first, last), (offset_min, offset_max), drift)
     }
 
     /// The minimum and maximum offset of the master, assuming a minimum delay of zero.
-    const fn bounds(self) -> (i64, i64) {
+    const fn offset_bounds(self) -> (i64, i64) {
         // Wrapping subtraction gives the right difference for any two origins.
         let sync = self.sync_sent_nanos.wrapping_sub(self.sync_received_nanos);
         let request = self
             .request_received_nanos
             .wrapping_sub(self.request_sent_nanos);
         (
+            // The shifts convert the correction fields to nanoseconds.
             sync.cast_signed()
                 .saturating_add(self.sync_correction >> 16),
             request

@@ -1,5 +1,5 @@
-//! Time source selection: Marzullo's algorithm, and NTP's intersection and clustering, which
-//! discard falsetickers (called liars here).
+//! Time source selection: Marzullo's algorithm, and NTP's intersection and clustering. They discard
+//! servers with a wrong time, which NTP calls falsetickers and this API calls liars.
 //!
 //! A server can respond promptly and still be wrong by years. It would skew an average, and it may
 //! also report the smallest error.
@@ -26,10 +26,11 @@
 //!
 //! # Deviations
 //!
-//! [Mills10 §11.2.3] gives the mean the error of a single server. But agreement among three servers
-//! does not prove that all are correct: a falseticker can overlap the others and still exclude the
-//! true offset. So here the error extends to both ends of [`enclose`], which contains the true
-//! offset as long as no more than the assumed number of sources are falsetickers.
+//! In [Mills10 §11.2.3], the error of the average is that of a single server. But agreement among
+//! three servers does not prove that all are correct: a falseticker can overlap the others and
+//! still exclude the true offset. So here the error extends to both ends of the interval from
+//! [`enclose`]. That interval contains the true offset unless there are more falsetickers than
+//! assumed.
 //!
 //! Unlike in [Mills10 §11.2.1], intervals that only touch count as overlapping. And if most
 //! midpoints are outside every overlap, which can happen to correct servers on very asymmetric

@@ -4,8 +4,9 @@
 //! the local clock drifts until the next one. The client schedules requests, chooses which servers
 //! to trust, and maintains an error bound.
 //!
-//! It sends each server an initial burst of eight requests. It then polls at the interval over
-//! which the clock can drift by as much as a sample's error, because polling faster gains nothing.
+//! It sends each server an initial burst of eight requests. After that, the poll interval is the
+//! time in which the local clock can drift by as much as a sample's error. Polling faster would
+//! gain nothing.
 //! Samples pass through each server's [filter](crate::sync::ntp::Filter) and then through
 //! [selection](crate::sync::select::select), which assumes that fewer than half of the polled
 //! servers are wrong. The result is an [`Estimate`] whose error bound covers the true time.
@@ -110,7 +111,7 @@ pub struct Transmit {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Status {
-    /// The server's status in the latest selection.
+    /// How the latest selection classified the server, for example as a survivor or a falseticker.
     #[doc(alias = "status")]
     pub standing: Standing,
     /// The output of its clock filter, or `None` before the first sample.
@@ -143,8 +144,9 @@ impl core::error::Error for NoSuchServer {}
 /// - The next deadline: [`poll_timeout`](Self::poll_timeout).
 /// - Queries: [`estimate`](Self::estimate), [`status`](Self::status).
 ///
-/// A `now` before the latest one counts as the latest. When [`Latest`] finds that the local clock
-/// was corrected, as after a reading far in the future, the client starts again with every server.
+/// A `now` before the latest one seen is treated as equal to it. When [`Latest`] finds that the
+/// local clock was set back, as after a reading far in the future, the client discards all samples
+/// and polls every server again.
 ///
 /// ```
 /// use clocks::sync::ntp::{Header, Leap, Packet, Timestamp};
@@ -191,19 +193,19 @@ pub struct Synchroniser<const SERVERS: usize> {
     /// keeps clients that started together from polling in lockstep. It is constant and the same
     /// for all servers, so that they are polled together: comparing samples of different ages adds
     /// drift to the error.
-    stretch: u64,
+    poll_jitter: u64,
     /// The time of the latest state change.
     latest: Latest,
     servers: [Option<Server>; SERVERS],
     standings: [Standing; SERVERS],
     timers: TimerTable<PollTimer<SERVERS>, SERVERS>,
     /// A bitmap of the servers with a request due.
-    due: u32,
+    requests_due: u32,
     estimate: Option<Estimate>,
     /// The estimate that `poll_estimate` returned last. Its error is set to the maximum once it is
     /// no longer trusted.
-    polled: Option<Estimate>,
-    news: PendingEvents<SERVERS>,
+    returned: Option<Estimate>,
+    events: PendingEvents<SERVERS>,
 }
 
 impl<const SERVERS: usize> Synchroniser<SERVERS> {
@@ -213,16 +215,16 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         let mut nonces = Nonces::new(seed);
         Self {
             config,
-            stretch: nonces.draw().to_bits() % 64,
+            poll_jitter: nonces.draw().to_bits() % 64,
             nonces,
             latest: Latest::default(),
             servers: array::from_fn(|_| None),
             standings: [Standing::Silent; SERVERS],
             timers: TimerTable::new(),
-            due: 0,
+            requests_due: 0,
             estimate: None,
-            polled: None,
-            news: PendingEvents::new(),
+            returned: None,
+            events: PendingEvents::new(),
         }
     }
 
@@ -236,11 +238,11 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     ///
     /// [`NoSuchServer`]; nothing changed.
     pub fn start(&mut self, now: Instant, server: usize) -> Result<(), NoSuchServer> {
-        let slot = self.servers.get_mut(server).ok_or(NoSuchServer)?;
-        *slot = Some(Server::new(&self.config));
-        let now = self.advance(now);
+        let state = self.servers.get_mut(server).ok_or(NoSuchServer)?;
+        *state = Some(Server::new(&self.config));
+        let now = self.advance_time(now);
         self.timers.set(PollTimer(server), now);
-        self.forget(now, server);
+        self.forget_server(now, server);
         Ok(())
     }
 
@@ -250,11 +252,11 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     /// Stop a server that is gone for good, because until then it counts towards the size of the
     /// majority that must agree.
     pub fn stop(&mut self, now: Instant, server: usize) {
-        if let Some(slot) = self.servers.get_mut(server) {
-            *slot = None;
-            let now = self.advance(now);
+        if let Some(state) = self.servers.get_mut(server) {
+            *state = None;
+            let now = self.advance_time(now);
             self.timers.clear(PollTimer(server));
-            self.forget(now, server);
+            self.forget_server(now, server);
         }
     }
 
@@ -269,11 +271,11 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
             let Some(Some(server)) = self.servers.get_mut(index) else {
                 continue;
             };
-            let wait = server.on_due(&self.config, self.stretch);
+            let wait = server.on_poll_timer(&self.config, self.poll_jitter);
             if server.is_unreachable() {
-                self.news.unreachable(index);
+                self.events.mark_unreachable(index);
             }
-            self.due |= bit(index);
+            self.requests_due |= bit(index);
             self.set_timer(index, now, wait);
         }
         // The samples have aged, and some may no longer be usable.
@@ -296,16 +298,16 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     ) -> Result<(), Refusal> {
         let (reading, now) = (now, now.max(self.latest.now()));
         let (packet, _) = Packet::take(datagram).map_err(|_| Refusal::TooShort)?;
-        let Some(Some(slot)) = self.servers.get_mut(server) else {
+        let Some(Some(state)) = self.servers.get_mut(server) else {
             return Err(Refusal::Bogus);
         };
-        match slot.judge(reading, now, &packet, &self.config.assumptions) {
+        match state.validate(reading, now, &packet, &self.config.assumptions) {
             Ok(sample) => {
-                if let Some(wait) = slot.on_sample(now, sample, &self.config) {
+                if let Some(wait) = state.on_sample(now, sample, &self.config) {
                     self.set_timer(server, now, wait);
                 }
                 self.record_time(now);
-                self.news.reachable(server);
+                self.events.mark_reachable(server);
                 self.reselect(now);
             }
             Err(Refusal::Kiss(kiss)) => self.on_kiss(now, server, kiss),
@@ -317,10 +319,10 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     /// Reports that a server is unreachable, for example after a failed name lookup, a failed send
     /// or a network error. The client keeps polling it, with backoff.
     pub fn handle_unreachable(&mut self, now: Instant, server: usize) {
-        self.advance(now);
-        if let Some(Some(slot)) = self.servers.get_mut(server) {
-            slot.on_unreachable();
-            self.news.unreachable(server);
+        self.advance_time(now);
+        if let Some(Some(state)) = self.servers.get_mut(server) {
+            state.on_unreachable();
+            self.events.mark_unreachable(server);
         }
     }
 
@@ -329,16 +331,17 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     /// A lost request is not retransmitted; the next poll replaces it.
     pub fn poll_transmit(&mut self, now: Instant) -> Option<Transmit> {
         self.check_clock(now);
-        while self.due != 0 {
-            let server = usize::try_from(self.due.trailing_zeros()).unwrap_or(0);
-            self.due &= self.due - 1;
-            if let Some(Some(slot)) = self.servers.get_mut(server) {
+        while self.requests_due != 0 {
+            let server = usize::try_from(self.requests_due.trailing_zeros()).unwrap_or(0);
+            // Clear the lowest set bit.
+            self.requests_due &= self.requests_due - 1;
+            if let Some(Some(state)) = self.servers.get_mut(server) {
                 // Use `now` even if it is before the latest time seen. An early send time only
                 // overstates the delay.
-                let question = slot.ask(now, self.nonces.draw());
+                let request_packet = state.request(now, self.nonces.draw());
                 return Some(Transmit {
                     server,
-                    packet: question.encode(),
+                    packet: request_packet.encode(),
                 });
             }
         }
@@ -356,25 +359,25 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     /// other case, synchronise it from [`estimate`](Self::estimate).
     pub fn poll_estimate(&mut self) -> Option<Estimate> {
         let estimate = self.estimate?;
-        let mut polled = estimate;
-        if let Some(before) = self.polled {
+        let mut returned = estimate;
+        if let Some(previous) = self.returned {
             let drift = self.config.assumptions.drift;
-            let contradicts = estimate.contradicts(before, drift);
-            let is_better = estimate.error < before.carried_to(estimate.at, drift).error;
-            if estimate.at <= before.at || !(is_better || contradicts) {
+            let contradicts = estimate.contradicts(previous, drift);
+            let is_better = estimate.error < previous.carried_to(estimate.at, drift).error;
+            if estimate.at <= previous.at || !(is_better || contradicts) {
                 return None;
             }
             if contradicts {
-                polled.error = Duration::MAX;
+                returned.error = Duration::MAX;
             }
         }
-        self.polled = Some(polled);
+        self.returned = Some(returned);
         Some(estimate)
     }
 
     /// The next event. A condition that has ended before this call is not reported.
     pub fn poll_event(&mut self) -> Option<Event> {
-        self.news.next(self.estimate.is_some())
+        self.events.next(self.estimate.is_some())
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout), or `None` if no server is being
@@ -397,27 +400,28 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
     /// The state of a server, or `None` if it is not being polled.
     #[must_use]
     pub fn status(&self, server: usize) -> Option<Status> {
-        let slot = self.servers.get(server)?.as_ref()?;
+        let state = self.servers.get(server)?.as_ref()?;
         Some(Status {
             standing: *self.standings.get(server)?,
-            measure: slot.measure(self.latest.now(), self.config.assumptions.drift),
-            interval: slot.interval(),
+            measure: state.measure(self.latest.now(), self.config.assumptions.drift),
+            interval: state.interval(),
         })
     }
 
     /// Drops the server's pending request and events, and selects again without its samples.
-    fn forget(&mut self, now: Instant, server: usize) {
-        self.due &= !bit(server);
-        self.news.forget(server);
+    fn forget_server(&mut self, now: Instant, server: usize) {
+        self.requests_due &= !bit(server);
+        self.events.forget_server(server);
         self.reselect(now);
         if self.estimate.is_none()
-            && let Some(polled) = &mut self.polled
+            && let Some(returned) = &mut self.returned
         {
-            polled.error = Duration::MAX;
+            returned.error = Duration::MAX;
         }
     }
 
-    fn advance(&mut self, now: Instant) -> Instant {
+    /// As [`check_clock`](Self::check_clock), and also records `now` as the latest time.
+    fn advance_time(&mut self, now: Instant) -> Instant {
         let now = self.check_clock(now);
         self.record_time(now);
         now
@@ -440,7 +444,7 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
                     self.timers.set(PollTimer(index), now);
                 }
             }
-            (self.due, self.polled) = (0, None);
+            (self.requests_due, self.returned) = (0, None);
             self.reselect(now);
         }
         now.max(self.latest.now())
@@ -454,25 +458,26 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
         }
     }
 
+    /// Obeys a kiss-o'-death packet, which asks the client to stop or to slow down.
     fn on_kiss(&mut self, now: Instant, server: usize, kiss: Kiss) {
         self.record_time(now);
         if let Kiss::Deny | Kiss::Restrict = kiss {
             self.stop(now, server);
-        } else if let Some(Some(slot)) = self.servers.get_mut(server)
-            && let Some(wait) = slot.on_kiss(kiss, &self.config)
+        } else if let Some(Some(state)) = self.servers.get_mut(server)
+            && let Some(wait) = state.on_kiss(kiss, &self.config)
         {
-            self.due &= !bit(server);
+            self.requests_due &= !bit(server);
             self.set_timer(server, now, wait);
         }
-        self.news.kiss(server, kiss);
+        self.events.record_kiss(server, kiss);
     }
 
     /// Recomputes the estimate from the filters of all servers.
     fn reselect(&mut self, now: Instant) {
         let assumptions = self.config.assumptions;
         let measures: [Option<Measure>; SERVERS] = array::from_fn(|server| {
-            let slot = self.servers.get(server)?.as_ref()?;
-            let measure = slot.measure(now, assumptions.drift)?;
+            let state = self.servers.get(server)?.as_ref()?;
+            let measure = state.measure(now, assumptions.drift)?;
             (measure.dispersion <= assumptions.error_max).then_some(measure)
         });
         // Compare the sources at the time of the latest sample. Extrapolating to `now` would only
@@ -486,8 +491,8 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
                 jitter: measure.jitter,
             })
         });
-        let asked = self.servers.iter().flatten().count();
-        let selection = select(&sources, asked.saturating_sub(1) / 2)
+        let polled_servers = self.servers.iter().flatten().count();
+        let selection = select(&sources, polled_servers.saturating_sub(1) / 2)
             .ok()
             .filter(|selection| selection.estimate.error <= assumptions.error_max);
         self.estimate = selection.as_ref().map(|selection| selection.estimate);
@@ -495,9 +500,9 @@ impl<const SERVERS: usize> Synchroniser<SERVERS> {
             selection.map_or([Standing::Silent; SERVERS], |selection| selection.standings);
 
         let standings = self.standings.iter().enumerate();
-        let liars = standings.filter(|(_, standing)| **standing == Standing::Liar);
-        self.news
-            .falsetickers(liars.fold(0, |liars, (server, _)| liars | bit(server)));
+        let falsetickers = standings.filter(|(_, standing)| **standing == Standing::Liar);
+        self.events
+            .set_falsetickers(falsetickers.fold(0, |bitmap, (server, _)| bitmap | bit(server)));
     }
 }
 

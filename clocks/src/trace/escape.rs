@@ -12,46 +12,51 @@ impl<F: FnMut(char) -> fmt::Result> Write for CharWriter<F> {
 }
 
 /// Whether `ch` is a control character or a line or paragraph separator.
-pub(super) fn is_break(ch: char) -> bool {
+pub(super) fn is_control_or_newline(ch: char) -> bool {
     ch.is_control() || matches!(ch, '\u{2028}' | '\u{2029}')
 }
 
 /// The number of characters in the formatted value.
-pub(super) fn len(text: impl Display) -> usize {
-    let mut len = 0;
+pub(super) fn char_count(text: impl Display) -> usize {
+    let mut count = 0;
     // Counting cannot fail. If the value's `Display` fails, the count so far is used.
     let _ = write!(
         CharWriter(|_| {
-            len += 1;
+            count += 1;
             Ok(())
         }),
         "{text}"
     );
-    len
+    count
 }
 
-/// The text on one line, truncated to `len_max` characters.
+/// The text on one line. If it has more than `len_max` characters, it is cut to that length,
+/// including a final ellipsis.
 pub(super) fn truncate(text: impl Display, len_max: usize) -> impl Display {
     fmt::from_fn(move |f| {
-        let is_long = len(&text) > len_max;
-        let room = if is_long {
+        let is_too_long = char_count(&text) > len_max;
+        let kept_max = if is_too_long {
             len_max.saturating_sub(1)
         } else {
             len_max
         };
-        let mut at = 0;
+        let mut position = 0;
         write!(
             CharWriter(|ch: char| {
-                at += 1;
+                position += 1;
                 match ch {
-                    _ if at > room => Ok(()),
-                    _ if is_break(ch) => f.write_char(' '),
+                    _ if position > kept_max => Ok(()),
+                    _ if is_control_or_newline(ch) => f.write_char(' '),
                     _ => f.write_char(ch),
                 }
             }),
             "{text}"
         )?;
-        f.write_str(if is_long && len_max > 0 { "…" } else { "" })
+        f.write_str(if is_too_long && len_max > 0 {
+            "…"
+        } else {
+            ""
+        })
     })
 }
 
@@ -67,7 +72,7 @@ pub(super) fn xml(text: impl Display) -> impl Display {
                 '\'' => f.write_str("&apos;"),
                 // XML cannot represent these.
                 '\u{fffe}' | '\u{ffff}' => f.write_char(char::REPLACEMENT_CHARACTER),
-                _ if is_break(ch) => f.write_char(' '),
+                _ if is_control_or_newline(ch) => f.write_char(' '),
                 _ => f.write_char(ch),
             }),
             "{text}"

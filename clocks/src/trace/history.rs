@@ -35,23 +35,26 @@ impl<'a, W, const N: usize> History<'a, W, N> {
         })
     }
 
-    /// The send event for the receive event `arrival`, or `None` if it is no receive or the send
-    /// was dropped from the recorder.
-    pub(super) fn sent(&self, arrival: usize) -> Option<usize> {
-        let event = self.events.get(arrival)?;
+    /// The index of the send event that matches the event at the index `receive`. Returns `None` if
+    /// that event is not a receive, or if the send was dropped from the recorder.
+    pub(super) fn send_of(&self, receive: usize) -> Option<usize> {
+        let event = self.events.get(receive)?;
         if !matches!(event.kind, Kind::Receive { .. }) {
             return None;
         }
-        let earlier = self.events.get(..arrival)?;
-        earlier.iter().rposition(|cause| cause.is_cause_of(event))
+        let earlier = self.events.get(..receive)?;
+        earlier
+            .iter()
+            .rposition(|send_event| send_event.is_send_of(event))
     }
 
-    /// Whether any process receives the message of the event `sent`.
-    pub(super) fn arrives(&self, sent: usize) -> bool {
-        let (Some(cause), Some(later)) = (self.events.get(sent), self.events.get(sent..)) else {
+    /// Whether any process receives the message of the event `send`.
+    pub(super) fn is_received(&self, send: usize) -> bool {
+        let (Some(send_event), Some(later)) = (self.events.get(send), self.events.get(send..))
+        else {
             return false;
         };
-        later.iter().any(|event| cause.is_cause_of(event))
+        later.iter().any(|event| send_event.is_send_of(event))
     }
 }
 
@@ -83,9 +86,9 @@ impl<W: fmt::Display, const N: usize> History<'_, W, N> {
             for event in self.events {
                 if let Some(name) = self.names.get(event.process) {
                     let counters = event.stamp.counters().iter().copied();
-                    let known = self.names.iter().copied().zip(counters);
-                    let known = known.filter(|(_, count)| *count > 0);
-                    write!(f, "{}", shiviz_entry(&event.what, name, known))?;
+                    let clock = self.names.iter().copied().zip(counters);
+                    let clock = clock.filter(|(_, count)| *count > 0);
+                    write!(f, "{}", shiviz_entry(&event.what, name, clock))?;
                 }
             }
             Ok(())

@@ -1,16 +1,17 @@
-//! The layout of an SVG diagram, in pixels. It keeps labels off arrows where possible.
+//! The layout of an SVG space-time diagram, in pixels. Each process has a vertical line, its
+//! *lane*, and each event has a row. Labels are kept off arrows where possible.
 
 use core::fmt::Display;
 
-use super::escape::len;
+use super::escape::char_count;
 use super::{History, Kind};
 
 /// The vertical distance between events.
-pub(super) const ROW: i64 = 34;
+pub(super) const ROW_HEIGHT: i64 = 34;
 /// The top margin, which holds the legend and the process names.
-pub(super) const TOP: i64 = 70;
+pub(super) const TOP_MARGIN: i64 = 70;
 /// The left margin.
-pub(super) const SIDE: i64 = 44;
+pub(super) const LEFT_MARGIN: i64 = 44;
 /// The minimum width, which the legend needs.
 const WIDTH_MIN: i64 = 900;
 /// The width of a character, overestimated for common fonts.
@@ -21,58 +22,62 @@ const LABEL_LEN_MAX: usize = 24;
 /// The arrow of a message.
 pub(super) struct Arrow {
     /// The send event, or `None` if either end of the message is missing.
-    pub(super) cause: Option<usize>,
+    pub(super) send_event: Option<usize>,
     pub(super) from: (i64, i64),
     pub(super) to: (i64, i64),
 }
 
 impl Arrow {
-    /// The height of the part of the arrow that crosses a label of `chars` characters at
+    /// The height of the part of the arrow that crosses a label of `label_len` characters at
     /// `(x, y)`.
-    fn covers(&self, (x, y): (i64, i64), chars: i64) -> i64 {
+    fn overlap(&self, (x, y): (i64, i64), label_len: i64) -> i64 {
         let ((from_x, from_y), (to_x, to_y)) = (self.from, self.to);
+        // Text extends from 11 pixels above its baseline `y` to 3 below.
         let (top, bottom) = ((y - 11).max(from_y), (y + 3).min(to_y));
-        let at = |y: i64| {
-            let part = (to_x - from_x) * (y - from_y);
-            from_x + part.checked_div(to_y - from_y).unwrap_or(0)
+        let x_at = |y: i64| {
+            let scaled_dx = (to_x - from_x) * (y - from_y);
+            from_x + scaled_dx.checked_div(to_y - from_y).unwrap_or(0)
         };
-        let (left, right) = (at(top).min(at(bottom)), at(top).max(at(bottom)));
-        let is_hit = top < bottom && left < x + chars * CHAR_WIDTH && right > x;
-        if is_hit { bottom - top } else { 0 }
+        let (left, right) = (x_at(top).min(x_at(bottom)), x_at(top).max(x_at(bottom)));
+        let crosses = top < bottom && left < x + label_len * CHAR_WIDTH && right > x;
+        if crosses { bottom - top } else { 0 }
     }
 }
 
 /// The dimensions of a diagram.
 pub(super) struct Layout {
     /// The maximum length of a label in this diagram, in characters.
-    pub(super) chars: usize,
+    pub(super) label_len: usize,
     /// The distance between lanes.
-    pub(super) gap: i64,
+    pub(super) lane_gap: i64,
     pub(super) width: i64,
     pub(super) height: i64,
 }
 
 impl Layout {
     pub(super) fn of<W: Display, const N: usize>(history: &History<'_, W, N>) -> Self {
-        let labels = history.events.iter().map(|event| len(&event.what));
-        let chars = labels.chain(history.names.iter().map(len)).max();
-        let chars = chars.unwrap_or(0).min(LABEL_LEN_MAX);
-        let lanes = steps(N, 1).max(1);
-        let gap = (steps(chars, CHAR_WIDTH) + 34).max((WIDTH_MIN - SIDE - 10) / lanes);
+        let labels = history.events.iter().map(|event| char_count(&event.what));
+        let label_len = labels.chain(history.names.iter().map(char_count)).max();
+        let label_len = label_len.unwrap_or(0).min(LABEL_LEN_MAX);
+        let lanes = scaled(N, 1).max(1);
+        let lane_gap =
+            (scaled(label_len, CHAR_WIDTH) + 34).max((WIDTH_MIN - LEFT_MARGIN - 10) / lanes);
         Self {
-            chars,
-            gap,
-            width: SIDE + lanes * gap + 10,
-            height: TOP + steps(history.events.len(), ROW) + 20,
+            label_len,
+            lane_gap,
+            width: LEFT_MARGIN + lanes * lane_gap + 10,
+            height: TOP_MARGIN + scaled(history.events.len(), ROW_HEIGHT) + 20,
         }
     }
 
+    /// The x coordinate of a lane.
     pub(super) fn x(&self, lane: usize) -> i64 {
-        SIDE + 14 + steps(lane, self.gap)
+        LEFT_MARGIN + 14 + scaled(lane, self.lane_gap)
     }
 
+    /// The y coordinate of the event with this index.
     pub(super) fn y(&self, index: usize) -> i64 {
-        TOP + ROW / 2 + steps(index, ROW)
+        TOP_MARGIN + ROW_HEIGHT / 2 + scaled(index, ROW_HEIGHT)
     }
 
     /// The arrow of a receive event, or of a send event whose message is never received.
@@ -86,22 +91,23 @@ impl Layout {
             .get(index)
             .filter(|event| event.process < N)?;
         let (x, y) = (self.x(event.process), self.y(index));
-        let (cause, from, to) = match event.kind {
-            Kind::Receive { from, .. } if from < N => match history.sent(index) {
+        // If one end of a message is missing, its arrow is a short stub at the other end.
+        let (send_event, from, to) = match event.kind {
+            Kind::Receive { from, .. } if from < N => match history.send_of(index) {
                 Some(sent) => (Some(sent), (self.x(from), self.y(sent)), (x, y)),
                 None => (None, (x + (self.x(from) - x).signum() * 40, y - 12), (x, y)),
             },
-            Kind::Send if !history.arrives(index) => (None, (x, y), (x + 34, y + 16)),
+            Kind::Send if !history.is_received(index) => (None, (x, y), (x + 34, y + 16)),
             Kind::Receive { .. } | Kind::Send | Kind::Local => return None,
         };
         // Shorten the arrow so that it ends at the edge of the event's mark.
-        let (right, down) = (to.0 - from.0, to.1 - from.1);
-        let len = (right * right + down * down).checked_isqrt().unwrap_or(0);
-        let end = |to: i64, way: i64| to - (way * 7).checked_div(len).unwrap_or(0);
+        let (dx, dy) = (to.0 - from.0, to.1 - from.1);
+        let length = (dx * dx + dy * dy).checked_isqrt().unwrap_or(0);
+        let shorten = |to: i64, delta: i64| to - (delta * 7).checked_div(length).unwrap_or(0);
         Some(Arrow {
-            cause,
+            send_event,
             from,
-            to: (end(to.0, right), end(to.1, down)),
+            to: (shorten(to.0, dx), shorten(to.1, dy)),
         })
     }
 
@@ -111,27 +117,30 @@ impl Layout {
         &self,
         history: &History<'_, W, N>,
         index: usize,
-        chars: usize,
+        label_len: usize,
     ) -> (i64, i64) {
         let event = history.events.get(index);
         let (x, y) = (
             self.x(event.map_or(0, |event| event.process)) + 12,
             self.y(index),
         );
-        let mut best = [(0, y + 4), (0, y - 5), (0, y + 15)];
+        // Each candidate is a baseline, paired with how much the arrows overlap the label there.
+        let mut candidates = [(0, y + 4), (0, y - 5), (0, y + 15)];
         // The arrows of earlier events end above this label.
-        let near = index.saturating_sub(1)..history.events.len();
-        for arrow in near.filter_map(|index| self.arrow(history, index)) {
-            for (covered, y) in &mut best {
-                *covered += arrow.covers((x, *y), steps(chars, 1));
+        let relevant = index.saturating_sub(1)..history.events.len();
+        for arrow in relevant.filter_map(|index| self.arrow(history, index)) {
+            for (overlap_sum, y) in &mut candidates {
+                *overlap_sum += arrow.overlap((x, *y), scaled(label_len, 1));
             }
         }
-        let best = best.into_iter().min_by_key(|(covered, _)| *covered);
+        let best = candidates
+            .into_iter()
+            .min_by_key(|(overlap_sum, _)| *overlap_sum);
         (x, best.map_or(y, |(_, y)| y))
     }
 }
 
 /// `count * step`, with `count` capped at a million so that coordinates cannot overflow.
-fn steps(count: usize, step: i64) -> i64 {
+fn scaled(count: usize, step: i64) -> i64 {
     i64::try_from(count.min(1_000_000)).map_or(0, |count| count * step)
 }

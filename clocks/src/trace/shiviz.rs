@@ -6,7 +6,7 @@
 
 use core::fmt::{self, Display, Write};
 
-use super::escape::{CharWriter, is_break};
+use super::escape::{CharWriter, is_control_or_newline};
 
 /// One ShiViz log entry, for logging events as they happen without a recorder.
 ///
@@ -25,14 +25,14 @@ pub fn shiviz_entry<'a>(
     clock: impl IntoIterator<Item = (&'a str, u64)> + Clone,
 ) -> impl Display {
     fmt::from_fn(move |f| {
-        label(&what, f)?;
+        write_label(&what, f)?;
         f.write_char('\n')?;
-        name(process, "", f)?;
+        write_name(process, "", f)?;
         f.write_str(" {")?;
         let mut separator = "\"";
         for (process, count) in clock.clone() {
             f.write_str(separator)?;
-            name(process, "\\", f)?;
+            write_name(process, "\\", f)?;
             write!(f, "\":{count}")?;
             separator = ", \"";
         }
@@ -40,11 +40,13 @@ pub fn shiviz_entry<'a>(
     })
 }
 
-fn label(what: impl Display, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+/// Writes the label on one line. If its first space is followed by `{`, that space is doubled, so
+/// that ShiViz does not read the label as a process and a clock.
+fn write_label(what: impl Display, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let (mut spaces, mut is_after_space) = (0, false);
     write!(
         CharWriter(|ch| {
-            let ch = if is_break(ch) { ' ' } else { ch };
+            let ch = if is_control_or_newline(ch) { ' ' } else { ch };
             if ch == '{' && is_after_space && spaces == 1 {
                 f.write_char(' ')?;
             }
@@ -56,9 +58,11 @@ fn label(what: impl Display, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     )
 }
 
-fn name(name: &str, escape: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+/// Writes a process name as one word. `quote_prefix` goes before quotes and backslashes: a
+/// backslash inside JSON, and nothing outside.
+fn write_name(name: &str, quote_prefix: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     name.chars().try_for_each(|ch| match ch {
-        '"' | '\\' => write!(f, "{escape}{ch}"),
+        '"' | '\\' => write!(f, "{quote_prefix}{ch}"),
         '\u{feff}' => f.write_char('_'),
         _ if ch.is_whitespace() || ch.is_control() => f.write_char('_'),
         _ => f.write_char(ch),

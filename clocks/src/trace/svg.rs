@@ -1,13 +1,14 @@
 //! The SVG renderer. It uses only integers, so its output is the same on every target.
 //!
-//! With a chosen event, each lane has three parts. A vector clock only grows, so the event's past
-//! is a prefix of the lane and its future is a suffix. The colours are from the colour-blind-safe
-//! palette of Okabe and Ito, and the marks also differ in shape.
+//! Each process is drawn as a vertical *lane*. If the caller has chosen an event to highlight, each
+//! lane has three parts. A vector clock only grows, so the chosen event's past is a prefix of the
+//! lane, its future is a suffix, and concurrent events lie in between. The colours are from the
+//! colour-blind-safe palette of Okabe and Ito, and the marks of events also differ in shape.
 
 use core::fmt::{self, Display};
 
-use super::escape::{len, truncate, xml};
-use super::layout::{Arrow, CHAR_WIDTH, Layout, ROW, SIDE, TOP};
+use super::escape::{char_count, truncate, xml};
+use super::layout::{Arrow, CHAR_WIDTH, LEFT_MARGIN, Layout, ROW_HEIGHT, TOP_MARGIN};
 use super::{Event, History, Kind};
 use crate::Causality;
 
@@ -36,23 +37,23 @@ pub(super) fn draw<W: Display, const N: usize>(
     chosen: Option<usize>,
     f: &mut fmt::Formatter<'_>,
 ) -> fmt::Result {
-    let sheet = Canvas {
+    let canvas = Canvas {
         history,
         chosen: chosen.and_then(|chosen| history.events.get(chosen)),
         layout: Layout::of(history),
     };
-    sheet.head(f)?;
+    canvas.header(f)?;
     for (lane, name) in history.names.iter().enumerate() {
-        sheet.lane(lane, name, f)?;
+        canvas.lane(lane, name, f)?;
     }
     for (index, event) in history.events.iter().enumerate() {
-        if let Some(arrow) = sheet.layout.arrow(history, index) {
-            sheet.arrow(event, &arrow, f)?;
+        if let Some(arrow) = canvas.layout.arrow(history, index) {
+            canvas.arrow(event, &arrow, f)?;
         }
     }
     for (index, event) in history.events.iter().enumerate() {
         if event.process < N {
-            sheet.event(index, event, f)?;
+            canvas.event(index, event, f)?;
         }
     }
     f.write_str("</svg>\n")
@@ -65,11 +66,13 @@ struct Canvas<'a, W, const N: usize> {
 }
 
 impl<W: Display, const N: usize> Canvas<'_, W, N> {
+    /// How `event` relates to the chosen event, or `None` if none is chosen.
     fn relation(&self, event: &Event<W, N>) -> Option<Causality> {
         self.chosen.map(|chosen| event.causality(chosen))
     }
 
-    fn head(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// Writes the opening tag, the arrowhead definitions, the time axis and the legend.
+    fn header(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (width, height) = (self.layout.width, self.layout.height);
         writeln!(
             f,
@@ -89,12 +92,12 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
         let bottom = height - 14;
         writeln!(
             f,
-            "<path d=\"M16 {TOP}V{bottom}\" stroke=\"#666666\" marker-end=\"url(#Concurrent)\"/>\
+            "<path d=\"M16 {TOP_MARGIN}V{bottom}\" stroke=\"#666666\" marker-end=\"url(#Concurrent)\"/>\
              <text x=\"6\" y=\"{}\" fill=\"#666666\">time</text>",
-            TOP - 10
+            TOP_MARGIN - 10
         )?;
         if self.chosen.is_some() {
-            let mut x = SIDE;
+            let mut x = LEFT_MARGIN;
             for (relation, label) in LEGEND {
                 mark(Some(relation), (x, 20), f)?;
                 let (colour, _) = colours(Some(relation));
@@ -109,24 +112,25 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
         Ok(())
     }
 
+    /// Draws the background, the line and the name of one process.
     fn lane(&self, lane: usize, name: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (x, bottom) = (self.layout.x(lane), self.layout.height - 10);
-        let (mut past, mut future) = (TOP, bottom);
+        let (mut past_end, mut future_start) = (TOP_MARGIN, bottom);
         for (index, event) in self.history.events.iter().enumerate() {
             let y = self.layout.y(index);
             match self.relation(event) {
                 _ if event.process != lane => {}
-                Some(Causality::Before) => past = y + ROW / 2,
-                Some(Causality::Equal) => (past, future) = (y, y),
-                Some(Causality::After) => future = future.min(y - ROW / 2),
+                Some(Causality::Before) => past_end = y + ROW_HEIGHT / 2,
+                Some(Causality::Equal) => (past_end, future_start) = (y, y),
+                Some(Causality::After) => future_start = future_start.min(y - ROW_HEIGHT / 2),
                 Some(Causality::Concurrent) | None => {}
             }
         }
-        let width = self.layout.gap - 4;
+        let width = self.layout.lane_gap - 4;
         for (from, to, relation) in [
-            (TOP, past, Causality::Before),
-            (past, future, Causality::Concurrent),
-            (future, bottom, Causality::After),
+            (TOP_MARGIN, past_end, Causality::Before),
+            (past_end, future_start, Causality::Concurrent),
+            (future_start, bottom, Causality::After),
         ] {
             let (colour, tint) = colours(self.chosen.map(|_| relation));
             if from < to {
@@ -139,8 +143,8 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
                 )?;
             }
         }
-        let name = xml(truncate(name, self.layout.chars));
-        let (x, y) = (x - 14, TOP - 10);
+        let name = xml(truncate(name, self.layout.label_len));
+        let (x, y) = (x - 14, TOP_MARGIN - 10);
         writeln!(
             f,
             "<text x=\"{x}\" y=\"{y}\" font-size=\"15\" font-weight=\"bold\">{name}</text>"
@@ -148,9 +152,13 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
     }
 
     fn arrow(&self, event: &Event<W, N>, arrow: &Arrow, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let cause = arrow.cause.and_then(|cause| self.history.events.get(cause));
+        let send_event = arrow
+            .send_event
+            .and_then(|send_event| self.history.events.get(send_event));
+        // A message is in the chosen event's past if its receive is, and in its future if its send
+        // is.
         let relation = match (
-            cause.and_then(|cause| self.relation(cause)),
+            send_event.and_then(|send_event| self.relation(send_event)),
             self.relation(event),
         ) {
             (_, None) => Causality::Equal,
@@ -164,7 +172,7 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
             f,
             "<path d=\"M{x} {y}L{to_x} {to_y}\" stroke=\"{colour}\" stroke-width=\"1.5\""
         )?;
-        if arrow.cause.is_none() {
+        if arrow.send_event.is_none() {
             f.write_str(" stroke-dasharray=\"4 3\"")?;
         }
         // A lost message has no arrowhead.
@@ -182,8 +190,8 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
             (self.layout.x(event.process), self.layout.y(index)),
             f,
         )?;
-        let label = truncate(&event.what, self.layout.chars);
-        let (x, y) = self.layout.label(self.history, index, len(&label));
+        let label = truncate(&event.what, self.layout.label_len);
+        let (x, y) = self.layout.label(self.history, index, char_count(&label));
         let weight = if relation == Some(Causality::Equal) {
             "bold"
         } else {
@@ -198,6 +206,7 @@ impl<W: Display, const N: usize> Canvas<'_, W, N> {
     }
 }
 
+/// Draws an event's mark, whose shape shows its relation to the chosen event.
 fn mark(
     relation: Option<Causality>,
     (x, y): (i64, i64),

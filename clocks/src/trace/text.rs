@@ -1,8 +1,9 @@
-//! The text renderer, which prints one line per event.
+//! The text renderer. It prints one line per event, and each process is a vertical line, its
+//! *lane*.
 
 use core::fmt::{self, Display, Write};
 
-use super::escape::{CharWriter, len, truncate};
+use super::escape::{CharWriter, char_count, truncate};
 use super::{Event, History, Kind};
 
 /// The width of the diagram, in columns.
@@ -55,8 +56,9 @@ impl Line {
         MARGIN + lane * self.gap
     }
 
-    fn put(&mut self, at: usize, text: impl Display) -> fmt::Result {
-        let mut slots = self.chars.iter_mut().skip(at);
+    /// Overwrites the line with `text`, starting at `column`.
+    fn put(&mut self, column: usize, text: impl Display) -> fmt::Result {
+        let mut slots = self.chars.iter_mut().skip(column);
         let put = |ch| {
             if let Some(slot) = slots.next() {
                 *slot = ch;
@@ -66,49 +68,61 @@ impl Line {
         write!(CharWriter(put), "{text}")
     }
 
+    /// Draws an event's mark and label, and the arrow of a receive.
     fn event<W: Display, const N: usize>(
         &mut self,
         history: &History<'_, W, N>,
         index: usize,
         event: &Event<W, N>,
     ) -> fmt::Result {
-        let at = self.lane(event.process);
-        let is_lost = event.kind == Kind::Send && !history.arrives(index);
+        let column = self.lane(event.process);
+        let is_lost = event.kind == Kind::Send && !history.is_received(index);
         // The column and the maximum width of the event's label.
-        let mut label_span = (at + 2, self.gap.saturating_sub(3));
+        let mut label_span = (column + 2, self.gap.saturating_sub(3));
         if let Kind::Receive { from, .. } = event.kind
             && from < N
             && from != event.process
         {
-            let source = fmt::from_fn(|f| match history.sent(index) {
+            let send_index = fmt::from_fn(|f| match history.send_of(index) {
                 Some(sent) => write!(f, "{sent}"),
                 None => f.write_char('?'),
             });
-            self.arrow(self.lane(from), at, &source)?;
+            self.arrow(self.lane(from), column, &send_index)?;
             if from > event.process {
-                // The send event's number shares this gap only if the sender is in the next lane.
-                let is_next = from == event.process + 1;
-                let taken = 5 + if is_next { len(&source) } else { 0 };
-                label_span = (at + 3, self.gap.saturating_sub(taken));
+                // The send event's index is printed between this lane and the next only if the
+                // sender is in the next lane.
+                let is_adjacent = from == event.process + 1;
+                let arrow_width = 5 + if is_adjacent {
+                    char_count(&send_index)
+                } else {
+                    0
+                };
+                label_span = (column + 3, self.gap.saturating_sub(arrow_width));
             }
         }
-        self.put(at, if is_lost { '○' } else { '●' })?;
-        let (at, len_max) = label_span;
-        self.put(at - 1, format_args!(" {} ", truncate(&event.what, len_max)))
+        self.put(column, if is_lost { '○' } else { '●' })?;
+        let (column, len_max) = label_span;
+        self.put(
+            column - 1,
+            format_args!(" {} ", truncate(&event.what, len_max)),
+        )
     }
 
-    /// Draws an arrow between two columns, with the send event's number at its tail.
-    fn arrow(&mut self, from: usize, to: usize, source: impl Display) -> fmt::Result {
-        for at in from.min(to)..from.max(to) {
-            if let Some(slot) = self.chars.get_mut(at) {
+    /// Draws an arrow between two columns, with the send event's index at its tail.
+    fn arrow(&mut self, from: usize, to: usize, send_index: impl Display) -> fmt::Result {
+        for column in from.min(to)..from.max(to) {
+            if let Some(slot) = self.chars.get_mut(column) {
                 *slot = if *slot == '│' { '┼' } else { '─' };
             }
         }
         if from < to {
-            self.put(from, format_args!("├{source}"))?;
+            self.put(from, format_args!("├{send_index}"))?;
             self.put(to.saturating_sub(1), '►')
         } else {
-            self.put(from.saturating_sub(len(&source)), format_args!("{source}┤"))?;
+            self.put(
+                from.saturating_sub(char_count(&send_index)),
+                format_args!("{send_index}┤"),
+            )?;
             self.put(to + 1, '◄')
         }
     }

@@ -7,9 +7,10 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError, Jitter};
 /// A Bloom clock of `M` counters `[Ramabaja19]`. A copy of the clock is an event's timestamp.
 ///
 /// Each event hashes to `K` counters and increments them, as in a counting Bloom filter. A
-/// timestamp includes all events before it, so one that has any greater counter is definitely not
-/// earlier. One that has no greater counter may be a false positive, so the result is a [`Guess`]
-/// with a bound on that probability.
+/// timestamp includes all events before it. So if `a` has any counter greater than `b`'s, `a`
+/// definitely did not happen before `b`. If it has none, `a` probably happened before `b`, but that
+/// may be a false positive. The result is therefore a [`Guess`], with a bound on the probability of
+/// a false positive.
 ///
 /// **Never drop or overwrite data because of a guess.** Use it to choose which peer to ask first,
 /// to find suspicious parts of a trace, or as a filter before an exact check.
@@ -52,9 +53,10 @@ pub struct Bloom<const M: usize, const K: usize> {
 pub struct Guess {
     /// [`Causality::Concurrent`] is certain. Any other result may be a false positive.
     pub causality: Causality,
-    /// An upper bound, in parts per million, on the probability that two concurrent events look at
-    /// least this strongly ordered. It is zero if the result is certain. If you accept only guesses
-    /// below some limit, at most that fraction of concurrent pairs is mistaken for ordered.
+    /// The false positive rate, in parts per million: an upper bound on the probability that two
+    /// concurrent events would look ordered with at most this many differing counters. It is zero
+    /// if the result is certain. If you accept only guesses below some limit, at most that fraction
+    /// of concurrent pairs is mistaken for ordered.
     pub doubt_ppm: u32,
 }
 
@@ -92,7 +94,7 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
     ///
     /// [`Exhausted`]; nothing changed.
     pub fn tick(&mut self, event: u64) -> Result<(), Exhausted> {
-        self.check_room(event)?;
+        self.check_overflow(event)?;
         for index in Self::indexes(event) {
             if let Some(counter) = self.counters.get_mut(index) {
                 *counter = counter.saturating_add(1);
@@ -108,8 +110,8 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
     ///
     /// [`Exhausted`]; nothing changed.
     pub fn observe(&mut self, event: u64, message: &Self) -> Result<(), Exhausted> {
-        self.check_room(event)?;
-        message.check_room(event)?;
+        self.check_overflow(event)?;
+        message.check_overflow(event)?;
         self.merge(message);
         self.tick(event)
     }
@@ -128,15 +130,17 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
     /// The probable relation between the events of these two timestamps.
     #[must_use]
     pub fn guess(&self, other: &Self) -> Guess {
-        let (mut more, mut less) = (0_u64, 0_u64);
+        let (mut greater_count, mut smaller_count) = (0_u64, 0_u64);
         for (own, theirs) in self.counters.iter().zip(&other.counters) {
-            more += u64::from(own > theirs);
-            less += u64::from(own < theirs);
+            greater_count += u64::from(own > theirs);
+            smaller_count += u64::from(own < theirs);
         }
-        let causality = Causality::from_news(more > 0, less > 0);
+        let causality = Causality::from_news(greater_count > 0, smaller_count > 0);
         let doubt_ppm = match causality {
             Causality::Concurrent => 0,
-            Causality::Equal | Causality::Before | Causality::After => Self::doubt_ppm(more + less),
+            Causality::Equal | Causality::Before | Causality::After => {
+                Self::doubt_ppm(greater_count + smaller_count)
+            }
         };
         Guess {
             causality,
@@ -144,26 +148,30 @@ impl<const M: usize, const K: usize> Bloom<M, K> {
         }
     }
 
-    /// The probability of a false positive: that all `K` counters of an event are among those in
-    /// which the other timestamp exceeds the event's past. Those are the `differ` counters that
-    /// still differ, plus at most `K` that the event has made equal.
-    fn doubt_ppm(differ: u64) -> u32 {
-        let all = M.max(1) as u64;
-        let exceeded = differ.saturating_add(K as u64).min(all);
-        let probability = (0..K).fold(1_000_000, |ppm: u64, _| (ppm * exceeded).div_ceil(all));
+    /// A bound on the false positive rate for two timestamps that differ in `differing` counters.
+    ///
+    /// A concurrent event looks earlier only if all its `K` increments hit counters in which the
+    /// other timestamp was already ahead. The candidates are the counters that still differ, plus
+    /// at most `K` that the increments made equal. So the bound is `(candidates / M)^K`.
+    fn doubt_ppm(differing: u64) -> u32 {
+        let total = M.max(1) as u64;
+        let candidates = differing.saturating_add(K as u64).min(total);
+        let probability = (0..K).fold(1_000_000, |ppm: u64, _| (ppm * candidates).div_ceil(total));
         u32::try_from(probability).unwrap_or(1_000_000)
     }
 
     /// The indexes of the counters that an event increments. They may repeat.
     fn indexes(event: u64) -> impl Iterator<Item = usize> {
-        let mut draws = Jitter::new(event);
-        (0..K).filter_map(move |_| usize::try_from(draws.below(M as u64)).ok())
+        let mut generator = Jitter::new(event);
+        (0..K).filter_map(move |_| usize::try_from(generator.below(M as u64)).ok())
     }
 
-    fn check_room(&self, event: u64) -> Result<(), Exhausted> {
+    /// Checks that each counter of `event` can take `K` increments, since all `K` may hit the same
+    /// one.
+    fn check_overflow(&self, event: u64) -> Result<(), Exhausted> {
         let mut counters = Self::indexes(event).filter_map(|index| self.counters.get(index));
-        let has_room = counters.all(|counter| (u32::MAX - counter) as usize >= K);
-        has_room.then_some(()).ok_or(Exhausted)
+        let fits = counters.all(|counter| (u32::MAX - counter) as usize >= K);
+        fits.then_some(()).ok_or(Exhausted)
     }
 }
 

@@ -47,28 +47,31 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Clock<const N: usize> {
-    place: usize,
+    own_index: usize,
     clock: Dense<N>,
-    /// For each counter, the local event at which it was last updated.
-    updated: [u64; N],
-    /// For each peer, the local event of the last send, or zero if it needs a full vector.
-    sent: [u64; N],
-    /// For each peer, its send event of the last message received from it.
-    received: [u64; N],
+    /// For each counter, this process's own counter when it was last updated.
+    last_update: [u64; N],
+    /// For each peer, this process's own counter at the last send to it, or zero if it needs a full
+    /// vector.
+    last_sent: [u64; N],
+    /// For each peer, that peer's own counter in the last message received from it.
+    last_received: [u64; N],
 }
 
 /// The counters of the sender's clock that the receiver may not have yet.
 ///
-/// A delta is not the message's timestamp. It gives the receive event an exact timestamp, but the
-/// send event cannot be compared with others. If you need that, send a [`Dense`].
+/// A delta is not the message's timestamp. The receiver gets an exact timestamp for its receive
+/// event, but cannot reconstruct that of the send event. If you need that, send a [`Dense`].
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Delta<const N: usize> {
-    /// The send event of the previous message on this link, or zero if this is a full vector.
+    /// The sender's own counter at the previous message on this link, or zero if this is a full
+    /// vector.
     since: u64,
     /// The changed counters, with zeros for the others.
-    news: Dense<N>,
+    #[cfg_attr(feature = "serde", serde(rename = "news"))]
+    changed: Dense<N>,
 }
 
 impl<const N: usize> Clock<N> {
@@ -79,11 +82,11 @@ impl<const N: usize> Clock<N> {
     #[must_use]
     pub fn new(place: usize, clock: Dense<N>) -> Option<Self> {
         (place < N).then_some(Self {
-            place,
+            own_index: place,
             clock,
-            updated: [0; N],
-            sent: [0; N],
-            received: [0; N],
+            last_update: [0; N],
+            last_sent: [0; N],
+            last_received: [0; N],
         })
     }
 
@@ -101,7 +104,7 @@ impl<const N: usize> Clock<N> {
     /// [`TickError::Exhausted`]; nothing changed.
     #[inline]
     pub fn tick(&mut self) -> Result<(), TickError> {
-        self.clock.tick(self.place)
+        self.clock.tick(self.own_index)
     }
 
     /// Records a send event, and returns the delta to attach to the message. Send the messages in
@@ -111,21 +114,23 @@ impl<const N: usize> Clock<N> {
     ///
     /// [`TickError`], with [`TickError::NoPlace`] if `to >= N`. Nothing changed.
     pub fn send(&mut self, to: usize) -> Result<Delta<N>, TickError> {
-        let sent = self.sent.get_mut(to).ok_or(TickError::NoPlace)?;
-        self.clock.tick(self.place)?;
-        let since = core::mem::replace(sent, self.clock.get(self.place).unwrap_or(0));
+        let sent = self.last_sent.get_mut(to).ok_or(TickError::NoPlace)?;
+        self.clock.tick(self.own_index)?;
+        let since = core::mem::replace(sent, self.clock.get(self.own_index).unwrap_or(0));
         if since == 0 {
-            let news = self.clock.clone();
-            return Ok(Delta { since, news });
+            let changed = self.clock.clone();
+            return Ok(Delta { since, changed });
         }
-        let mut news = [0; N];
-        let known = self.clock.counters().iter().zip(&self.updated);
-        for (place, (new, (counter, updated))) in news.iter_mut().zip(known).enumerate() {
-            let is_changed = place == self.place || (*updated > since && place != to);
-            *new = if is_changed { *counter } else { 0 };
+        let mut changed = [0; N];
+        let current = self.clock.counters().iter().zip(&self.last_update);
+        for (process, (entry, (counter, last_update))) in
+            changed.iter_mut().zip(current).enumerate()
+        {
+            let is_changed = process == self.own_index || (*last_update > since && process != to);
+            *entry = if is_changed { *counter } else { 0 };
         }
-        let news = Dense::from_counters(news);
-        Ok(Delta { since, news })
+        let changed = Dense::from_counters(changed);
+        Ok(Delta { since, changed })
     }
 
     /// Applies a message's delta and records the receive event.
@@ -134,23 +139,28 @@ impl<const N: usize> Clock<N> {
     ///
     /// [`ReceiveError`]; nothing changed.
     pub fn receive(&mut self, from: usize, delta: &Delta<N>) -> Result<(), ReceiveError> {
-        let received = self.received.get_mut(from).ok_or(ReceiveError::NoPlace)?;
-        let sent = delta.news.get(from).unwrap_or(0);
+        let received = self
+            .last_received
+            .get_mut(from)
+            .ok_or(ReceiveError::NoPlace)?;
+        let sent = delta.changed.get(from).unwrap_or(0);
         if sent <= *received {
             return Err(ReceiveError::Repeated);
         }
         if delta.since > *received {
             return Err(ReceiveError::Missing);
         }
-        let next = self.clock.next(self.place, &delta.news)?;
+        let next = self
+            .clock
+            .counter_after_receive(self.own_index, &delta.changed)?;
         *received = sent;
-        let counters = self.clock.counters.iter_mut().zip(&mut self.updated);
-        for ((counter, updated), new) in counters.zip(delta.news.counters()) {
-            if new > counter {
-                (*counter, *updated) = (*new, next);
+        let counters = self.clock.counters.iter_mut().zip(&mut self.last_update);
+        for ((counter, last_update), incoming) in counters.zip(delta.changed.counters()) {
+            if incoming > counter {
+                (*counter, *last_update) = (*incoming, next);
             }
         }
-        if let Some(counter) = self.clock.counters.get_mut(self.place) {
+        if let Some(counter) = self.clock.counters.get_mut(self.own_index) {
             *counter = next;
         }
         Ok(())
@@ -161,7 +171,7 @@ impl<const N: usize> Clock<N> {
     /// Call it after the peer has reported [`ReceiveError::Missing`], and after a reconnection.
     #[inline]
     pub fn resynchronise(&mut self, peer: usize) {
-        if let Some(sent) = self.sent.get_mut(peer) {
+        if let Some(sent) = self.last_sent.get_mut(peer) {
             *sent = 0;
         }
     }
@@ -172,12 +182,13 @@ impl<const N: usize> Clock<N> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum ReceiveError {
-    /// The sender has no slot in the vector.
+    /// The sender's index is not below `N`.
     #[doc(alias = "NoSlot")]
     NoPlace,
     /// As [`ObserveError::Exhausted`].
     Exhausted,
-    /// As [`ObserveError::Forgotten`]. Create the clock again from the persisted vector.
+    /// The message has a higher counter for this process than the process itself, which has
+    /// therefore lost its state. Create the clock again from the persisted vector.
     Forgotten,
     /// An earlier message from this sender has not arrived. If it is delayed, receive it first and
     /// then this one. If it is lost, have the sender call [`Clock::resynchronise`].
@@ -222,12 +233,12 @@ impl<const N: usize> Canonical for Delta<N> {
 
     fn put<'a>(&self, buffer: &'a mut [u8]) -> Result<&'a mut [u8], BufferTooSmall> {
         let mut rest = self.since.put(buffer)?;
-        for eight in self.news.counters().chunks(8) {
-            let bits = eight.iter().rev();
-            let bits = bits.fold(0_u8, |bits, new| bits << 1 | u8::from(*new > 0));
-            rest = bits.put(rest)?;
-            for new in eight.iter().filter(|new| **new > 0) {
-                rest = new.put(rest)?;
+        for group in self.changed.counters().chunks(8) {
+            let bitmap = group.iter().rev();
+            let bitmap = bitmap.fold(0_u8, |bitmap, counter| bitmap << 1 | u8::from(*counter > 0));
+            rest = bitmap.put(rest)?;
+            for counter in group.iter().filter(|counter| **counter > 0) {
+                rest = counter.put(rest)?;
             }
         }
         Ok(rest)
@@ -235,24 +246,24 @@ impl<const N: usize> Canonical for Delta<N> {
 
     fn take(bytes: &[u8]) -> Result<(Self, &[u8]), DecodeError> {
         let (since, mut rest) = u64::take(bytes)?;
-        let mut news = [0; N];
-        for eight in news.chunks_mut(8) {
-            let (mut bits, after) = u8::take(rest)?;
+        let mut changed = [0; N];
+        for group in changed.chunks_mut(8) {
+            let (mut bitmap, after) = u8::take(rest)?;
             rest = after;
-            for new in eight {
-                if bits & 1 > 0 {
-                    (*new, rest) = u64::take(rest)?;
-                    if *new == 0 {
+            for counter in group {
+                if bitmap & 1 > 0 {
+                    (*counter, rest) = u64::take(rest)?;
+                    if *counter == 0 {
                         return Err(DecodeError::NotCanonical);
                     }
                 }
-                bits >>= 1;
+                bitmap >>= 1;
             }
-            if bits > 0 {
+            if bitmap > 0 {
                 return Err(DecodeError::NotCanonical);
             }
         }
-        let news = Dense::from_counters(news);
-        Ok((Self { since, news }, rest))
+        let changed = Dense::from_counters(changed);
+        Ok((Self { since, changed }, rest))
     }
 }

@@ -88,7 +88,7 @@ impl<const N: usize> Dense<N> {
     /// [`ObserveError`]; nothing changed.
     #[inline]
     pub fn observe(&mut self, place: usize, message: &Self) -> Result<(), ObserveError> {
-        let next = self.next(place, message)?;
+        let next = self.counter_after_receive(place, message)?;
         self.merge(message);
         if let Some(counter) = self.counters.get_mut(place) {
             *counter = next;
@@ -98,7 +98,11 @@ impl<const N: usize> Dense<N> {
 
     /// The counter of `place` after it has received `message`.
     #[inline]
-    pub(super) fn next(&self, place: usize, message: &Self) -> Result<u64, ObserveError> {
+    pub(super) fn counter_after_receive(
+        &self,
+        place: usize,
+        message: &Self,
+    ) -> Result<u64, ObserveError> {
         let known = self.get(place).ok_or(ObserveError::NoPlace)?;
         if message.get(place) > Some(known) {
             // The sender has seen more events of this process than the process itself remembers.
@@ -135,12 +139,12 @@ impl<const N: usize> Dense<N> {
     }
 }
 
-/// Sets `left` or `right` if that side has a greater counter, without branching.
+/// Sets the flag of each side that has a greater counter, without branching.
 #[inline]
-fn compare(own: &[u64], theirs: &[u64], left: &mut bool, right: &mut bool) {
+fn compare(own: &[u64], theirs: &[u64], own_is_ahead: &mut bool, theirs_is_ahead: &mut bool) {
     for (own, theirs) in own.iter().zip(theirs) {
-        *left |= own > theirs;
-        *right |= own < theirs;
+        *own_is_ahead |= own > theirs;
+        *theirs_is_ahead |= own < theirs;
     }
 }
 
@@ -168,8 +172,8 @@ impl<const N: usize> Canonical for Dense<N> {
         let (encoded, rest) = buffer
             .split_at_mut_checked(Self::LEN_MAX)
             .ok_or(BufferTooSmall)?;
-        for (place, counter) in encoded.as_chunks_mut().0.iter_mut().zip(&self.counters) {
-            *place = counter.to_be_bytes();
+        for (field, counter) in encoded.as_chunks_mut().0.iter_mut().zip(&self.counters) {
+            *field = counter.to_be_bytes();
         }
         Ok(rest)
     }
@@ -180,8 +184,8 @@ impl<const N: usize> Canonical for Dense<N> {
             .split_at_checked(Self::LEN_MAX)
             .ok_or(DecodeError::TooShort)?;
         let mut clock = Self::new();
-        for (counter, place) in clock.counters.iter_mut().zip(encoded.as_chunks().0) {
-            *counter = u64::from_be_bytes(*place);
+        for (counter, field) in clock.counters.iter_mut().zip(encoded.as_chunks().0) {
+            *counter = u64::from_be_bytes(*field);
         }
         Ok((clock, rest))
     }

@@ -10,15 +10,17 @@ use crate::{BufferTooSmall, Canonical, DecodeError};
 /// every other process, directly or indirectly `[Wuu84]`. Events that are in all of them are
 /// [`stable`](Matrix::stable).
 ///
-/// A silent process stops events from becoming stable until the group continues without it. So does
-/// an unused slot, so `N` must be the exact size of the group. Persist the matrix together with the
-/// data: a process that restarts from an older state lacks entries that the others have dropped
-/// because it had seen them.
+/// A process that stops sending prevents events from becoming stable, until the group is
+/// reconfigured without it. An unused slot has the same effect, so `N` must be the exact size of
+/// the group.
+///
+/// Persist the matrix together with the data. A process that restarts from an older state lacks log
+/// entries that it had reported as seen, and the others may already have dropped them.
 ///
 /// **A matrix takes `8 * N * N` bytes** plus an index, in memory and in a message: 512 bytes for 8
 /// processes and 32 KiB for 64. If that is too much for a message, send only
 /// [`clock`](Matrix::clock) and call [`observe_vector`](Matrix::observe_vector). Each process's
-/// vector is then learnt only from that process, so entries are kept a little longer.
+/// vector is then learnt only from that process, so events become stable a little later.
 ///
 /// ```
 /// use clocks::vector::Matrix;

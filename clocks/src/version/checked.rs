@@ -1,8 +1,9 @@
 //! Synchronisation that detects a replica which has lost its state or shares its id.
 //!
-//! A replica that was wiped or restored from a backup reuses counters. Two values then have the
-//! same dot, and [`Siblings::sync`] treats them as one. The replica cannot detect that by itself,
-//! but a peer's set may show it.
+//! A [`Dot`] identifies a write by a replica id and that replica's counter. A replica that was
+//! wiped or restored from a backup reuses counters. Two values then have the same dot, and
+//! [`Siblings::sync`] treats them as one. The replica cannot detect that by itself, but a
+//! comparison with a peer's [`Siblings`] set may show it.
 
 use core::fmt;
 
@@ -13,8 +14,8 @@ impl<I: Copy + Ord, V: Clone + PartialEq, const N: usize, const S: usize> Siblin
     /// sets show that a dot was or would be used twice.
     ///
     /// This is only a safety net. A replica that has lost state must still take a new
-    /// [`Incarnation`](super::Incarnation), because a reused dot leaves no trace once one of its
-    /// values is replaced and the counter has caught up.
+    /// [`Incarnation`](super::Incarnation). The reuse of a dot becomes undetectable once one of the
+    /// two values is replaced and the replica's counter has caught up.
     ///
     /// ```
     /// use clocks::version::{Siblings, SyncError, VersionVector};

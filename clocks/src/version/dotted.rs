@@ -3,17 +3,17 @@
 use super::{Dot, VersionVector};
 use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 
-/// A dotted version vector: the update that created a version, and all that its writer had seen
-/// `[Preguica10]`.
+/// A dotted version vector `[Preguica10]`: the id of the update that created a version (its *dot*),
+/// and all updates that the writer had seen (its *past*).
 ///
 /// Clients are too many to have entries of their own, so a server counts their writes under its id.
 /// With plain version vectors, two clients that read the same version and then write in turn get
 /// `{server: 2}` and `{server: 3}`. The second write wrongly appears to supersede the first.
 ///
-/// A dotted version vector keeps the new update apart from its causal past: `2` after
-/// `{server: 1}`, and `3` after `{server: 1}`. Neither is in the past of the other. A past is
-/// causally closed, so one version supersedes another exactly if its past includes the other's dot,
-/// which takes one lookup.
+/// A dotted version vector keeps the new update apart from its past. The two writes get the dots
+/// `(server, 2)` and `(server, 3)`, both with the past `{server: 1}`, so neither is in the past of
+/// the other. A past is causally closed, so one version supersedes another exactly if its past
+/// includes the other's dot. That takes one lookup.
 ///
 /// A server creates the dot with [`VersionVector::increment`] on its own vector. The past is the
 /// context that the client got from its last read. A version is obsolete once a context
@@ -81,6 +81,7 @@ impl<I: Copy + Ord, const N: usize> Dotted<I, N> {
         if self.dot == other.dot {
             return Causality::Equal;
         }
+        // Each side is ahead if the other has not seen its update.
         Causality::from_news(
             !other.past.includes(self.dot),
             !self.past.includes(other.dot),

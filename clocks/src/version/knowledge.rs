@@ -19,8 +19,8 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 ///
 /// So each replica's entry has a base, up to which all updates are known, and a 64-bit window for
 /// the updates after it. The base advances when a gap closes, and [`gaps`](Knowledge::gaps) lists
-/// the updates to request. Missing updates at the very end leave no gap. To find those, send this
-/// value to a peer, and have it send back the updates that the value does not
+/// the updates to request. Updates after the highest known one leave no gap. To find those, send
+/// this set to a peer, and have the peer send back the updates that the set does not
 /// [include](Knowledge::includes).
 ///
 /// An update more than 64 beyond the base is rejected. It is not recorded as known, so it will be
@@ -56,7 +56,7 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Knowledge<I, const N: usize> {
     /// Sorted by replica, without duplicates or empty entries.
-    entries: Vec<(I, Known), N, u16>,
+    entries: Vec<(I, Entry), N, u16>,
 }
 
 impl<I, const N: usize> Knowledge<I, N> {
@@ -75,14 +75,14 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
     #[inline]
     #[must_use]
     pub fn get(&self, id: I) -> u64 {
-        self.known(id).base
+        self.entry(id).base
     }
 
     /// Whether the update `dot` is known.
     #[inline]
     #[must_use]
     pub fn includes(&self, dot: Dot<I>) -> bool {
-        self.known(dot.id).includes(dot.counter.get())
+        self.entry(dot.id).includes(dot.counter.get())
     }
 
     /// Records an update. Returns `false` if it was already known.
@@ -92,21 +92,22 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
     /// [`InsertError`]; nothing changed. Do not apply or acknowledge the update.
     #[inline]
     pub fn insert(&mut self, dot: Dot<I>) -> Result<bool, InsertError> {
-        let known = self.known(dot.id);
+        let known = self.entry(dot.id);
         if known.includes(dot.counter.get()) {
             return Ok(false);
         }
-        let more = known.with(dot.counter.get());
-        let more = more.ok_or(InsertError::TooFarAhead)?;
+        let updated = known.with(dot.counter.get());
+        let updated = updated.ok_or(InsertError::TooFarAhead)?;
         let index = self.index(dot.id);
         if let Some(entry) = index.and_then(|index| self.entries.get_mut(index)) {
-            entry.1 = more;
+            entry.1 = updated;
             return Ok(true);
         }
-        let mut first = Self::new();
-        let pushed = first.entries.push((dot.id, more)).map_err(|_| Full);
+        // The replica is new. Merging a set with this single entry inserts it in sorted order.
+        let mut single = Self::new();
+        let pushed = single.entries.push((dot.id, updated)).map_err(|_| Full);
         pushed
-            .and_then(|()| self.merge(&first))
+            .and_then(|()| self.merge(&single))
             .map_err(|Full| InsertError::NoPlace)?;
         Ok(true)
     }
@@ -140,12 +141,12 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
     /// Compares the two sets by inclusion.
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
-        let (mut left, mut right) = (false, false);
+        let (mut self_is_ahead, mut other_is_ahead) = (false, false);
         for (_, own, theirs) in self.pairs(other) {
-            left |= !theirs.covers(own);
-            right |= !own.covers(theirs);
+            self_is_ahead |= !theirs.is_superset_of(own);
+            other_is_ahead |= !own.is_superset_of(theirs);
         }
-        Causality::from_news(left, right)
+        Causality::from_news(self_is_ahead, other_is_ahead)
     }
 
     /// Frees the entry of a replica that has made its `last` update.
@@ -157,15 +158,15 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
     ///
     /// [`RetireError`]; nothing changed.
     pub fn retire(&mut self, last: Dot<I>) -> Result<(), RetireError> {
-        let all = Known {
+        let complete = Entry {
             base: last.counter.get(),
-            ahead: 0,
+            window: 0,
         };
-        let known = self.known(last.id);
-        if !all.covers(known) {
+        let known = self.entry(last.id);
+        if !complete.is_superset_of(known) {
             return Err(RetireError::NotLast);
         }
-        if known != all {
+        if known != complete {
             return Err(RetireError::Missing);
         }
         self.entries.retain(|entry| entry.0 != last.id);
@@ -178,15 +179,15 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
     }
 
     #[inline]
-    fn known(&self, id: I) -> Known {
+    fn entry(&self, id: I) -> Entry {
         let index = self.index(id);
         index
             .and_then(|index| self.entries.get(index))
-            .map_or(Known::NOTHING, |entry| entry.1)
+            .map_or(Entry::EMPTY, |entry| entry.1)
     }
 
     /// Both sides' entries for each replica that either side has.
-    fn pairs(&self, other: &Self) -> impl Iterator<Item = (I, Known, Known)> {
+    fn pairs(&self, other: &Self) -> impl Iterator<Item = (I, Entry, Entry)> {
         let mut ours = self.entries.iter().copied().peekable();
         let mut theirs = other.entries.iter().copied().peekable();
         from_fn(move || {
@@ -197,14 +198,14 @@ impl<I: Copy + Ord, const N: usize> Knowledge<I, N> {
             };
             let own = ours.next_if(|entry| entry.0 == id);
             let their = theirs.next_if(|entry| entry.0 == id);
-            let known = |entry: Option<(I, Known)>| entry.map_or(Known::NOTHING, |entry| entry.1);
+            let known = |entry: Option<(I, Entry)>| entry.map_or(Entry::EMPTY, |entry| entry.1);
             Some((id, known(own), known(their)))
         })
     }
 
     /// Validates and appends a decoded entry.
-    fn push(&mut self, id: I, base: u64, ahead: u64) -> Result<(), DecodeError> {
-        let known = Known { base, ahead };
+    fn push(&mut self, id: I, base: u64, window: u64) -> Result<(), DecodeError> {
+        let known = Entry { base, window };
         let in_order = self.entries.last().is_none_or(|last| last.0 < id);
         if !in_order || !known.is_valid() {
             return Err(DecodeError::NotCanonical);
@@ -223,59 +224,62 @@ impl<I, const N: usize> Default for Knowledge<I, N> {
 /// The known updates of one replica.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-struct Known {
+struct Entry {
     /// All updates up to this counter are known.
     base: u64,
     /// Bit `k` stands for update `base + 1 + k`. Bit 0 is never set, because the base would then
     /// advance.
-    ahead: u64,
+    window: u64,
 }
 
-impl Known {
-    const NOTHING: Self = Self { base: 0, ahead: 0 };
+impl Entry {
+    const EMPTY: Self = Self { base: 0, window: 0 };
 
     #[inline]
     fn includes(self, counter: u64) -> bool {
-        counter <= self.base || self.bit(counter).is_some_and(|bit| self.ahead & bit != 0)
+        counter <= self.base || self.bit(counter).is_some_and(|bit| self.window & bit != 0)
     }
 
     /// Adds an update above the base, or returns `None` if it is beyond the window.
     #[inline]
     fn with(self, counter: u64) -> Option<Self> {
-        let ahead = self.ahead | self.bit(counter)?;
-        Some(Self { ahead, ..self }.normalised())
+        let window = self.window | self.bit(counter)?;
+        Some(Self { window, ..self }.normalised())
     }
 
+    /// The union of two entries.
     fn merged(self, other: Self) -> Self {
         let (low, high) = if self.base <= other.base {
             (self, other)
         } else {
             (other, self)
         };
-        let ahead = high.ahead | low.ahead_of(high.base);
-        Self { ahead, ..high }.normalised()
+        let window = high.window | low.window_from(high.base);
+        Self { window, ..high }.normalised()
     }
 
     /// Whether this is a superset of `other`.
-    fn covers(self, other: Self) -> bool {
-        other.base <= self.base && other.ahead_of(self.base) & !self.ahead == 0
+    fn is_superset_of(self, other: Self) -> bool {
+        other.base <= self.base && other.window_from(self.base) & !self.window == 0
     }
 
+    /// The ranges of missing counters, which are the runs of zeros below the window's highest set
+    /// bit.
     fn gaps(self) -> impl Iterator<Item = RangeInclusive<u64>> {
         let Self {
             mut base,
-            mut ahead,
+            mut window,
         } = self;
         from_fn(move || {
-            if ahead == 0 {
+            if window == 0 {
                 return None;
             }
             let first = base.saturating_add(1);
-            let missing = ahead.trailing_zeros();
-            ahead = shifted(ahead, missing.into());
+            let missing = window.trailing_zeros();
+            window = shift_right(window, missing.into());
             let last = base.saturating_add(missing.into());
-            let present = ahead.trailing_ones();
-            ahead = shifted(ahead, present.into());
+            let present = window.trailing_ones();
+            window = shift_right(window, present.into());
             base = last.saturating_add(present.into());
             Some(first..=last)
         })
@@ -283,9 +287,9 @@ impl Known {
 
     /// Whether the entry is non-empty and normalised, and has no update beyond `u64::MAX`.
     fn is_valid(self) -> bool {
-        let highest = u64::BITS.saturating_sub(self.ahead.leading_zeros());
-        self != Self::NOTHING
-            && self.ahead & 1 == 0
+        let highest = u64::BITS.saturating_sub(self.window.leading_zeros());
+        self != Self::EMPTY
+            && self.window & 1 == 0
             && self.base.checked_add(highest.into()).is_some()
     }
 
@@ -298,26 +302,26 @@ impl Known {
 
     /// The window relative to `base`, which must be at least `self.base`.
     #[inline]
-    fn ahead_of(self, base: u64) -> u64 {
-        shifted(self.ahead, base.saturating_sub(self.base))
+    fn window_from(self, base: u64) -> u64 {
+        shift_right(self.window, base.saturating_sub(self.base))
     }
 
     /// Advances the base over the updates that follow it without a gap.
     #[inline]
     fn normalised(self) -> Self {
-        let run = self.ahead.trailing_ones();
+        let run = self.window.trailing_ones();
         Self {
             base: self.base.saturating_add(run.into()),
-            ahead: shifted(self.ahead, run.into()),
+            window: shift_right(self.window, run.into()),
         }
     }
 }
 
-/// `bits >> by`, or zero if `by` is 64 or more.
+/// `bits >> count`, or zero if `count` is 64 or more.
 #[inline]
-fn shifted(bits: u64, by: u64) -> u64 {
-    let by = u32::try_from(by).ok();
-    by.and_then(|by| bits.checked_shr(by)).unwrap_or(0)
+fn shift_right(bits: u64, count: u64) -> u64 {
+    let count = u32::try_from(count).ok();
+    count.and_then(|count| bits.checked_shr(count)).unwrap_or(0)
 }
 
 /// The number of entries in 2 bytes, then each id with its base and window, in order of id.
@@ -328,7 +332,7 @@ impl<I: Canonical + Copy + Ord, const N: usize> Canonical for Knowledge<I, N> {
         let len = u16::try_from(self.entries.len()).map_err(|_| BufferTooSmall)?;
         let mut rest = len.put(buffer)?;
         for (id, known) in &self.entries {
-            rest = known.ahead.put(known.base.put(id.put(rest)?)?)?;
+            rest = known.window.put(known.base.put(id.put(rest)?)?)?;
         }
         Ok(rest)
     }
@@ -339,9 +343,9 @@ impl<I: Canonical + Copy + Ord, const N: usize> Canonical for Knowledge<I, N> {
         for _ in 0..len {
             let (id, after_id) = I::take(rest)?;
             let (base, after_base) = u64::take(after_id)?;
-            let (ahead, after_ahead) = u64::take(after_base)?;
-            knowledge.push(id, base, ahead)?;
-            rest = after_ahead;
+            let (window, after_window) = u64::take(after_base)?;
+            knowledge.push(id, base, window)?;
+            rest = after_window;
         }
         Ok((knowledge, rest))
     }
@@ -386,7 +390,7 @@ mod serde {
     impl<I: Serialize, const N: usize> Serialize for Knowledge<I, N> {
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
             let entries = self.entries.iter();
-            serializer.collect_seq(entries.map(|(id, known)| (id, known.base, known.ahead)))
+            serializer.collect_seq(entries.map(|(id, known)| (id, known.base, known.window)))
         }
     }
 
@@ -394,8 +398,8 @@ mod serde {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             let entries = Vec::<(I, u64, u64), N>::deserialize(deserializer)?;
             let mut knowledge = Self::new();
-            for (id, base, ahead) in entries {
-                knowledge.push(id, base, ahead).map_err(D::Error::custom)?;
+            for (id, base, window) in entries {
+                knowledge.push(id, base, window).map_err(D::Error::custom)?;
             }
             Ok(knowledge)
         }

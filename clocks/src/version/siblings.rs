@@ -14,14 +14,16 @@ use crate::{BufferTooSmall, Canonical, Causality, DecodeError};
 /// Clients may read a key from one replica and write it through another, even during a partition. A
 /// write must replace exactly the values that its client had read. Concurrent values (siblings)
 /// must all be kept until a client that has read them resolves the conflict. A single version
-/// vector with server ids cannot tell siblings apart, so two clients that write in turn accumulate
-/// values that both have long replaced.
+/// vector with server ids cannot tell which siblings a client has read. So if two clients write in
+/// turn, values pile up although they were replaced long ago.
 ///
-/// Here each value keeps the [`Dot`] of the write that created it. A read returns the values and
-/// their [`context`](Siblings::context), which is one version vector for all of them. The client
-/// sends it back with its write, and [`event`](Siblings::event) drops the values that it includes.
-/// When one side of a [`sync`](Siblings::sync) lacks a value, the value was replaced if that side's
-/// context includes its dot, and is new otherwise.
+/// Here each value keeps the id of the write that created it, its [`Dot`]. A read returns the
+/// values and their [`context`](Siblings::context), which is one version vector for all of them.
+/// The client sends the context back with its write, and [`event`](Siblings::event) drops the
+/// values whose dots the context includes.
+///
+/// In a [`sync`](Siblings::sync), one side may lack a value that the other has. If that side's
+/// context includes the value's dot, it has replaced the value. Otherwise the value is new to it.
 ///
 /// ```
 /// use clocks::version::{Siblings, VersionVector};
@@ -96,8 +98,8 @@ pub struct Siblings<I, V, const N: usize, const S: usize> {
 impl<I, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
     /// The maximum number of current values that one replica has written.
     ///
-    /// Of two sets, the one with the higher counter for a replica holds all of that replica's
-    /// values that survive a sync. So if both sets keep this limit, so does the result.
+    /// In a sync, every surviving value of a given replica is in the set that has the higher
+    /// counter for that replica. So if both sets keep this limit, so does the result.
     const PER_REPLICA: usize = {
         assert!(S >= N, "there must be room for one value of each replica");
         S / N
@@ -111,6 +113,7 @@ impl<I, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
     #[inline]
     #[must_use]
     pub const fn new() -> Self {
+        // Naming the constant triggers its compile-time check.
         let _: usize = Self::PER_REPLICA;
         Self {
             seen: VersionVector::new(),
@@ -169,12 +172,12 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
             Err(IncrementError::NoPlace) => return Err(EventError::NoPlace(value)),
             Err(IncrementError::Exhausted) => return Err(EventError::Exhausted(value)),
         };
-        let stays = |(dot, _): &(Dot<I>, V)| !context.includes(*dot);
-        let own = |sibling: &&(Dot<I>, V)| sibling.0.id == id && stays(sibling);
-        if self.values.iter().filter(own).count() >= Self::PER_REPLICA {
+        let survives = |(dot, _): &(Dot<I>, V)| !context.includes(*dot);
+        let is_own_survivor = |sibling: &&(Dot<I>, V)| sibling.0.id == id && survives(sibling);
+        if self.values.iter().filter(is_own_survivor).count() >= Self::PER_REPLICA {
             return Err(EventError::TooManySiblings(value));
         }
-        self.values.retain(stays);
+        self.values.retain(survives);
         self.insert(dot, value);
         self.seen = seen;
         Ok(dot)
@@ -222,12 +225,12 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
     where
         V: Clone,
     {
-        let known = self.seen.clone();
+        let seen_before = self.seen.clone();
         self.seen.merge(&other.seen)?;
         self.values
             .retain(|(dot, _)| !other.seen.includes(*dot) || other.is_current(*dot));
         for (dot, value) in &other.values {
-            if !known.includes(*dot) {
+            if !seen_before.includes(*dot) {
                 self.insert(*dot, value.clone());
             }
         }
@@ -240,11 +243,11 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
     #[must_use]
     pub fn causality(&self, other: &Self) -> Causality {
         let seen = self.seen.causality(&other.seen);
-        let left = matches!(seen, Causality::After | Causality::Concurrent);
-        let right = matches!(seen, Causality::Before | Causality::Concurrent);
+        let self_is_ahead = matches!(seen, Causality::After | Causality::Concurrent);
+        let other_is_ahead = matches!(seen, Causality::Before | Causality::Concurrent);
         Causality::from_news(
-            left || self.has_replaced_some(other),
-            right || other.has_replaced_some(self),
+            self_is_ahead || self.has_replaced_any_of(other),
+            other_is_ahead || other.has_replaced_any_of(self),
         )
     }
 
@@ -273,7 +276,8 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
         self.values.get(found.ok()?).map(|(_, value)| value)
     }
 
-    fn has_replaced_some(&self, other: &Self) -> bool {
+    /// Whether `other` has a value that this set has seen and no longer holds.
+    fn has_replaced_any_of(&self, other: &Self) -> bool {
         let is_replaced =
             |(dot, _): &(Dot<I>, V)| self.seen.includes(*dot) && !self.is_current(*dot);
         other.values.iter().any(is_replaced)
@@ -283,6 +287,7 @@ impl<I: Copy + Ord, V, const N: usize, const S: usize> Siblings<I, V, N, S> {
     fn insert(&mut self, dot: Dot<I>, value: V) {
         // This cannot fail, because no replica exceeds `PER_REPLICA`.
         let _: Result<(), _> = self.values.push((dot, value));
+        // One step of insertion sort moves the new value into place.
         let mut unsorted = self.values.as_mut_slice();
         while let Some((last, rest)) = unsorted.split_last_mut() {
             match rest.last_mut() {

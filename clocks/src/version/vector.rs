@@ -72,14 +72,15 @@ impl<I: Copy + Ord, const N: usize> VersionVector<I, N> {
         self.counters.iter()
     }
 
-    /// Whether the update `dot` has been seen.
+    /// Whether the update with the id `dot` has been seen.
     #[inline]
     #[must_use]
     pub fn includes(&self, dot: Dot<I>) -> bool {
         dot.counter.get() <= self.get(dot.id)
     }
 
-    /// Records a new update by replica `id`, which must own this copy, and returns its dot.
+    /// Records a new update by replica `id`, which must own this copy. Returns the update's id, a
+    /// [`Dot`].
     ///
     /// # Errors
     ///
@@ -124,8 +125,8 @@ impl<I: Copy + Ord, const N: usize> VersionVector<I, N> {
 
     /// Frees the entry of a replica that has made its `last` update.
     ///
-    /// The [module](super) says when this is safe. If it is done too early, old updates reappear as
-    /// new ones.
+    /// The [module documentation](super) says when this is safe. If it is done too early, old
+    /// updates reappear as new ones.
     ///
     /// # Errors
     ///

@@ -70,8 +70,8 @@ impl Default for Assumptions {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Exchange {
-    asked_at: Instant,
-    mark: Timestamp,
+    sent_at: Instant,
+    nonce: Timestamp,
 }
 
 impl Exchange {
@@ -81,8 +81,8 @@ impl Exchange {
     #[must_use]
     pub const fn new(now: Instant, mark: Timestamp) -> Self {
         Self {
-            asked_at: now,
-            mark,
+            sent_at: now,
+            nonce: mark,
         }
     }
 
@@ -91,17 +91,18 @@ impl Exchange {
     pub fn question(&self) -> Packet {
         Packet {
             header: Header::CLIENT,
-            transmit: self.mark,
+            transmit: self.nonce,
             ..Packet::default()
         }
     }
 
-    /// Validates a reply that arrived at `now` and turns it into a sample. An exchange takes one
-    /// reply: drop it once there is a sample, or a duplicate of the reply counts as another one.
+    /// Validates the response `answer`, which arrived at `now`, and turns it into a sample. Drop
+    /// the exchange once it has produced a sample, or a duplicate of the response would produce
+    /// another.
     ///
     /// # Errors
     ///
-    /// [`Refusal`]. After [`Refusal::Bogus`], the real reply may still arrive.
+    /// [`Refusal`]. After [`Refusal::Bogus`], the real response may still arrive.
     #[doc(alias = "validate")]
     pub fn judge(
         &self,
@@ -114,7 +115,7 @@ impl Exchange {
             .transmit
             .since(answer.receive)
             .ok_or(Refusal::Impossible)?;
-        let elapsed = now.saturating_since(self.asked_at);
+        let elapsed = now.saturating_since(self.sent_at);
         let imprecision = precision(answer.precision).saturating_add(assumptions.precision);
 
         // Neither packet can arrive before it was sent, which bounds the offset on both sides.
@@ -122,18 +123,18 @@ impl Exchange {
         let server_sent = server_received.saturating_add(i128::from(processing.as_micros()));
         let delay_min = i128::from(assumptions.path.one_way_min().as_micros())
             .saturating_sub(i128::from(imprecision.as_micros()));
-        let latest = server_received - i128::from(self.asked_at.as_micros()) - delay_min;
-        let earliest = server_sent - i128::from(now.as_micros()) + delay_min;
+        let offset_max = server_received - i128::from(self.sent_at.as_micros()) - delay_min;
+        let offset_min = server_sent - i128::from(now.as_micros()) + delay_min;
         let drift = assumptions.drift;
-        let mut estimate = path::estimate((self.asked_at, now), (earliest, latest), drift)
+        let mut estimate = path::estimate((self.sent_at, now), (offset_min, offset_max), drift)
             .map_err(|_| Refusal::Impossible)?;
         // The estimate holds throughout the exchange, so it can be dated at the end.
         estimate.at = now;
 
-        let root = answer.root_delay.duration().as_micros().div_ceil(2);
+        let half_root_delay = answer.root_delay.duration().as_micros().div_ceil(2);
         estimate.error = estimate
             .error
-            .saturating_add(Duration::from_micros(root))
+            .saturating_add(Duration::from_micros(half_root_delay))
             .saturating_add(answer.root_dispersion.duration());
         if estimate.error > assumptions.error_max {
             return Err(Refusal::TooInexact);
@@ -147,21 +148,21 @@ impl Exchange {
     }
 
     /// Checks that the packet is the response to this request, from a synchronised server.
-    fn check(&self, answer: &Packet) -> Result<(), Refusal> {
-        if !answer.header.is_server() || answer.origin != self.mark {
+    fn check(&self, response: &Packet) -> Result<(), Refusal> {
+        if !response.header.is_server() || response.origin != self.nonce {
             return Err(Refusal::Bogus);
         }
         // Old servers respond with version 3, whose fields have the same meaning.
-        if !matches!(answer.header.version(), 3 | 4) {
-            return Err(Refusal::Version(answer.header.version()));
+        if !matches!(response.header.version(), 3 | 4) {
+            return Err(Refusal::Version(response.header.version()));
         }
-        if answer.stratum == 0 {
-            return Err(Refusal::Kiss(Kiss::from(answer.reference_id)));
+        if response.stratum == 0 {
+            return Err(Refusal::Kiss(Kiss::from(response.reference_id)));
         }
-        let is_synchronised = answer.stratum < 16
-            && answer.header.leap() != Leap::Unsynchronised
-            && answer.receive != Timestamp::UNKNOWN
-            && answer.transmit != Timestamp::UNKNOWN;
+        let is_synchronised = response.stratum < 16
+            && response.header.leap() != Leap::Unsynchronised
+            && response.receive != Timestamp::UNKNOWN
+            && response.transmit != Timestamp::UNKNOWN;
         if is_synchronised {
             Ok(())
         } else {
@@ -172,6 +173,7 @@ impl Exchange {
 
 /// 2 to the power of `exponent`, in seconds, rounded up to a microsecond.
 fn precision(exponent: i8) -> Duration {
+    // The shift rounds down, so a negative exponent adds one microsecond.
     let power = u32::from(exponent.unsigned_abs());
     let micros = 1_000_000u64;
     Duration::from_micros(if exponent < 0 {
@@ -188,7 +190,8 @@ fn precision(exponent: i8) -> Duration {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Sample {
-    /// The offset when the response arrived. Its error includes the server's root distance.
+    /// The offset when the response arrived. Its error includes the server's own error against its
+    /// reference clock (the root distance).
     pub estimate: Estimate,
     /// The round-trip network delay.
     pub delay: Duration,

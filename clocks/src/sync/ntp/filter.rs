@@ -7,6 +7,7 @@ use crate::{Duration, Estimate, Instant, Offset};
 
 use super::Sample;
 
+/// The number of samples in the filter, which NTP calls stages.
 const STAGES: usize = 8;
 
 /// The error of a missing sample, which exceeds that of any real one [Mills10 §7.2].
@@ -14,21 +15,21 @@ const ERROR_MISSING: Duration = Duration::from_secs(16);
 
 /// The clock filter: the last eight samples of one server [Mills10 §10].
 ///
-/// Queueing delays a response and can make its offset wrong by up to as much. Samples without
-/// queueing have the smallest delay, so the filter selects the one with the smallest error, and
-/// uses the others only to rate its quality. Errors grow with age, so a newer sample wins once the
-/// possible drift exceeds its queueing delay.
+/// Queueing delays a response, and can make its offset wrong by up to that delay. So the filter
+/// selects the sample with the smallest error bound, which is the least delayed one, and uses the
+/// others only to compute jitter and dispersion. Error bounds grow with age, so a newer sample wins
+/// once the possible drift since the older one exceeds the newer one's extra error.
 ///
 /// Two filters are equal if they have the same samples in the same order.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Filter {
-    /// Newest first, with [`NONE`] in unused slots.
+    /// Newest first, with [`UNUSED`] in unused slots.
     samples: [Sample; STAGES],
-    taken: u8,
+    len: u8,
 }
 
-const NONE: Sample = Sample {
+const UNUSED: Sample = Sample {
     estimate: Estimate {
         at: Instant::ZERO,
         offset: Offset::from_micros(0),
@@ -47,9 +48,9 @@ pub struct Measure {
     /// The root mean square of the other samples' distances from that sample, or zero if there are
     /// none.
     pub jitter: Duration,
-    /// The sum of all stages' current errors in ascending order, weighted 1/2, 1/4 and so on. A
-    /// missing sample counts as 16 s, so this falls below 1 s with the fourth sample, and to the
-    /// size of the errors with the eighth.
+    /// A weighted sum of the current errors of all eight samples. The smallest has the weight 1/2,
+    /// the next 1/4, and so on. A missing sample counts as 16 s. So the dispersion falls below 1 s
+    /// with the fourth sample, and to the size of the real errors with the eighth.
     pub dispersion: Duration,
 }
 
@@ -58,27 +59,29 @@ impl Filter {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            samples: [NONE; STAGES],
-            taken: 0,
+            samples: [UNUSED; STAGES],
+            len: 0,
         }
     }
 
     /// Adds a sample, and drops the oldest if there are already eight.
     pub fn insert(&mut self, sample: Sample) {
-        let mut pushed = sample;
+        // Shift all samples back by one slot.
+        let mut carried = sample;
         for slot in &mut self.samples {
-            mem::swap(slot, &mut pushed);
+            mem::swap(slot, &mut carried);
         }
-        if usize::from(self.taken) < STAGES {
-            self.taken += 1;
+        if usize::from(self.len) < STAGES {
+            self.len += 1;
         }
     }
 
     fn samples(&self) -> impl Iterator<Item = &Sample> {
-        self.samples.iter().take(usize::from(self.taken))
+        self.samples.iter().take(usize::from(self.len))
     }
 
-    /// Evaluates the filter at `now`, in 64 steps. Returns `None` if it has no samples.
+    /// Selects the best sample as of `now`, and computes jitter and dispersion. Returns `None` if
+    /// there are no samples.
     #[must_use]
     pub fn measure(&self, now: Instant, drift: Drift) -> Option<Measure> {
         let mut best: Option<(Duration, Sample)> = None;
@@ -86,21 +89,21 @@ impl Filter {
         for sample in self.samples() {
             let Estimate { error, .. } = sample.estimate.carried_to(now, drift);
             // The comparison is strict, so that ties go to the newest sample.
-            if best.is_none_or(|(least, _)| error < least) {
+            if best.is_none_or(|(smallest, _)| error < smallest) {
                 best = Some((error, *sample));
             }
             // Insert the error in sorted order, and drop the largest.
-            let mut pushed = error;
+            let mut carried = error;
             for slot in &mut errors {
-                if pushed < *slot {
-                    mem::swap(slot, &mut pushed);
+                if carried < *slot {
+                    mem::swap(slot, &mut carried);
                 }
             }
         }
         let (_, sample) = best?;
         // Fold from the largest error, halving at each stage.
-        let dispersion = errors.iter().rev().fold(Duration::ZERO, |behind, error| {
-            error.saturating_add(behind).saturating_div(2)
+        let dispersion = errors.iter().rev().fold(Duration::ZERO, |sum, error| {
+            error.saturating_add(sum).saturating_div(2)
         });
         Some(Measure {
             sample,
@@ -109,6 +112,7 @@ impl Filter {
         })
     }
 
+    /// The root mean square of the other samples' offsets from that of `best`.
     fn jitter(&self, best: &Sample) -> Duration {
         let mut count = 0u64;
         let mut squares = 0u64;

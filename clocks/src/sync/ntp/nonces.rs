@@ -57,18 +57,18 @@ fn siphash([key_0, key_1]: [u64; 2], word: u64) -> u64 {
         key_0 ^ 0x6c79_6765_6e65_7261,
         key_1 ^ 0x7465_6462_7974_6573,
     ];
-    // The message, then its length.
+    // The message block, then the final block, whose top byte is the message length.
     for block in [word, 8 << 56] {
         state[3] ^= block;
-        state = round(round(state));
+        state = sip_round(sip_round(state));
         state[0] ^= block;
     }
     state[2] ^= 0xff;
-    let [a, b, c, d] = round(round(round(round(state))));
+    let [a, b, c, d] = sip_round(sip_round(sip_round(sip_round(state))));
     a ^ b ^ c ^ d
 }
 
-const fn round([mut a, mut b, mut c, mut d]: [u64; 4]) -> [u64; 4] {
+const fn sip_round([mut a, mut b, mut c, mut d]: [u64; 4]) -> [u64; 4] {
     a = a.wrapping_add(b);
     b = b.rotate_left(13) ^ a;
     a = a.rotate_left(32);

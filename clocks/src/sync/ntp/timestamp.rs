@@ -9,9 +9,10 @@ const MICROS_PER_SEC: u64 = 1_000_000;
 
 /// An NTP timestamp: 32 bits of seconds since 1900, and a 32-bit fraction in units of about 233 ps.
 ///
-/// It wraps on 7 February 2036 and every 136 years after that [Mills10 §6]. So timestamps have no
-/// order, only a wrapping difference ([`since`](Timestamp::since)). Converting one to a
-/// [`WallTime`] needs a pivot that selects the era.
+/// It wraps on 7 February 2036 and every 136 years after that; each such period is an *era*
+/// [Mills10 §6]. So timestamps have no order, only a wrapping difference
+/// ([`since`](Timestamp::since)). Converting one to a [`WallTime`] needs a *pivot*: a time known to
+/// be earlier, which selects the era.
 ///
 /// ```
 /// use clocks::WallTime;
@@ -66,6 +67,7 @@ impl Timestamp {
     #[must_use]
     pub const fn wall(self, pivot: WallTime) -> WallTime {
         let pivot_secs = pivot.as_micros() / MICROS_PER_SEC;
+        // The seconds since the pivot. The next line reduces them modulo one era.
         let secs = (self.0 >> 32).wrapping_sub(pivot_secs.wrapping_add(SECS_1900_TO_1970));
         let secs = pivot_secs.saturating_add(secs & 0xffff_ffff);
         let micros = ((self.0 & 0xffff_ffff) * MICROS_PER_SEC) >> 32;

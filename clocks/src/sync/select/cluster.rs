@@ -1,4 +1,7 @@
 //! NTP's cluster and combine algorithms, which turn several sources into one estimate.
+//!
+//! A source with a wrong time is a *falseticker*, or a liar in the public names. Clustering drops
+//! outliers from the other sources, and the *survivors* are averaged.
 
 use core::{array, fmt};
 
@@ -103,16 +106,18 @@ pub fn select<const N: usize>(
         present += 1;
     }
     let intervals = intervals.get(..present).ok_or(NoAgreement)?;
-    let truth = enclose(intervals, liars_max).ok_or(NoAgreement)?;
+    // `possible` contains the true offset if at most `liars_max` sources are wrong. `overlap` is
+    // where a majority agrees, and only sources whose offset lies in it can survive.
+    let possible = enclose(intervals, liars_max).ok_or(NoAgreement)?;
     let overlap = intersection(intervals)
         .or_else(|| enclose(intervals, present.saturating_sub(1) / 2))
         .ok_or(NoAgreement)?;
 
     let mut standings = array::from_fn(|index| match sources.get(index) {
-        Some(Some(source)) => standing(source, overlap, truth),
+        Some(Some(source)) => classify(source, overlap, possible),
         _ => Standing::Silent,
     });
-    while let Some(outlier) = farthest(sources, &standings) {
+    while let Some(outlier) = next_outlier(sources, &standings) {
         if let Some(standing) = standings.get_mut(outlier) {
             *standing = Standing::Outlier;
         }
@@ -124,16 +129,17 @@ pub fn select<const N: usize>(
             at: at.max().unwrap_or(Instant::ZERO),
             offset,
             error: offset
-                .distance(truth.earliest)
-                .max(offset.distance(truth.latest)),
+                .distance(possible.earliest)
+                .max(offset.distance(possible.latest)),
         },
         standings,
     })
 }
 
-fn standing(source: &Source, overlap: Interval, truth: Interval) -> Standing {
+/// The status of a source before clustering.
+fn classify(source: &Source, overlap: Interval, possible: Interval) -> Standing {
     let reported = Interval::from(source.estimate);
-    if reported.latest < truth.earliest || truth.latest < reported.earliest {
+    if reported.latest < possible.earliest || possible.latest < reported.earliest {
         Standing::Liar
     } else if overlap.contains(source.estimate.offset) {
         Standing::Survivor
@@ -153,29 +159,29 @@ fn survivors<'a>(
     })
 }
 
-/// The survivor that is farthest from the others, if it should be dropped: that is, if its RMS
-/// distance from them exceeds the smallest jitter of any survivor.
-fn farthest(sources: &[Option<Source>], standings: &[Standing]) -> Option<usize> {
+/// The index of the survivor that is farthest from the others, if it should be dropped. That is the
+/// case if its root mean square distance from them exceeds the smallest jitter of any survivor.
+fn next_outlier(sources: &[Option<Source>], standings: &[Standing]) -> Option<usize> {
     let survivors = survivors(sources, standings);
     if survivors.clone().count() <= SURVIVORS_MIN {
         return None;
     }
-    let spread = |source: &Source| {
+    let squared_distances = |source: &Source| {
         survivors.clone().fold(0u64, |sum, (_, other)| {
             sum.saturating_add(square(
                 source.estimate.offset.distance(other.estimate.offset),
             ))
         })
     };
-    let (farthest, spread) = survivors
+    let (farthest, squared_distances) = survivors
         .clone()
-        .map(|(index, source)| (index, spread(source)))
-        .max_by_key(|(_, spread)| *spread)?;
+        .map(|(index, source)| (index, squared_distances(source)))
+        .max_by_key(|(_, squared_distances)| *squared_distances)?;
     let others = u64::try_from(survivors.clone().count())
         .ok()?
         .saturating_sub(1);
     let jitter_min = survivors.map(|(_, source)| source.jitter).min()?;
-    (spread > square(jitter_min).saturating_mul(others)).then_some(farthest)
+    (squared_distances > square(jitter_min).saturating_mul(others)).then_some(farthest)
 }
 
 fn square(duration: Duration) -> u64 {
@@ -190,17 +196,17 @@ fn mean(sources: &[Option<Source>], standings: &[Standing], overlap: Interval) -
     const DISTANCE_MAX: u64 = 1 << 42;
     let survivors = survivors(sources, standings).map(|(_, source)| source.estimate);
     let error = |estimate: Estimate| estimate.error.as_micros().clamp(1, u64::MAX / WEIGHT_MAX);
-    let Some(least) = survivors.clone().map(error).min() else {
+    let Some(error_min) = survivors.clone().map(error).min() else {
         return overlap.middle();
     };
-    let (mut weights, mut sum) = (0u64, 0u64);
+    let (mut weight_sum, mut weighted_sum) = (0u64, 0u64);
     for estimate in survivors {
-        let weight = least * WEIGHT_MAX / error(estimate);
+        let weight = error_min * WEIGHT_MAX / error(estimate);
         let distance = estimate.offset.distance(overlap.earliest).as_micros();
-        weights = weights.saturating_add(weight);
-        sum = sum.saturating_add(weight * distance.min(DISTANCE_MAX));
+        weight_sum = weight_sum.saturating_add(weight);
+        weighted_sum = weighted_sum.saturating_add(weight * distance.min(DISTANCE_MAX));
     }
-    let distance = sum.checked_div(weights).unwrap_or(0);
+    let distance = weighted_sum.checked_div(weight_sum).unwrap_or(0);
     Offset::from_micros(
         overlap
             .earliest

@@ -80,7 +80,7 @@ pub struct Agreement {
 /// ```
 #[must_use]
 pub fn marzullo(sources: &[Interval]) -> Option<Agreement> {
-    let mut most: Option<Agreement> = None;
+    let mut best: Option<Agreement> = None;
     // Skip inverted intervals.
     let starts = sources
         .iter()
@@ -99,13 +99,14 @@ pub fn marzullo(sources: &[Interval]) -> Option<Agreement> {
                 agreement.interval.latest = agreement.interval.latest.min(source.latest);
             }
         }
-        if most.is_none_or(|most| beats(&agreement, &most)) {
-            most = Some(agreement);
+        if best.is_none_or(|best| beats(&agreement, &best)) {
+            best = Some(agreement);
         }
     }
-    most
+    best
 }
 
+/// Whether `one` has more sources than `other`, or as many and a narrower or earlier interval.
 fn beats(one: &Agreement, other: &Agreement) -> bool {
     let rank = |agreement: &Agreement| (agreement.interval.width(), agreement.interval.earliest);
     one.sources > other.sources || one.sources == other.sources && rank(one) < rank(other)
@@ -132,13 +133,13 @@ fn beats(one: &Agreement, other: &Agreement) -> bool {
 /// ```
 #[must_use]
 pub fn enclose(sources: &[Interval], liars: usize) -> Option<Interval> {
-    let honest = sources
+    let correct = sources
         .len()
         .checked_sub(liars)
-        .filter(|honest| *honest > 0)?;
+        .filter(|correct| *correct > 0)?;
     let agreed = |offset: &Offset| {
         let containing = sources.iter().filter(|source| source.contains(*offset));
-        containing.count() >= honest
+        containing.count() >= correct
     };
     let starts = sources.iter().map(|source| source.earliest);
     let ends = sources.iter().map(|source| source.latest);

@@ -1,4 +1,5 @@
-//! The client's events, derived from the difference between its state and what it has reported.
+//! The NTP client's events. Each is derived from the difference between the client's current state
+//! and what it has already reported.
 
 use core::array;
 
@@ -51,12 +52,14 @@ struct Condition {
 }
 
 impl Condition {
-    /// Updates the condition. Where it has ended, it is reported again if it recurs.
+    /// Sets the servers for which the condition holds. If it has ended for a server, it is reported
+    /// again when it recurs.
     fn set(&mut self, active: u32) {
         self.active = active;
         self.reported &= active;
     }
 
+    /// The first server whose condition is unreported. It counts as reported from now on.
     fn next(&mut self) -> Option<usize> {
         let unreported = self.active & !self.reported;
         let server = usize::try_from(unreported.trailing_zeros()).ok()?;
@@ -86,32 +89,33 @@ impl<const SERVERS: usize> PendingEvents<SERVERS> {
         }
     }
 
-    pub(super) fn unreachable(&mut self, server: usize) {
+    pub(super) fn mark_unreachable(&mut self, server: usize) {
         self.unreachable.set(self.unreachable.active | bit(server));
     }
 
-    pub(super) fn reachable(&mut self, server: usize) {
+    pub(super) fn mark_reachable(&mut self, server: usize) {
         self.unreachable.set(self.unreachable.active & !bit(server));
     }
 
-    pub(super) fn falsetickers(&mut self, servers: u32) {
+    pub(super) fn set_falsetickers(&mut self, servers: u32) {
         self.falsetickers.set(servers);
     }
 
-    pub(super) fn kiss(&mut self, server: usize, kiss: Kiss) {
+    pub(super) fn record_kiss(&mut self, server: usize, kiss: Kiss) {
         if let Some(slot) = self.kisses.get_mut(server) {
             *slot = Some(kiss);
         }
     }
 
     /// Drops the events of a server that was stopped or replaced.
-    pub(super) fn forget(&mut self, server: usize) {
-        self.reachable(server);
+    pub(super) fn forget_server(&mut self, server: usize) {
+        self.mark_reachable(server);
         if let Some(kiss) = self.kisses.get_mut(server) {
             *kiss = None;
         }
     }
 
+    /// The next unreported event. `synchronised` says whether the client has an estimate.
     pub(super) fn next(&mut self, synchronised: bool) -> Option<Event> {
         let mut kisses = self.kisses.iter_mut().enumerate();
         if let Some(event) = kisses.find_map(|(server, kiss)| {

@@ -1,4 +1,5 @@
-//! The state for one server: the request in flight, the clock filter and the poll interval.
+//! The NTP client's state for one server: the request in flight, the clock filter and the poll
+//! interval.
 
 use crate::bounded::Drift;
 use crate::sync::ntp::{
@@ -20,26 +21,27 @@ pub(super) struct Server {
     filter: Filter,
     exchange: Option<Exchange>,
     interval: Duration,
-    /// The configured minimum interval, or a longer one after a `RATE` kiss.
+    /// The configured minimum interval, or a longer one after a `RATE` kiss-o'-death packet.
     interval_min: Duration,
     /// The number of requests left in the burst, including the next one.
     burst_left: u8,
+    /// The number of requests in a row without a valid response.
     unanswered: u8,
     /// The number of requests since the start, or `None` after the first valid response.
     startup_polls: Option<u8>,
 }
 
 impl Config {
-    fn shortest(&self) -> Duration {
+    fn effective_interval_min(&self) -> Duration {
         self.interval_min.max(Duration::from_millis(1))
     }
 
-    fn longest(&self) -> Duration {
-        self.interval_max.max(self.shortest())
+    fn effective_interval_max(&self) -> Duration {
+        self.interval_max.max(self.effective_interval_min())
     }
 
     fn burst_interval(&self) -> Duration {
-        self.shortest().min(BURST_INTERVAL)
+        self.effective_interval_min().min(BURST_INTERVAL)
     }
 }
 
@@ -48,8 +50,8 @@ impl Server {
         Self {
             filter: Filter::new(),
             exchange: None,
-            interval: config.shortest(),
-            interval_min: config.shortest(),
+            interval: config.effective_interval_min(),
+            interval_min: config.effective_interval_min(),
             burst_left: BURST_LEN,
             unanswered: 0,
             startup_polls: Some(0),
@@ -77,52 +79,60 @@ impl Server {
     }
 
     /// Handles the poll timer. A request that is still in flight counts as lost. Returns the delay
-    /// until the next poll, which is normally the interval lengthened by `stretch / 1024`.
-    pub(super) fn on_due(&mut self, config: &Config, stretch: u64) -> Duration {
+    /// until the next poll, which is normally the interval lengthened by the fraction
+    /// `poll_jitter / 1024`.
+    pub(super) fn on_poll_timer(&mut self, config: &Config, poll_jitter: u64) -> Duration {
         if self.exchange.take().is_some() {
             self.unanswered = self.unanswered.saturating_add(1);
         }
         self.burst_left = self.burst_left.saturating_sub(1);
-        self.startup_polls = self.startup_polls.map(|asked| asked.saturating_add(1));
+        self.startup_polls = self.startup_polls.map(|polls| polls.saturating_add(1));
         if self.burst_left > 0 {
             return config.burst_interval();
         }
         // Retry early, because after a power cut the server or the network may start later than
         // this client.
-        if let Some(asked) = self.startup_polls {
+        if let Some(polls) = self.startup_polls {
             let wait = config
                 .burst_interval()
-                .saturating_mul(1 << (asked / BURST_LEN));
+                .saturating_mul(1 << (polls / BURST_LEN));
             if wait < self.interval_min {
                 return wait;
             }
         }
         if self.is_unreachable() {
-            self.interval = self.interval.saturating_mul(2).min(config.longest());
+            self.interval = self
+                .interval
+                .saturating_mul(2)
+                .min(config.effective_interval_max());
         }
-        let longer = self.interval.saturating_div(1_024).saturating_mul(stretch);
-        self.interval.saturating_add(longer)
+        let extra = self
+            .interval
+            .saturating_div(1_024)
+            .saturating_mul(poll_jitter);
+        self.interval.saturating_add(extra)
     }
 
-    pub(super) fn ask(&mut self, now: Instant, mark: Timestamp) -> Packet {
-        self.exchange.insert(Exchange::new(now, mark)).question()
+    pub(super) fn request(&mut self, now: Instant, nonce: Timestamp) -> Packet {
+        self.exchange.insert(Exchange::new(now, nonce)).question()
     }
 
     /// Validates a response. `reading` is the clock reading at its arrival, and `now` is the later
     /// of that and the latest time seen. Changes nothing.
-    pub(super) fn judge(
+    pub(super) fn validate(
         &self,
         reading: Instant,
         now: Instant,
-        answer: &Packet,
+        response: &Packet,
         assumptions: &Assumptions,
     ) -> Result<Sample, Refusal> {
         let exchange = self.exchange.as_ref().ok_or(Refusal::Bogus)?;
-        let sample = exchange.judge(now, answer, assumptions)?;
-        // If the request was stamped with a reading from the future, `now` is that same reading,
-        // and the exchange seems to have taken no time at all.
+        let sample = exchange.judge(now, response, assumptions)?;
+        // The clock went back, so the request may have been sent at a wrong reading far in the
+        // future. `now` is then that same reading, and the exchange seems to have taken no time. So
+        // it must also be valid at the actual reading.
         if reading < now {
-            exchange.judge(reading, answer, assumptions)?;
+            exchange.judge(reading, response, assumptions)?;
         }
         Ok(sample)
     }
@@ -134,13 +144,13 @@ impl Server {
         sample: Sample,
         config: &Config,
     ) -> Option<Duration> {
-        let was_late = self.startup_polls.take().is_some_and(|asked| asked > 1);
-        let mut starts_burst = was_late || self.is_unreachable();
-        if let Some(before) = self.contradicted(now, sample, config) {
+        let missed_first_poll = self.startup_polls.take().is_some_and(|polls| polls > 1);
+        let mut starts_burst = missed_first_poll || self.is_unreachable();
+        if let Some(previous) = self.contradicted(now, sample, config) {
             self.filter = Filter::new();
-            // Burst only if the server was stable before, or one whose clock keeps jumping would
-            // get bursts forever.
-            starts_burst |= before.dispersion <= config.assumptions.error_max;
+            // Start a burst only if the server was stable before. Otherwise a server whose clock
+            // keeps jumping would get bursts forever.
+            starts_burst |= previous.dispersion <= config.assumptions.error_max;
         }
         self.exchange = None;
         self.unanswered = 0;
@@ -151,7 +161,7 @@ impl Server {
             return Some(config.burst_interval());
         }
         if self.burst_left == 0 {
-            self.adapt(now, config);
+            self.adapt_interval(now, config);
         }
         None
     }
@@ -161,12 +171,12 @@ impl Server {
     fn contradicted(&self, now: Instant, sample: Sample, config: &Config) -> Option<Measure> {
         let drift = config.assumptions.drift;
         self.measure(now, drift)
-            .filter(|before| sample.estimate.contradicts(before.sample.estimate, drift))
+            .filter(|previous| sample.estimate.contradicts(previous.sample.estimate, drift))
     }
 
-    /// Doubles or halves the interval, towards the one over which the drift equals the best
-    /// sample's error.
-    fn adapt(&mut self, now: Instant, config: &Config) {
+    /// Doubles or halves the poll interval. The target is the time in which the local clock can
+    /// drift by as much as the best sample's error.
+    fn adapt_interval(&mut self, now: Instant, config: &Config) {
         let drift = config.assumptions.drift;
         let Some(measure) = self.measure(now, drift) else {
             return;
@@ -174,7 +184,7 @@ impl Server {
         let error = measure.sample.estimate.error;
         let doubled = self.interval.saturating_mul(2);
         if drift.growth(doubled) <= error {
-            self.interval = doubled.min(config.longest());
+            self.interval = doubled.min(config.effective_interval_max());
         } else if drift.growth(self.interval) > error {
             self.interval = self.interval.saturating_div(2).max(self.interval_min);
         }
@@ -188,7 +198,10 @@ impl Server {
             return None;
         }
         (self.burst_left, self.startup_polls) = (0, None);
-        self.interval = self.interval.saturating_mul(2).min(config.longest());
+        self.interval = self
+            .interval
+            .saturating_mul(2)
+            .min(config.effective_interval_max());
         self.interval_min = self.interval;
         Some(self.interval)
     }
