@@ -16,8 +16,8 @@
 //! only where a single log, such as Raft's, orders the changes. Each change carries the index of
 //! its log entry, and a repeated entry is ignored. Indexes may have gaps, because a log has other
 //! entries too, so a lost change cannot be detected from them. [`Anchor::fingerprint`] shows
-//! whether two machines agree. With gossip, or with a list of live nodes, use a placement whose
-//! basis is [`basis::Members`].
+//! whether two machines agree. With gossip, or with a list of live nodes, use a placement that
+//! depends only on the set of nodes ([`basis::Members`]).
 //!
 //! For the same reason, a snapshot must contain [`Anchor::saved`], not just the list of nodes.
 //!
@@ -37,24 +37,24 @@ pub use saved::{NotRestored, Saved};
 
 use core::hint::select_unpredictable;
 
-use crate::bits::{halves, part};
+use crate::bits::{halves, uniform_below};
 use crate::{Identifier, Key, Placement, Refused, basis, hash, list};
 
-/// The memory for one bucket. Provide as many as there will ever be nodes at the same time, with
-/// some to spare.
+/// The memory for one bucket, which the API calls a place. Provide as many as there will ever be
+/// nodes at the same time, with some to spare.
 #[doc(alias("bucket", "slot"))]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Place<I> {
     node: I,
     /// The number of working buckets just after this one was removed, or 0 while it is working.
-    left: u16,
+    working_after_removal: u16,
     /// The bucket that took this one's position when it was removed.
     successor: u16,
     /// This bucket's position in `order`.
     position: u16,
-    /// One element of a separate array that is stored across the buckets. It lists the working
-    /// buckets, then the free ones, most recently freed first.
+    /// This field does not describe this bucket. Taken over all buckets, it forms a separate array
+    /// of bucket indexes: the working buckets, then the free ones, most recently freed first.
     order: u16,
 }
 
@@ -63,7 +63,7 @@ impl<I> Place<I> {
     pub const fn unused(any: I) -> Self {
         Self {
             node: any,
-            left: 0,
+            working_after_removal: 0,
             successor: 0,
             position: 0,
             order: 0,
@@ -118,13 +118,13 @@ pub enum Applied {
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Anchor<I, M> {
-    places: M,
+    buckets: M,
     /// The number of buckets, working or free. The memory may be larger.
     capacity: u16,
     working: u16,
     applied: u64,
-    /// The fallback result, used only if the memory has shrunk.
-    first: I,
+    /// The result of a lookup if `M` has shrunk since construction, which avoids a panic.
+    fallback: I,
 }
 
 impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
@@ -140,40 +140,42 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
         self.capacity
     }
 
-    fn place(&self, number: u16) -> Option<&Place<I>> {
-        self.places.as_ref().get(usize::from(number))
+    fn bucket(&self, index: u16) -> Option<&Place<I>> {
+        self.buckets.as_ref().get(usize::from(index))
     }
 
-    fn all(&self) -> impl Iterator<Item = &Place<I>> {
-        self.places.as_ref().iter().take(self.capacity.into())
+    fn all_buckets(&self) -> impl Iterator<Item = &Place<I>> {
+        self.buckets.as_ref().iter().take(self.capacity.into())
     }
 
-    /// The node for a key with these draws. It is `None` only if the memory has shrunk.
+    /// The node for a key with these hashes. It is `None` only if the memory has shrunk.
     #[inline]
-    fn search(&self, draws: Draws) -> Option<I> {
-        let drawn = self.place(draws.below(self.capacity))?;
-        // Whether the first bucket is free is unpredictable, so load the second one without a
-        // branch.
-        let second = self.place(draws.below(drawn.left))?;
-        let mut place = select_unpredictable(drawn.left == 0, drawn, second);
-        let mut among = drawn.left;
-        while place.left != 0 {
-            place = if place.left < among {
-                among = place.left;
-                self.place(draws.below(among))?
+    fn lookup(&self, hashes: KeyHashes) -> Option<I> {
+        let initial = self.bucket(hashes.below(self.capacity))?;
+        // If the first bucket is free, the key is hashed again among those that were working at its
+        // removal. That case is unpredictable, so the second bucket is loaded without a branch.
+        let second = self.bucket(hashes.below(initial.working_after_removal))?;
+        let mut bucket = select_unpredictable(initial.working_after_removal == 0, initial, second);
+        let mut candidates = initial.working_after_removal;
+        while bucket.working_after_removal != 0 {
+            bucket = if bucket.working_after_removal < candidates {
+                candidates = bucket.working_after_removal;
+                self.bucket(hashes.below(candidates))?
             } else {
-                // This bucket had already been removed at that time, and its successor had its
-                // position.
-                self.place(place.successor)?
+                // This bucket was removed before the one that led here. Its successor had taken its
+                // position by then.
+                self.bucket(bucket.successor)?
             };
         }
-        Some(place.node)
+        Some(bucket.node)
     }
 
     /// The bucket of a working node.
     fn find(&self, node: I) -> Option<u16> {
-        let mut places = (0..self.capacity).zip(self.all());
-        places.find_map(|(number, place)| (place.left == 0 && place.node == node).then_some(number))
+        let mut buckets = (0..self.capacity).zip(self.all_buckets());
+        buckets.find_map(|(index, bucket)| {
+            (bucket.working_after_removal == 0 && bucket.node == node).then_some(index)
+        })
     }
 }
 
@@ -190,7 +192,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
     /// [`Refused::NoRoom`] if there are more nodes than buckets.
     pub fn new(memory: M, nodes: &[I]) -> Result<Self, Refused<I>> {
         let capacity = u16::try_from(memory.as_ref().len()).unwrap_or(u16::MAX);
-        let first = list::first_of(nodes, |node| *node)?;
+        let fallback = list::check_distinct(nodes, |node| *node)?;
         let working = match u16::try_from(nodes.len()) {
             Ok(count) if count <= capacity => count,
             _ => {
@@ -199,12 +201,12 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
                 });
             }
         };
-        let mut anchor = Self::all_working(memory, capacity, first);
-        for number in (working..capacity).rev() {
-            anchor.free(number);
+        let mut anchor = Self::all_working(memory, capacity, fallback);
+        for index in (working..capacity).rev() {
+            anchor.free(index);
         }
-        for (place, node) in anchor.places.as_mut().iter_mut().zip(nodes) {
-            place.node = *node;
+        for (bucket, node) in anchor.buckets.as_mut().iter_mut().zip(nodes) {
+            bucket.node = *node;
         }
         Ok(anchor)
     }
@@ -228,7 +230,7 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
             Change::Remove(node) => match self.find(node) {
                 None => return Err(Refused::Unknown(node)),
                 Some(_) if self.working == 1 => return Err(Refused::NoNodes),
-                Some(number) => self.free(number),
+                Some(bucket) => self.free(bucket),
             },
         }
         self.applied = index;
@@ -248,70 +250,72 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
     }
 
     /// A table in which all buckets are working and hold the node `any`.
-    fn all_working(mut places: M, capacity: u16, any: I) -> Self {
-        for (number, place) in (0..capacity).zip(places.as_mut()) {
-            *place = Place {
+    fn all_working(mut buckets: M, capacity: u16, any: I) -> Self {
+        for (index, bucket) in (0..capacity).zip(buckets.as_mut()) {
+            *bucket = Place {
                 node: any,
-                left: 0,
-                successor: number,
-                position: number,
-                order: number,
+                working_after_removal: 0,
+                successor: index,
+                position: index,
+                order: index,
             };
         }
         Self {
-            places,
+            buckets,
             capacity,
             working: capacity,
             applied: 0,
-            first: any,
+            fallback: any,
         }
     }
 
-    /// Frees a bucket. The last working bucket takes its position, and it becomes the first free
-    /// one.
-    fn free(&mut self, number: u16) {
-        let left = self.working.saturating_sub(1);
-        let last = self.place(left).map_or(number, |slot| slot.order);
-        let position = self.place(number).map_or(left, |place| place.position);
-        self.change(position, |slot| slot.order = last);
-        self.change(last, |place| place.position = position);
-        self.change(left, |slot| slot.order = number);
-        self.change(number, |place| {
-            place.left = left;
-            place.successor = last;
-            // Keep the position for undoing this, even if the bucket was the last one itself.
-            place.position = position;
+    /// Frees a bucket. In `order`, the last working bucket takes its position, and the freed bucket
+    /// becomes the first free one.
+    fn free(&mut self, index: u16) {
+        let boundary = self.working.saturating_sub(1);
+        let last = self.bucket(boundary).map_or(index, |slot| slot.order);
+        let position = self
+            .bucket(index)
+            .map_or(boundary, |bucket| bucket.position);
+        self.update(position, |slot| slot.order = last);
+        self.update(last, |bucket| bucket.position = position);
+        self.update(boundary, |slot| slot.order = index);
+        self.update(index, |bucket| {
+            bucket.working_after_removal = boundary;
+            bucket.successor = last;
+            // Record its old position for `undo_free`.
+            bucket.position = position;
         });
-        self.working = left;
+        self.working = boundary;
     }
 
     /// Undoes the most recent [`free`](Self::free) that is still in effect.
     fn undo_free(&mut self, node: I) {
-        let left = self.working;
-        let number = self.place(left).map_or(left, |slot| slot.order);
+        let boundary = self.working;
+        let index = self.bucket(boundary).map_or(boundary, |slot| slot.order);
         let Some(Place {
             successor,
             position,
             ..
-        }) = self.place(number).copied()
+        }) = self.bucket(index).copied()
         else {
             return;
         };
-        self.change(left, |slot| slot.order = successor);
-        self.change(successor, |place| place.position = left);
-        self.change(position, |slot| slot.order = number);
-        self.change(number, |place| {
-            place.node = node;
-            place.left = 0;
-            place.successor = number;
-            place.position = position;
+        self.update(boundary, |slot| slot.order = successor);
+        self.update(successor, |bucket| bucket.position = boundary);
+        self.update(position, |slot| slot.order = index);
+        self.update(index, |bucket| {
+            bucket.node = node;
+            bucket.working_after_removal = 0;
+            bucket.successor = index;
+            bucket.position = position;
         });
-        self.working = left.saturating_add(1);
+        self.working = boundary.saturating_add(1);
     }
 
-    fn change(&mut self, number: u16, change: impl FnOnce(&mut Place<I>)) {
-        if let Some(place) = self.places.as_mut().get_mut(usize::from(number)) {
-            change(place);
+    fn update(&mut self, index: u16, change: impl FnOnce(&mut Place<I>)) {
+        if let Some(bucket) = self.buckets.as_mut().get_mut(usize::from(index)) {
+            change(bucket);
         }
     }
 }
@@ -322,24 +326,24 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Placement for Anchor<I, M> {
 
     #[inline]
     fn owner(&self, key: Key) -> I {
-        self.search(Draws::new(key)).unwrap_or(self.first)
+        self.lookup(KeyHashes::new(key)).unwrap_or(self.fallback)
     }
 
     fn nodes(&self) -> impl Iterator<Item = I> {
-        self.all()
-            .filter(|place| place.left == 0)
-            .map(|place| place.node)
+        self.all_buckets()
+            .filter(|bucket| bucket.working_after_removal == 0)
+            .map(|bucket| bucket.node)
     }
 }
 
-/// The hash values of one key: one for each count of working buckets. No two free buckets have the
-/// same count.
+/// The hashes of one key: an independent one for each number of working buckets. Each removal
+/// leaves a different number, so each free bucket rehashes the key differently.
 #[derive(Clone, Copy)]
-struct Draws(u64);
+struct KeyHashes(u64);
 
-impl Draws {
-    /// Complements the hash, to be independent of a `JumpBack` that may already have chosen a group
-    /// of nodes.
+impl KeyHashes {
+    /// Complements the key's hash. That makes the results independent of those of a `JumpBack`,
+    /// which may have routed the key to this group of nodes.
     #[inline]
     const fn new(key: Key) -> Self {
         Self(hash::mix64(!key.hash()))
@@ -353,7 +357,7 @@ impl Draws {
     )]
     const fn below(self, end: u16) -> u16 {
         let mixed = self.0 ^ (end as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let (drawn, _) = halves(mixed.wrapping_mul(0xbf58_476d_1ce4_e5b9));
-        part(end as u32, drawn) as u16
+        let (high, _) = halves(mixed.wrapping_mul(0xbf58_476d_1ce4_e5b9));
+        uniform_below(end as u32, high) as u16
     }
 }

@@ -4,9 +4,9 @@
 //! bound. Least connections avoids that, but sends everything to a node that fails fast, because it
 //! never has a request in flight.
 //!
-//! A [`Balancer`] tracks the nodes, their requests in flight and their recent outcomes. As
-//! configured by its [`Caution`], it ejects failing nodes, counts a recent failure as load, and
-//! gives new nodes a slow start. A [`Policy`] then only has to choose among the available nodes.
+//! A [`Balancer`] tracks the nodes, their requests in flight and their recent outcomes. It ejects
+//! failing nodes, counts a recent failure as load, and gives new nodes a slow start. [`Caution`]
+//! holds the settings for that. A [`Policy`] then only has to choose among the available nodes.
 //!
 //! | policy | use it when |
 //! |---|---|
@@ -27,9 +27,10 @@
 //! - *one slow*: one node is four times slower, at 50 % utilisation;
 //! - *weights say so*: the same, with weights that match the speeds.
 //!
-//! *Failed* is the fraction of requests that fail at 80 % utilisation if one node fails fast, with
-//! [`Caution::NONE`]. With the default caution it is below 0.1 % for every policy. *Same node* is
-//! the fraction that went to the node that had served the same key before.
+//! *Failed* is the fraction of requests that fail at 80 % utilisation if one node fails fast and
+//! failure handling is off ([`Caution::NONE`]). With the default settings it is below 0.1 % for
+//! every policy. *Same node* is the fraction that went to the node that had served the same key
+//! before.
 //!
 //! `cargo test -p hashring --test properties balance::table` checks these figures.
 //!

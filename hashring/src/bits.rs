@@ -1,12 +1,11 @@
 //! Integer helpers: splitting words, and range reduction.
 
-/// Maps the 32-bit hash `drawn` to `0..whole`, or to 0 if `whole` is 0.
+/// Maps the 32-bit `hash` to `0..bound`, or to 0 if `bound` is 0.
 ///
-/// This multiply-and-shift replaces a remainder. It needs no division, and is as uniform as
-/// possible.
+/// This multiply-and-shift is as uniform as `hash % bound`, and needs no division.
 #[inline]
-pub(crate) const fn part(whole: u32, drawn: u32) -> u32 {
-    halves(whole as u64 * drawn as u64).0
+pub(crate) const fn uniform_below(bound: u32, hash: u32) -> u32 {
+    halves(bound as u64 * hash as u64).0
 }
 
 /// The high and the low 32 bits.
@@ -22,6 +21,6 @@ pub(crate) const fn halves(number: u64) -> (u32, u32) {
 /// The low 64 bits.
 #[inline]
 #[expect(clippy::cast_possible_truncation, reason = "truncation is intended")]
-pub(crate) const fn low(number: u128) -> u64 {
+pub(crate) const fn low_64_bits(number: u128) -> u64 {
     number as u64
 }

@@ -1,12 +1,13 @@
-//! Moves slots between replicated groups, so that no slot ever has two owners.
+//! Moves hash slots between replicated groups (shards), so that no slot ever has two owners.
 //!
-//! Each shard is a replicated state machine that contains one [`Handoff`]. No shard keeps the map,
-//! and there is no lease: a shard's own log says which slots it holds. About other slots it keeps
-//! hints, which never make it an owner. Unlike a [`Migration`](crate::Migration), this needs no
-//! versioned values, but writes to a slot wait while it is copied.
+//! Each shard is a replicated state machine that contains one [`Handoff`]. There is no central slot
+//! map and no lease: a shard's own log says which slots it holds. For other slots it keeps a hint,
+//! a [`Claim`] that names the last known owner. Unlike a [`Migration`](crate::Migration), this
+//! needs no versioned values, but writes to a slot wait while it is copied.
 //!
-//! A move is a two-phase commit that its source coordinates. Each step is a log entry, and is
-//! proposed once the step before it is committed. Steps may be lost, repeated or late.
+//! A move is a two-phase commit, coordinated by its source: `freeze` prepares, `give` commits and
+//! `thaw` aborts. Each step is a log entry, proposed once the step before it is committed. Steps
+//! may be lost, repeated or late. A parameter named `of` is the [`Move`] that a step belongs to.
 //!
 //! | log of | step | the caller then |
 //! |---|---|---|
@@ -48,8 +49,8 @@ pub use types::{
     Access, Applied, Claim, Inbound, Move, Phase, Route, Run, Slots, StepError, Transfer,
 };
 
-/// How far an adoption raises the generation. It must exceed any generation that a lost shard may
-/// have issued unnoticed.
+/// How far [`Handoff::adopt`] raises the generation, which counts a slot's changes of owner. The
+/// result must exceed any generation that a lost shard may have issued unnoticed.
 const ADOPTION_GAP: u32 = 256;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -124,13 +125,13 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         let mut shard = Self::new(id);
         (shard.next_number, shard.outgoing) = (next_number, outgoing);
         for run in runs {
-            shard.range(run.slots)?.fill(Slot {
+            shard.slots_mut(run.slots)?.fill(Slot {
                 is_held: run.is_held,
                 ..Slot::hint(run.claim)
             });
         }
-        for from in inbound {
-            *shard.entry(from.source)? = *from;
+        for entry in inbound {
+            *shard.inbound_entry(entry.source)? = *entry;
         }
         Ok(shard)
     }
@@ -147,8 +148,8 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         self.next_number
     }
 
-    /// The number up to which this shard's moves have ended, so that any target may
-    /// [close](Self::close) them.
+    /// The number up to which this shard's moves have ended. Any target may [close](Self::close)
+    /// them.
     #[must_use]
     pub fn settled(&self) -> u64 {
         self.outgoing
@@ -169,15 +170,15 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
 
     /// The moves whose chunks this shard holds.
     pub fn transfers(&self) -> impl Iterator<Item = &Transfer> {
-        self.inbound().filter_map(|from| from.open.as_ref())
+        self.inbound().filter_map(|entry| entry.open.as_ref())
     }
 
     /// The number up to which a source's moves have ended at this shard.
     #[must_use]
     pub fn closed(&self, source: u16) -> u64 {
         self.inbound()
-            .find(|from| from.source == source)
-            .map_or(0, |from| from.closed)
+            .find(|entry| entry.source == source)
+            .map_or(0, |entry| entry.closed)
     }
 
     /// Whether this shard owns a slot and has its data.
@@ -197,13 +198,14 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             .unwrap_or_default()
     }
 
-    /// All slots as runs, in ascending order. Other shards [learn](Self::learn) from these.
+    /// All slots, as ranges with equal state in ascending order. Other shards [learn](Self::learn)
+    /// from these.
     pub fn runs(&self) -> impl Iterator<Item = Run> {
         let mut slots = (0..=u16::MAX).zip(&self.slots).peekable();
         core::iter::from_fn(move || {
             let (first, known) = slots.next()?;
             let mut last = first;
-            // `next_if` contains an assertion.
+            // Not `next_if`, which would link in a panicking assertion.
             while let Some(&(slot, next)) = slots.peek()
                 && next == known
             {
@@ -234,7 +236,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         // back here.
         if self
             .transfers()
-            .any(|open| open.is_complete() && open.of.slots.contains(slot))
+            .any(|transfer| transfer.is_complete() && transfer.of.slots.contains(slot))
         {
             return Route::Wait;
         }
@@ -263,7 +265,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             None if target == self.id => return Err(StepError::Invalid),
             None => {}
         }
-        let range = self.range(slots)?;
+        let range = self.slots_mut(slots)?;
         if !range.iter().all(|slot| slot.is_held) {
             return Err(StepError::NotHeld);
         }
@@ -292,7 +294,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         bytes: Range<u64>,
         total: u64,
     ) -> Result<Applied, StepError> {
-        self.range(of.slots)?;
+        self.slots_mut(of.slots)?; // Only checks that the slots exist.
         if of.target != self.id || bytes.is_empty() || bytes.end > total {
             return Err(StepError::Invalid);
         }
@@ -311,9 +313,9 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         if bytes.start != received {
             return Err(StepError::Incomplete);
         }
-        let from = self.entry(of.source)?;
-        from.closed = of.number.saturating_sub(1);
-        from.open = Some(Transfer {
+        let entry = self.inbound_entry(of.source)?;
+        entry.closed = of.number.saturating_sub(1);
+        entry.open = Some(Transfer {
             of: *of,
             received: bytes.end,
             total,
@@ -354,11 +356,11 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         }
         if !self
             .transfers()
-            .any(|open| open.of == *of && open.is_complete())
+            .any(|transfer| transfer.of == *of && transfer.is_complete())
         {
             return Err(StepError::Incomplete);
         }
-        for slot in self.range(of.slots)? {
+        for slot in self.slots_mut(of.slots)? {
             if slot.claim() <= of.claim() {
                 *slot = Slot::held(of.claim());
             }
@@ -373,9 +375,9 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
     /// # Errors
     /// [`StepError::Exhausted`]: there are `SOURCES` other sources.
     pub fn close(&mut self, source: u16, number: u64) -> Result<(), StepError> {
-        let from = self.entry(source)?;
-        from.closed = from.closed.max(number);
-        from.open.take_if(|open| open.of.number <= number);
+        let entry = self.inbound_entry(source)?;
+        entry.closed = entry.closed.max(number);
+        entry.open.take_if(|transfer| transfer.of.number <= number);
         Ok(())
     }
 
@@ -397,7 +399,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
     /// [recovery](Self::recover). The shard then gives the slot up, and aborts its move.
     pub fn learn(&mut self, slots: Slots, claim: Claim) {
         let mut has_lost = false;
-        for slot in self.range(slots).unwrap_or_default() {
+        for slot in self.slots_mut(slots).unwrap_or_default() {
             if slot.claim() < claim {
                 has_lost |= slot.is_held;
                 *slot = Slot::hint(claim);
@@ -420,14 +422,15 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             generation,
             owner: self.id,
         });
-        for slot in self.range(slots)?.iter_mut().filter(|slot| !slot.is_held) {
+        let range = self.slots_mut(slots)?;
+        for slot in range.iter_mut().filter(|slot| !slot.is_held) {
             *slot = adopted;
         }
         Ok(())
     }
 
     /// Resumes after the tail of this shard's log was lost. `next_number` must exceed every move
-    /// number that it may have used.
+    /// number that the shard may have used.
     ///
     /// The shard must not serve or freeze until every other shard has [closed](Self::close) all
     /// numbers below that one, and this shard has then [learnt](Self::learn) each one's claims.
@@ -444,7 +447,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             .inbound
             .into_iter()
             .flatten()
-            .filter(|from| from.source != shard);
+            .filter(|entry| entry.source != shard);
         self.inbound.fill_with(|| kept.next());
     }
 
@@ -465,7 +468,7 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
         }
     }
 
-    fn range(&mut self, slots: Slots) -> Result<&mut [Slot], StepError> {
+    fn slots_mut(&mut self, slots: Slots) -> Result<&mut [Slot], StepError> {
         let range = self
             .slots
             .get_mut(usize::from(slots.first)..=usize::from(slots.last));
@@ -474,16 +477,15 @@ impl<const SLOTS: usize, const SOURCES: usize> Handoff<SLOTS, SOURCES> {
             .ok_or(StepError::Invalid)
     }
 
-    fn entry(&mut self, source: u16) -> Result<&mut Inbound, StepError> {
-        let mut entry_slots = self.inbound.iter_mut();
-        let entry_slot =
-            entry_slots.find(|entry_slot| entry_slot.is_none_or(|from| from.source == source));
+    fn inbound_entry(&mut self, source: u16) -> Result<&mut Inbound, StepError> {
+        let mut entries = self.inbound.iter_mut();
+        let entry = entries.find(|entry| entry.is_none_or(|used| used.source == source));
         let new = Inbound {
             source,
             closed: 0,
             open: None,
         };
-        Ok(entry_slot.ok_or(StepError::Exhausted)?.get_or_insert(new))
+        Ok(entry.ok_or(StepError::Exhausted)?.get_or_insert(new))
     }
 }
 

@@ -30,13 +30,13 @@ mod sip;
 mod xx;
 
 pub use crc::crc32;
-pub(crate) use crc::crc32_on;
+pub(crate) use crc::crc32_continue;
 pub use fnv::fnv1a64;
 pub use sip::sip24;
 pub use xx::xx64;
 
 /// The state increment of SplitMix64 `[Steele14]`.
-pub(crate) const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
+pub(crate) const SPLITMIX_INCREMENT: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// The finaliser of SplitMix64 `[Steele14]`: a bijection in which every output bit depends on every
 /// input bit.

@@ -4,15 +4,16 @@
 //! not help. Finding it with one counter per key takes too much memory, and counting only the first
 //! keys misses one that becomes hot later.
 //!
-//! [`HotKeys`] has `N` counters. A key without a counter takes over the smallest one, whose count
-//! becomes its possible error `[Metwally05 §3]`. So counts never underestimate, and a key with more
-//! than 1/`N` of all requests always has a counter. The counters are kept sorted: an increment
-//! first swaps the counter with the first one of the same count.
+//! [`HotKeys`] has `N` counters. A key without a counter takes over the smallest one and continues
+//! from its count, which is recorded as the possible error `[Metwally05 §3]`. So counts never
+//! underestimate, and a key with more than 1/`N` of all requests always has a counter. The counters
+//! are kept sorted, and a counter's index in that order is its *rank*. To preserve the order, an
+//! increment first swaps the counter with the first one of the same count.
 //!
 //! A hot key is then served by the first [`width`](HotKeys::width) nodes of its
 //! [preference list](crate::replicas::Candidates::preferred). Writes go to all of them, and a read
-//! goes to the one that [`reader`] chooses. The width determines the nodes, and a wider list starts
-//! with the nodes of a narrower one.
+//! goes to the one that [`reader`] chooses. Increasing the width only adds nodes to those that
+//! already serve the key.
 //!
 //! # Bounds
 //!
@@ -22,18 +23,18 @@
 //!
 //! # Limits
 //!
-//! It neither announces a key's width nor copies the key to additional nodes. Copy first, then
-//! announce the width. The counts of several machines cannot be merged.
+//! The caller must copy a hot key to its additional nodes, and only then announce its new width to
+//! clients. The counts of several machines cannot be merged.
 
 mod spread;
 
 pub use spread::reader;
 
 use crate::Key;
-use crate::bits::{halves, part};
+use crate::bits::{halves, uniform_below};
 
 /// The slot number that stands for no slot.
-const NONE: u16 = u16::MAX;
+const NO_SLOT: u16 = u16::MAX;
 
 /// Tracks the most requested keys with `N` counters. `N` is 1 to 65,535, and typically 8 to 256.
 ///
@@ -63,14 +64,13 @@ pub struct HotKeys<const N: usize> {
     /// The tracked keys. Each keeps its slot until another key takes it over.
     slots: [Slot; N],
     /// The first slot of each hash chain.
-    chains: [u16; N],
+    chain_heads: [u16; N],
     /// The counts in descending order, with 0 for unused slots.
     counts: [u64; N],
     /// The slot of each count.
-    ranked: [u16; N],
-    /// The first rank with the smallest count. It is the next to be taken over, and the one with
-    /// which an incremented smallest count is swapped.
-    smallest: usize,
+    slot_by_rank: [u16; N],
+    /// The first rank that has the smallest count. Its slot is the next to be taken over.
+    first_smallest: usize,
     /// The sum of all counts.
     total: u64,
 }
@@ -108,7 +108,7 @@ impl<const N: usize> HotKeys<N> {
     pub const fn new() -> Self {
         const {
             assert!(
-                0 < N && N <= NONE as usize,
+                0 < N && N <= NO_SLOT as usize,
                 "there are 1 to 65,535 counters"
             )
         };
@@ -116,11 +116,12 @@ impl<const N: usize> HotKeys<N> {
             key: Key::new(0),
             error: 0,
             rank: 0,
-            next: NONE,
+            next: NO_SLOT,
         };
         let mut slots = [empty; N];
-        let mut ranked = [0; N];
-        let (mut rest, mut order) = (slots.as_mut_slice(), ranked.as_mut_slice());
+        let mut slot_by_rank = [0; N];
+        // Give slot `i` the rank `i`. A `const fn` cannot use iterators.
+        let (mut rest, mut order) = (slots.as_mut_slice(), slot_by_rank.as_mut_slice());
         let mut rank = 0;
         while let (Some((slot, slots)), Some((entry, entries))) =
             (rest.split_first_mut(), order.split_first_mut())
@@ -132,10 +133,10 @@ impl<const N: usize> HotKeys<N> {
         }
         Self {
             slots,
-            chains: [NONE; N],
+            chain_heads: [NO_SLOT; N],
             counts: [0; N],
-            ranked,
-            smallest: 0,
+            slot_by_rank,
+            first_smallest: 0,
             total: 0,
         }
     }
@@ -146,7 +147,7 @@ impl<const N: usize> HotKeys<N> {
             Some((slot, _)) => slot,
             None => self.take_over(key),
         };
-        self.raise(slot);
+        self.increment(slot);
         self.total = self.total.saturating_add(1);
     }
 
@@ -157,10 +158,10 @@ impl<const N: usize> HotKeys<N> {
     /// `k + 1` `[Metwally05]`.
     pub fn top(&self) -> impl Iterator<Item = HotKey> {
         let counted = self.counts.iter().take_while(|count| **count > 0);
-        let slots = self.ranked.iter();
+        let slots = self.slot_by_rank.iter();
         counted.zip(slots).filter_map(|(count, slot)| {
             let slot = self.slots.get(usize::from(*slot))?;
-            Some(slot.with(*count))
+            Some(slot.to_hot_key(*count))
         })
     }
 
@@ -169,7 +170,7 @@ impl<const N: usize> HotKeys<N> {
     pub fn requests(&self, key: Key) -> HotKey {
         let counted = self.find(key).and_then(|(_, slot)| {
             let count = self.counts.get(usize::from(slot.rank))?;
-            Some(slot.with(*count))
+            Some(slot.to_hot_key(*count))
         });
         counted.unwrap_or(HotKey {
             key,
@@ -178,8 +179,8 @@ impl<const N: usize> HotKeys<N> {
         })
     }
 
-    /// The number of requests counted. A [`fade`](Self::fade) halves it, and rounding adds up to
-    /// `N`.
+    /// The number of requests counted. A [`fade`](Self::fade) halves it, but rounds each of the `N`
+    /// counts up.
     #[inline]
     #[must_use]
     pub const fn total(&self) -> u64 {
@@ -189,12 +190,12 @@ impl<const N: usize> HotKeys<N> {
     /// Halves all counts, so that old requests weigh less. It takes `N` steps.
     pub fn fade(&mut self) {
         self.total = 0;
-        for (count, slot) in self.counts.iter_mut().zip(&self.ranked) {
+        for (count, slot) in self.counts.iter_mut().zip(&self.slot_by_rank) {
             if let Some(slot) = self.slots.get_mut(usize::from(*slot)) {
                 // The upper bound is rounded up and the lower one down. The order stays.
-                let least = count.saturating_sub(slot.error) / 2;
+                let lower_bound = count.saturating_sub(slot.error) / 2;
                 *count = count.div_ceil(2);
-                slot.error = count.saturating_sub(least);
+                slot.error = count.saturating_sub(lower_bound);
             }
             self.total = self.total.saturating_add(*count);
         }
@@ -204,49 +205,53 @@ impl<const N: usize> HotKeys<N> {
     /// The slot of `key`, if it is tracked.
     #[inline]
     fn find(&self, key: Key) -> Option<(u16, &Slot)> {
-        let mut number = *self.chains.get(chain::<N>(key))?;
-        while let Some(slot) = self.slots.get(usize::from(number)) {
+        let mut slot_index = *self.chain_heads.get(chain::<N>(key))?;
+        while let Some(slot) = self.slots.get(usize::from(slot_index)) {
             if slot.key == key {
-                return Some((number, slot));
+                return Some((slot_index, slot));
             }
-            number = slot.next;
+            slot_index = slot.next;
         }
         None
     }
 
     /// Reassigns the slot with the smallest count to `key`, with that count as its error.
     fn take_over(&mut self, key: Key) -> u16 {
-        let number = self.ranked.get(self.smallest).copied().unwrap_or(NONE);
+        let slot_index = self
+            .slot_by_rank
+            .get(self.first_smallest)
+            .copied()
+            .unwrap_or(NO_SLOT);
         let count = self.counts.last().copied().unwrap_or(0);
         if count > 0 {
-            self.unlink(number);
+            self.unlink(slot_index);
         }
-        let chain = self.chains.get_mut(chain::<N>(key));
-        if let (Some(slot), Some(first)) = (self.slots.get_mut(usize::from(number)), chain) {
+        let chain = self.chain_heads.get_mut(chain::<N>(key));
+        if let (Some(slot), Some(first)) = (self.slots.get_mut(usize::from(slot_index)), chain) {
             slot.key = key;
             slot.error = count;
             slot.next = *first;
-            *first = number;
+            *first = slot_index;
         }
-        number
+        slot_index
     }
 
     /// Takes a slot out of its chain.
-    fn unlink(&mut self, number: u16) {
-        let Some(&Slot { key, next, .. }) = self.slots.get(usize::from(number)) else {
+    fn unlink(&mut self, slot_index: u16) {
+        let Some(&Slot { key, next, .. }) = self.slots.get(usize::from(slot_index)) else {
             return;
         };
-        let Some(first) = self.chains.get_mut(chain::<N>(key)) else {
+        let Some(first) = self.chain_heads.get_mut(chain::<N>(key)) else {
             return;
         };
-        let mut at = *first;
-        if at == number {
+        let mut current = *first;
+        if current == slot_index {
             *first = next;
             return;
         }
-        while let Some(slot) = self.slots.get_mut(usize::from(at)) {
-            at = slot.next;
-            if at == number {
+        while let Some(slot) = self.slots.get_mut(usize::from(current)) {
+            current = slot.next;
+            if current == slot_index {
                 slot.next = next;
                 return;
             }
@@ -254,23 +259,27 @@ impl<const N: usize> HotKeys<N> {
     }
 
     /// Increments a slot's count, after swapping it with the first slot of the same count.
-    fn raise(&mut self, number: u16) {
-        let Some(rank) = self.slots.get(usize::from(number)).map(|slot| slot.rank) else {
+    fn increment(&mut self, slot_index: u16) {
+        let Some(rank) = self
+            .slots
+            .get(usize::from(slot_index))
+            .map(|slot| slot.rank)
+        else {
             return;
         };
         let first = match usize::from(rank) {
-            rank if rank >= self.smallest => self.smallest,
+            rank if rank >= self.first_smallest => self.first_smallest,
             rank => self.first_of_count(rank),
         };
         if let Some(count) = self.counts.get_mut(first) {
             *count = count.saturating_add(1);
         }
         if first < usize::from(rank) {
-            self.swap(number, rank, first);
+            self.swap(slot_index, rank, first);
         }
-        if first == self.smallest {
-            self.smallest += 1;
-            if self.smallest == N {
+        if first == self.first_smallest {
+            self.first_smallest += 1;
+            if self.first_smallest == N {
                 self.find_smallest();
             }
         }
@@ -289,23 +298,23 @@ impl<const N: usize> HotKeys<N> {
     }
 
     fn find_smallest(&mut self) {
-        self.smallest = self.first_of_count(N - 1);
+        self.first_smallest = self.first_of_count(N - 1);
     }
 
-    /// Swaps the slot `number`, which has the rank `rank`, with the slot at the rank `first`.
-    fn swap(&mut self, number: u16, rank: u16, first: usize) {
-        let Some(entry) = self.ranked.get_mut(first) else {
+    /// Swaps the slot `slot_index`, which has the rank `rank`, with the slot at the rank `first`.
+    fn swap(&mut self, slot_index: u16, rank: u16, first: usize) {
+        let Some(entry) = self.slot_by_rank.get_mut(first) else {
             return;
         };
-        let other = core::mem::replace(entry, number);
-        if let Some(entry) = self.ranked.get_mut(usize::from(rank)) {
+        let other = core::mem::replace(entry, slot_index);
+        if let Some(entry) = self.slot_by_rank.get_mut(usize::from(rank)) {
             *entry = other;
         }
         let first = self
             .slots
             .get_mut(usize::from(other))
             .map(|slot| core::mem::replace(&mut slot.rank, rank));
-        if let (Some(first), Some(slot)) = (first, self.slots.get_mut(usize::from(number))) {
+        if let (Some(first), Some(slot)) = (first, self.slots.get_mut(usize::from(slot_index))) {
             slot.rank = first;
         }
     }
@@ -318,7 +327,7 @@ impl<const N: usize> Default for HotKeys<N> {
 }
 
 impl Slot {
-    const fn with(&self, count: u64) -> HotKey {
+    const fn to_hot_key(&self, count: u64) -> HotKey {
         HotKey {
             key: self.key,
             requests_min: count.saturating_sub(self.error),
@@ -332,6 +341,6 @@ impl Slot {
 #[inline]
 fn chain<const N: usize>(key: Key) -> usize {
     let (_, lower) = halves(key.hash());
-    let chains = u32::try_from(N).unwrap_or(u32::MAX);
-    usize::try_from(part(chains, lower)).unwrap_or(0)
+    let chain_count = u32::try_from(N).unwrap_or(u32::MAX);
+    usize::try_from(uniform_below(chain_count, lower)).unwrap_or(0)
 }

@@ -30,8 +30,8 @@ use core::{hint::select_unpredictable, num::NonZeroU32};
 
 pub use published::Jump;
 
-use crate::bits::{halves, part};
-use crate::hash::{STEP, mix64};
+use crate::bits::{halves, uniform_below};
+use crate::hash::{SPLITMIX_INCREMENT, mix64};
 use crate::{Key, Placement, basis};
 
 /// JumpBackHash: constant-time placement on 1 to 2^32 - 1 numbered nodes `[Ertl24]`.
@@ -91,7 +91,9 @@ impl Placement for JumpBack {
     #[inline]
     fn owner(&self, key: Key) -> u32 {
         let count = self.0.get();
-        let low_mask = below(count - 1);
+        // The top range, `top_bit..2 * top_bit`, contains the last shard, so a jump into it may
+        // overshoot `count`. `lower_shard` is the last jump in all lower ranges.
+        let low_mask = mask_below_top_bit(count - 1);
         let top_bit = low_mask + 1;
         let word = mix64(key.hash());
         let (high, low) = halves(word);
@@ -101,10 +103,10 @@ impl Placement for JumpBack {
         // Consecutive jumps take their targets from different halves of the word, so that they are
         // independent.
         let (top_target, target) = halves(word.rotate_left(lower_jumps.count_ones() % 2 * 32));
-        let mask = below(lower_jumps);
+        let mask = mask_below_top_bit(lower_jumps);
         let lower_shard = (lower_jumps & !mask) | (target & mask);
         let last = select_unpredictable(jumps & top_bit == 0, 0, top_bit | (top_target & low_mask));
-        let last = back_below(last, count, key);
+        let last = last_jump_below(last, count, key);
         select_unpredictable(last > low_mask, last, lower_shard)
     }
 
@@ -116,27 +118,26 @@ impl Placement for JumpBack {
 
 /// A mask of all bits below the highest set bit of `number`.
 #[inline]
-const fn below(number: u32) -> u32 {
+const fn mask_below_top_bit(number: u32) -> u32 {
     (u32::MAX >> 1) >> (number | 1).leading_zeros()
 }
 
-/// The last jump below `count`, given that the last of all went to `last`. Each earlier jump is
-/// uniform below the later one.
+/// The key's last jump to a shard below `count`, given a jump to the shard `last`. Each earlier
+/// jump is uniformly distributed below the later one.
 ///
 /// The first two steps back are computed unconditionally, because a branch would be unpredictable.
 /// They suffice for at least 96 % of the keys.
 #[inline]
-fn back_below(last: u32, count: u32, key: Key) -> u32 {
-    let mut state = key.hash().wrapping_add(STEP);
+fn last_jump_below(last: u32, count: u32, key: Key) -> u32 {
+    let mut state = key.hash().wrapping_add(SPLITMIX_INCREMENT);
     let (high, low) = halves(mix64(state));
-    // `part(n, bits)` draws uniformly from `0..n`.
-    let once = part(last, high);
-    let twice = part(once, low);
-    let mut found = select_unpredictable(once < count, once, twice);
+    let one_back = uniform_below(last, high);
+    let two_back = uniform_below(one_back, low);
+    let mut found = select_unpredictable(one_back < count, one_back, two_back);
     found = select_unpredictable(last < count, last, found);
     while found >= count {
-        state = state.wrapping_add(STEP);
-        found = part(found, halves(mix64(state)).0);
+        state = state.wrapping_add(SPLITMIX_INCREMENT);
+        found = uniform_below(found, halves(mix64(state)).0);
     }
     found
 }

@@ -116,10 +116,11 @@ where
     program: PhantomData<P>,
 }
 
-/// The number of points to provide as memory. For nginx, `shares` is the total weight. For the
-/// other rings, it is the number of servers.
+/// The length of the memory to provide, in [`Point`]s. For nginx, `shares` is the total weight. For
+/// the other rings, it is the number of servers.
 ///
-/// This is twice the ring's size. One more than its size also works, with slower lookups.
+/// The result is twice the number of points on the ring. One more than that number also works, with
+/// slower lookups.
 #[must_use]
 pub const fn slots(shares: usize) -> usize {
     crate::ring::slots(shares.saturating_mul(160))
@@ -149,9 +150,9 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P: Program> Ring<I, M, P> {
 }
 
 impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>, P: Program> Ring<I, M, P> {
-    /// Builds a ring from the first `count` `positions` of each server. `normalise` gives the part
-    /// of a name that is hashed.
-    fn with<'a, Positions: Iterator<Item = u32>>(
+    /// Builds a ring. For each server, `normalise` gives the part of its name that is hashed,
+    /// `positions` the sequence of positions for that name, and `count` how many of them to use.
+    fn build<'a, Positions: Iterator<Item = u32>>(
         memory: M,
         servers: &[Server<'a, I>],
         count: impl Fn(&Server<'a, I>) -> u64,
@@ -165,8 +166,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>, P: Program> Ring<I
                 return Err(Refused::ZeroWeight(server.node));
             }
             let name = normalise(server.name);
-            let mut before = servers.iter().take(index);
-            if before.any(|other| other.node == server.node || normalise(other.name) == name) {
+            let mut earlier = servers.iter().take(index);
+            if earlier.any(|other| other.node == server.node || normalise(other.name) == name) {
                 return Err(Refused::Duplicate(server.node));
             }
             points = points.checked_add(count).ok_or(Refused::Overweight)?;
@@ -210,9 +211,9 @@ impl<I: Identifier, M: AsRef<[Point<I>]>, P> Placement for Ring<I, M, P> {
     /// In the order of their first points. This takes time quadratic in the number of servers.
     fn nodes(&self) -> impl Iterator<Item = I> {
         let points = || self.table.points().map(|point| point.node);
-        let first =
+        let is_first_point =
             move |(index, node): &(usize, I)| !points().take(*index).any(|before| before == *node);
-        let nodes = points().enumerate().filter(first);
+        let nodes = points().enumerate().filter(is_first_point);
         nodes.map(|(_, node)| node).take(self.server_count)
     }
 

@@ -66,10 +66,10 @@
 //!
 //! # Limits
 //!
-//! The crate does not detect failures, agree on membership or copy data. A placement whose
-//! [`Basis`] is [`basis::History`] depends on the order of changes, so it is unsafe with gossip.
-//! [`ketama`] matches only the programs that it names. Hash keys
-//! from untrusted clients with [`hash::sip24`].
+//! The crate does not detect failures, agree on membership or copy data. Some placements depend on
+//! the order of membership changes, which makes them unsafe with gossip. Their [`Basis`] is
+//! [`basis::History`]. [`ketama`] matches only the programs that it names. Hash keys from untrusted
+//! clients with [`hash::sip24`].
 
 /// The examples of the README run as doctests.
 #[cfg(doctest)]

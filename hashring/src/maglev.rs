@@ -16,14 +16,15 @@
 //! # Weights
 //!
 //! The nodes take turns in the order of their identifiers. In each round a node gains its weight as
-//! credit, and claims one entry for each average weight of credit. The lightest node must get
+//! credit, and each entry that it claims costs the average weight. The lightest node must get
 //! [100 entries](entries), or the table is rejected. So no node is crowded out by heavy ones, and
 //! every share is accurate to about 1 %.
 //!
 //! # What moves
 //!
-//! More entries move than necessary. The table shows how many change when one node leaves, per
-//! entry that it had. A test checks these figures.
+//! More entries move than necessary. The table below shows how many entries change when one node
+//! leaves, divided by the number that the node owned. The ideal is 1.0. A test checks these
+//! figures.
 //!
 //! | nodes | 100 entries each | 1,000 entries each | 65,537 entries |
 //! |---|---|---|---|
@@ -50,9 +51,9 @@ mod populate;
 use crate::partitions::ranges;
 use crate::{Identifier, Key, Placement, Ranged, Refused, Weighted, basis};
 
-/// The minimum share of the lightest node, in entries. The number that it gets can differ from its
-/// share by up to two.
-const PER_SHARE: u32 = 100;
+/// The minimum share of the lightest node, in entries. Rounding can change its actual number of
+/// entries by up to two.
+const ENTRIES_PER_NODE_MIN: u32 = 100;
 
 /// The minimum table length for `shares`, which is the total weight divided by the smallest weight,
 /// rounded up. For equal nodes, that is their number.
@@ -61,14 +62,14 @@ const PER_SHARE: u32 = 100;
 /// different table. A table ten times as long [moves less](self#what-moves).
 #[must_use]
 pub const fn entries(shares: usize) -> usize {
-    shares.saturating_mul(PER_SHARE as usize)
+    shares.saturating_mul(ENTRIES_PER_NODE_MIN as usize)
 }
 
 /// The words of scratch memory needed to build a table: four per node, and one bit per entry.
 #[must_use]
 pub const fn scratch(nodes: usize, entries: usize) -> usize {
     nodes
-        .saturating_mul(populate::WORDS)
+        .saturating_mul(populate::NODE_STATE_WORDS)
         .saturating_add(entries.div_ceil(32))
 }
 
@@ -186,7 +187,7 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Maglev<I, M> {
     fn nodes(&self) -> impl Iterator<Item = I> {
         let entries = self.table().iter().copied().enumerate();
         entries.filter_map(|(entry, node)| {
-            (permutation::home(node, self.table()) == Some(entry)).then_some(node)
+            (permutation::first_owned_entry(node, self.table()) == Some(entry)).then_some(node)
         })
     }
 
@@ -199,6 +200,6 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Maglev<I, M> {
 impl<I: Identifier, M: AsRef<[I]>> Ranged for Maglev<I, M> {
     #[inline]
     fn piece_end(&self, position: u32) -> u32 {
-        ranges::end(position, ranges::count(self.table()))
+        ranges::last_position(position, ranges::count(self.table()))
     }
 }

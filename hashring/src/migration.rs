@@ -10,10 +10,11 @@
 //! the new one. Or a key was deleted on the new owner, and the fallback resurrects it from the old
 //! one.
 //!
-//! Here the plan is executed in order of position, a few small chunks at a time. So two positions,
-//! the [`Progress`], describe where every key is. Keys below the first have moved, and keys from
-//! the second on have not started. For the few in between, both owners are consulted and the newest
-//! version wins. A router needs only these two numbers and the two placements.
+//! Here the plan is executed in order of key [position](Key::position) (the high half of the key's
+//! hash), a few small chunks at a time. So two positions, the [`Progress`], describe where every
+//! key is. Keys below `moved` have moved, and keys from `opened` on have not started. For the few
+//! in between, both owners are consulted and the newest version wins. A router needs only these two
+//! numbers and the two placements.
 //!
 //! # The guarantee
 //!
@@ -70,9 +71,10 @@
 //! # Bounds
 //!
 //! The state is the two placements, `W` chunks and a few numbers. A call takes a few steps per
-//! chunk, and one that opens a chunk also advances the plan to its next move. At most `W`
+//! chunk, and one that starts a chunk also advances the plan to its next move. At most `W`
 //! consecutive chunks have two owners at a time, so a chunk that cannot be copied soon blocks the
-//! rest. The data started in any period is at most the rate times that period, plus `W` chunks.
+//! rest. In any period, the chunks that are started hold at most the rate times that period, plus
+//! `W` chunks.
 //!
 //! # Limits
 //!
@@ -118,10 +120,10 @@ pub struct Pace {
 /// - Queries: [`route`](Self::route), or [`holders`](Self::holders) for several copies, and
 ///   [`progress`](Self::progress).
 ///
-/// Each `now` is the time since an origin that you choose. A time that goes back counts as the
-/// latest one seen. Two advancing times in a row that are both more than 10 s back mean that the
-/// clock was corrected, as after a reading far in the future, and every deadline moves back with
-/// it.
+/// Each `now` is the time since an origin that you choose. A time that goes back is treated as the
+/// latest one seen. The exception is two increasing times in a row that are both more than 10 s
+/// back. They mean that the clock was corrected, as after a reading far in the future, and every
+/// deadline moves back with it.
 ///
 /// ```
 /// use core::{num::{NonZeroU32, NonZeroU64}, time::Duration};
@@ -167,19 +169,21 @@ pub struct Pace {
 pub struct Migration<Old: Ranged, New, const W: usize, const K: usize = 1> {
     plan: Plan<Old, New, K>,
     pace: Pace,
-    pieces: [Option<Chunk<Old::Node>>; W],
+    chunks: [Option<Chunk<Old::Node>>; W],
     /// The rest of the move that is being split into chunks, or `None` if no move is left.
     next: Option<Move<Old::Node>>,
-    /// The next replica to move for the positions that were opened last, and its index.
-    copy: Option<(Move<Old::Node>, usize)>,
-    /// The `opened` position from before a restart. Those positions stay open.
+    /// With several copies: the next replica to move for the positions of the latest chunk, and its
+    /// index.
+    next_replica: Option<(Move<Old::Node>, usize)>,
+    /// [`Progress::opened`] from before a restart. Keys below it keep two owners until they have
+    /// moved.
     opened_before: u64,
     /// The latest time seen.
     now: Duration,
     /// The same time in microseconds, to detect corrections of the clock.
     clock: Latest,
     /// The time at which the rate limit allows the next chunk.
-    paid: Duration,
+    next_chunk_at: Duration,
 }
 
 /// A chunk whose keys have two owners.
@@ -187,7 +191,7 @@ pub struct Migration<Old: Ranged, New, const W: usize, const K: usize = 1> {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 struct Chunk<I> {
     moving: Move<I>,
-    begun: Duration,
+    started_at: Duration,
     state: State,
 }
 
@@ -236,14 +240,14 @@ where
         let position = u32::try_from(progress.moved).ok();
         Self {
             next: position.and_then(|position| plan.move_from(position)),
-            copy: None,
+            next_replica: None,
             plan,
             pace,
-            pieces: [None; W],
+            chunks: [None; W],
             opened_before: progress.opened.min(Progress::END),
             now: Duration::ZERO,
             clock: Latest::default(),
-            paid: Duration::ZERO,
+            next_chunk_at: Duration::ZERO,
         }
     }
 
@@ -252,34 +256,35 @@ where
     #[doc(alias = "poll_chunk")]
     pub fn poll_piece(&mut self, now: Duration) -> Option<Move<Old::Node>> {
         self.advance(now);
-        if self.paid > self.now {
+        if self.next_chunk_at > self.now {
             return None;
         }
         let now = self.now;
-        let mut waiting = self.pieces.iter_mut().flatten();
-        if let Some(chunk) = waiting.find(|chunk| chunk.retry_at().is_some_and(|at| at <= now)) {
+        let mut open_chunks = self.chunks.iter_mut().flatten();
+        if let Some(chunk) = open_chunks.find(|chunk| chunk.retry_at().is_some_and(|at| at <= now))
+        {
             chunk.state = State::Copying;
-            chunk.begun = now;
+            chunk.started_at = now;
             return Some(chunk.moving);
         }
-        let slot = self.pieces.iter_mut().find(|chunk| chunk.is_none())?;
-        let (moving, before) = match self.copy {
-            Some(copy) => copy,
+        let slot = self.chunks.iter_mut().find(|chunk| chunk.is_none())?;
+        let (moving, replica) = match self.next_replica {
+            Some(next_replica) => next_replica,
             None => {
-                let (moving, left) = cut(self.next?, self.pace.positions_max);
-                self.next = left.or_else(|| {
+                let (moving, rest) = split_chunk(self.next?, self.pace.positions_max);
+                self.next = rest.or_else(|| {
                     let position = moving.positions.last.checked_add(1)?;
                     self.plan.move_from(position)
                 });
                 (moving, 0)
             }
         };
-        let index = before + 1;
-        let copy = (index < K).then(|| self.plan.move_at(moving.positions, index));
-        self.copy = copy.flatten().map(|copy| (copy, index));
+        let index = replica + 1;
+        let next_replica = (index < K).then(|| self.plan.move_at(moving.positions, index));
+        self.next_replica = next_replica.flatten().map(|moving| (moving, index));
         *slot = Some(Chunk {
             moving,
-            begun: now,
+            started_at: now,
             state: State::Copying,
         });
         Some(moving)
@@ -289,14 +294,14 @@ where
     /// migration is done, or is waiting for a report on a chunk in flight.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Duration> {
-        let has_room = self.pieces.iter().any(Option::is_none);
-        let at = if has_room && (self.copy.is_some() || self.next.is_some()) {
+        let has_room = self.chunks.iter().any(Option::is_none);
+        let at = if has_room && (self.next_replica.is_some() || self.next.is_some()) {
             Duration::ZERO
         } else {
-            let waiting = self.pieces.iter().flatten();
+            let waiting = self.chunks.iter().flatten();
             waiting.filter_map(Chunk::retry_at).min()?
         };
-        let at = at.max(self.paid);
+        let at = at.max(self.next_chunk_at);
         // The deadline may come from a wrong clock reading, which only another reading can reveal.
         let recheck = self.clock.poll_timeout();
         Some(recheck.map_or(at, |soon| at.min(Duration::from_micros(soon.as_micros()))))
@@ -307,15 +312,17 @@ where
     pub fn handle_moved(&mut self, now: Duration, chunk: Move<Old::Node>, size: u64) {
         self.advance(now);
         let copy_time = copy_time(size, self.pace.rate);
-        let Some(chunk) = self.chunk(chunk) else {
+        let Some(chunk) = self.chunk_in_flight(chunk) else {
             return;
         };
         chunk.state = State::Moved;
-        let begun = chunk.begun;
-        self.paid = self.paid.max(begun).saturating_add(copy_time);
+        let started_at = chunk.started_at;
+        self.next_chunk_at = self.next_chunk_at.max(started_at).saturating_add(copy_time);
         let moved = self.progress().moved;
-        for slot in &mut self.pieces {
-            *slot = slot.filter(|chunk| chunk.state != State::Moved || first(chunk.moving) > moved);
+        for slot in &mut self.chunks {
+            *slot = slot.filter(|chunk| {
+                chunk.state != State::Moved || first_position(chunk.moving) > moved
+            });
         }
     }
 
@@ -324,7 +331,7 @@ where
     pub fn handle_failed(&mut self, now: Duration, chunk: Move<Old::Node>) {
         self.advance(now);
         let retry_at = self.now.saturating_add(self.pace.retry_after);
-        if let Some(chunk) = self.chunk(chunk) {
+        if let Some(chunk) = self.chunk_in_flight(chunk) {
             chunk.state = State::Failed { retry_at };
         }
     }
@@ -332,7 +339,7 @@ where
     /// Reports that the chunks in flight will get no report, for example because their futures were
     /// cancelled. Each is retried as soon as the rate allows, and a late copy is harmless.
     pub fn handle_abandoned(&mut self) {
-        for chunk in self.pieces.iter_mut().flatten() {
+        for chunk in self.chunks.iter_mut().flatten() {
             if chunk.state == State::Copying {
                 let retry_at = Duration::ZERO;
                 chunk.state = State::Failed { retry_at };
@@ -365,11 +372,13 @@ where
     /// The current progress. It changes when a chunk is handed out and when one has moved.
     #[must_use]
     pub fn progress(&self) -> Progress {
-        let next = self.next.map_or(Progress::END, first);
-        let mut moved = self.copy.map_or(next, |(copy, _)| first(copy));
-        for chunk in self.pieces.iter().flatten() {
+        let next = self.next.map_or(Progress::END, first_position);
+        let mut moved = self
+            .next_replica
+            .map_or(next, |(moving, _)| first_position(moving));
+        for chunk in self.chunks.iter().flatten() {
             if chunk.state != State::Moved {
-                moved = moved.min(first(chunk.moving));
+                moved = moved.min(first_position(chunk.moving));
             }
         }
         Progress {
@@ -383,9 +392,9 @@ where
         let reading = Instant::ZERO.saturating_add(now.into());
         if let Reading::Corrected { by } = self.clock.observe(reading) {
             move_back(&mut self.now, by);
-            move_back(&mut self.paid, by);
-            for chunk in self.pieces.iter_mut().flatten() {
-                move_back(&mut chunk.begun, by);
+            move_back(&mut self.next_chunk_at, by);
+            for chunk in self.chunks.iter_mut().flatten() {
+                move_back(&mut chunk.started_at, by);
                 if let State::Failed { retry_at } = &mut chunk.state {
                     move_back(retry_at, by);
                 }
@@ -395,18 +404,18 @@ where
     }
 
     /// The chunk in flight that a report refers to.
-    fn chunk(&mut self, moving: Move<Old::Node>) -> Option<&mut Chunk<Old::Node>> {
-        let mut pieces = self.pieces.iter_mut().flatten();
-        pieces.find(|chunk| chunk.moving == moving && chunk.state != State::Moved)
+    fn chunk_in_flight(&mut self, moving: Move<Old::Node>) -> Option<&mut Chunk<Old::Node>> {
+        let mut chunks = self.chunks.iter_mut().flatten();
+        chunks.find(|chunk| chunk.moving == moving && chunk.state != State::Moved)
     }
 }
 
-fn first<I>(moving: Move<I>) -> u64 {
+fn first_position<I>(moving: Move<I>) -> u64 {
     u64::from(moving.positions.first)
 }
 
 /// Splits a move into its first chunk and the rest.
-fn cut<I: Copy>(moving: Move<I>, positions_max: NonZeroU32) -> (Move<I>, Option<Move<I>>) {
+fn split_chunk<I: Copy>(moving: Move<I>, positions_max: NonZeroU32) -> (Move<I>, Option<Move<I>>) {
     let Positions { first, last } = moving.positions;
     let end = first.saturating_add(positions_max.get() - 1).min(last);
     let chunk = Positions { first, last: end };

@@ -15,9 +15,10 @@
 //!
 //! # What moves
 //!
-//! The first number is how many partitions change owner when one node leaves or joins, per
-//! partition of that node. The second is the load of the busiest node relative to the average. The
-//! table was filled by rendezvous hashing, and a test checks these figures.
+//! Each cell has two numbers. The first is how many partitions change owner when one node leaves or
+//! joins, divided by that node's number of partitions. The second is the load of the busiest node
+//! relative to the average. The table was filled by rendezvous hashing, and a test checks these
+//! figures.
 //!
 //! | nodes, partitions | plain | 25 % excess | 10 % | 5 % | 0 % |
 //! |---|---|---|---|---|---|
@@ -32,7 +33,7 @@
 //!
 //! Each partition takes one identifier, and a lookup is one table read. Filling the table takes one
 //! lookup in the other placement per partition. With a bound, it also searches the list of nodes
-//! for each offer.
+//! for each candidate that it tries.
 //!
 //! # Limits
 //!
@@ -51,8 +52,8 @@ use bound::Quotas;
 /// The owners of all partitions, in the memory `M`: an array, a borrowed slice, a `Vec`, or a
 /// constant. Its length is the number of partitions.
 ///
-/// `B` is the [`Basis`]. It is that of the placement that filled the table, until the table is
-/// edited [by hand](Self::by_hand).
+/// `B` is the [`Basis`]: what two machines must agree on to get the same table. It is that of the
+/// placement that filled the table, until the table is edited [by hand](Self::by_hand).
 ///
 /// ```
 /// use hashring::{Key, Placement, maglev::{self, Maglev}, partitions::Partitions};
@@ -104,7 +105,8 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>, B: Basis> Partitions<I, M, B> {
         Self::wrap(memory)
     }
 
-    /// Assigns each partition to the first node that `source` offers for it and that is not full.
+    /// Assigns each partition to the first of its candidates in `source`
+    /// ([`offers`](Placement::offers)) that is not full.
     ///
     /// A node is full at its share of all partitions plus `excess_percent`, rounded up. `nodes` are
     /// identifiers or [`Weighted`], in any order, and a node that is not listed gets nothing.
@@ -132,7 +134,7 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>, B: Basis> Partitions<I, M, B> {
         let partitions = ranges::count(memory.as_ref());
         let mut quotas = Quotas::new(nodes, partitions, excess_percent, scratch)?;
         for (partition, owner) in (0..partitions).zip(memory.as_mut()) {
-            *owner = quotas.place(partition, source).unwrap_or(*owner);
+            *owner = quotas.assign(partition, source).unwrap_or(*owner);
         }
         Self::wrap(memory)
     }
@@ -181,8 +183,8 @@ impl<I: Identifier, M: AsRef<[I]>, B> Partitions<I, M, B> {
     /// The positions of the keys in `partition`; `None` if there is no such partition.
     #[must_use]
     pub fn range(&self, partition: u32) -> Option<RangeInclusive<u32>> {
-        let begin = ranges::begin(partition, self.count());
-        (partition < self.count()).then(|| begin..=ranges::end(begin, self.count()))
+        let begin = ranges::first_position(partition, self.count());
+        (partition < self.count()).then(|| begin..=ranges::last_position(begin, self.count()))
     }
 
     /// The partitions of `node`, in ascending order. This scans the whole table.
@@ -249,19 +251,20 @@ impl<I: Identifier, M: AsRef<[I]> + AsMut<[I]>> Partitions<I, M, basis::History>
     {
         let partitions = self.count();
         let mut quotas = Quotas::new(nodes, partitions, excess_percent, scratch)?;
+        // Charge each node for the partitions that it has. A negative quota is then its surplus.
         for owner in self.owners() {
-            if let Some(left) = quotas.left(*owner) {
-                *left -= 1;
+            if let Some(remaining) = quotas.remaining(*owner) {
+                *remaining -= 1;
             }
         }
         let mut moved = 0;
         for (partition, owner) in (0..partitions).zip(self.owners.as_mut()) {
-            match quotas.left(*owner) {
-                Some(left) if *left >= 0 => continue,
-                Some(left) => *left += 1,
+            match quotas.remaining(*owner) {
+                Some(remaining) if *remaining >= 0 => continue,
+                Some(remaining) => *remaining += 1,
                 None => {}
             }
-            *owner = quotas.place(partition, source).unwrap_or(*owner);
+            *owner = quotas.assign(partition, source).unwrap_or(*owner);
             moved += 1;
         }
         Ok(moved)
@@ -295,7 +298,7 @@ impl<I: Identifier, M: AsRef<[I]>, B: Basis> Placement for Partitions<I, M, B> {
 impl<I: Identifier, M: AsRef<[I]>, B: Basis> Ranged for Partitions<I, M, B> {
     #[inline]
     fn piece_end(&self, position: u32) -> u32 {
-        ranges::end(position, self.count())
+        ranges::last_position(position, self.count())
     }
 }
 

@@ -1,14 +1,15 @@
-//! The traits of all placements, and the input on which a placement's results depend.
+//! The traits of all placements. A placement maps each key to the node that owns it.
 //!
-//! That input is a type, [`Basis`]. Two machines must agree on the set of nodes, on their number,
-//! or on the order of all changes. A placement that depends on the order takes a log index with
-//! each change. With gossip, it would silently route a key to different nodes.
+//! Two machines compute the same owners only if they agree on the placement's input, which is
+//! called its [`Basis`]. That is the set of nodes, their number, or the order of all membership
+//! changes. A placement that depends on the order takes a log index with each change. With gossip,
+//! machines see changes in different orders, and would silently route a key to different nodes.
 
 use crate::plan::Holders;
 use crate::{Identifier, Key};
 
 /// The number of rehashes that the default `offers` tries before it lists all nodes in order.
-const DRAWS: u32 = 64;
+const REHASHES_MAX: u32 = 64;
 
 /// The input that determines a placement. Two machines that agree on it agree on every owner.
 pub trait Basis {
@@ -66,15 +67,15 @@ pub trait Placement {
 
     /// The candidates for `key` in order of preference, starting with the owner.
     ///
-    /// Every node appears at least once, and may be repeated. [`replicas`](crate::replicas) chooses
-    /// from these.
+    /// Every node appears at least once, and may be repeated. The module
+    /// [`replicas`](crate::replicas) chooses from these.
     ///
     /// The default yields the owners of [rehashed keys](Key::again), and then all
     /// [`nodes`](Self::nodes). A placement must override it if the order of `nodes` depends on more
     /// than the basis.
     fn offers(&self, key: Key) -> impl Iterator<Item = Self::Node> {
-        (0..DRAWS)
-            .map(move |draw| self.owner(key.again(draw)))
+        (0..REHASHES_MAX)
+            .map(move |attempt| self.owner(key.again(attempt)))
             .chain(self.nodes())
     }
 
@@ -90,7 +91,7 @@ pub trait Placement {
 /// `owner` and `offers` depend only on the position, and are constant within a range. So the
 /// difference between two placements is a list of ranges ([`plan`](crate::plan)).
 pub trait Ranged: Placement {
-    /// The last position of the range that contains `position`.
+    /// The last position of the range ("piece") that contains `position`.
     fn piece_end(&self, position: u32) -> u32;
 }
 

@@ -5,19 +5,19 @@
 //! is, and whether less would do. Looking up every key in both rings would read all data on all
 //! nodes before giving any answer.
 //!
-//! Both placements divide the same positions into ranges, so one lookup per range of either is
-//! enough. [`Plan`] walks through both together. The result is exact and deterministic: the moves
-//! are precisely the positions whose owner changes.
+//! Both placements divide the same 2^32 key [positions](Key::position) into ranges, so one lookup
+//! per range of either is enough. [`Plan`] walks through both together. The result is exact and
+//! deterministic: the moves are precisely the positions whose owner changes.
 //!
-//! A node that ends up with more data must be sent at least the difference, with any placement.
-//! [`Plan::least`] is the sum of those differences. A placement that moves more is moving data
-//! between nodes that need not be involved.
+//! Whatever the placement, a node that ends up with more data must be sent at least the difference.
+//! [`Plan::least`] is the sum of those differences, and so a lower bound on the data that moves. A
+//! placement that moves more involves nodes that need not take part.
 //!
 //! # Replicas
 //!
-//! With [`copies`](Plan::copies), each key is on the first `K` distinct nodes that the placement
-//! offers. A move then transfers one of the `K` replicas, and `from` is the node that gives it up,
-//! not just any node with a copy. That matters with majority writes. If a write reached two of
+//! With [`copies`](Plan::copies), each key is stored on its first `K` distinct candidate nodes, its
+//! *holders*. A move then transfers one of the `K` replicas, and `from` is the node that gives it
+//! up, not just any node with a copy. That matters with majority writes. If a write reached two of
 //! three nodes, one of those may be the node that leaves. If its replacement copied from the node
 //! that missed the write, a later majority could miss it too `[DeCandia07 §4.5]`.
 //!
@@ -50,7 +50,7 @@ pub use holders::Holders;
 pub use positions::{Positions, Share};
 
 /// How many nodes [`Plan::least`] accounts for in one pass.
-const BATCH: usize = 16;
+const NODES_PER_PASS: usize = 16;
 
 /// The transfer of a range of keys from one node to another.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -104,7 +104,7 @@ impl<Old, New> Plan<Old, New> {
         Self { old, new }
     }
 
-    /// The same plan for `K` replicas, on the first `K` distinct nodes that the placements offer.
+    /// The same plan for `K` replicas, on each key's first `K` distinct candidate nodes.
     /// Use [`Chosen`] to choose them differently.
     #[inline]
     #[must_use]
@@ -122,13 +122,13 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
     /// until all of them are done.
     pub fn moves(&self) -> impl Iterator<Item = Move<Old::Node>> {
         self.changes()
-            .flat_map(|change| (0..K).map_while(move |index| change.moved(index)))
+            .flat_map(|change| (0..K).map_while(move |index| change.nth_move(index)))
     }
 
     /// What can be deleted once everything has moved, and on which node, in order of position.
     pub fn drops(&self) -> impl Iterator<Item = (Positions, Old::Node)> {
         self.changes().flat_map(|change| {
-            (0..K).map_while(move |index| Some((change.positions, change.dropped(index)?)))
+            (0..K).map_while(move |index| Some((change.positions, change.nth_leaving(index)?)))
         })
     }
 
@@ -151,17 +151,17 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
     /// The minimum that must move to give each node its share in the new placement.
     #[must_use]
     pub fn least(&self) -> Share {
-        let mut least = Share::default();
+        let mut minimum = Share::default();
         let mut nodes = self.new.nodes().fuse();
         loop {
             // What each node gains and loses.
-            let mut accounts = [(); BATCH].map(|()| Some((nodes.next()?, 0_u64, 0_u64)));
-            if accounts.iter().all(Option::is_none) {
-                return least;
+            let mut balances = [(); NODES_PER_PASS].map(|()| Some((nodes.next()?, 0_u64, 0_u64)));
+            if balances.iter().all(Option::is_none) {
+                return minimum;
             }
             for change in self.changes() {
                 let size = change.positions.share().positions();
-                for (node, gained, lost) in accounts.iter_mut().flatten() {
+                for (node, gained, lost) in balances.iter_mut().flatten() {
                     match (change.before.contains(*node), change.after.contains(*node)) {
                         (false, true) => *gained += size,
                         (true, false) => *lost += size,
@@ -169,8 +169,8 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
                     }
                 }
             }
-            for (_, gained, lost) in accounts.into_iter().flatten() {
-                least = least.plus(Share(gained.saturating_sub(lost)));
+            for (_, gained, lost) in balances.into_iter().flatten() {
+                minimum = minimum.plus(Share(gained.saturating_sub(lost)));
             }
         }
     }
@@ -178,7 +178,7 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
     /// The move of the first replica, for the next change at or after `position`.
     pub(crate) fn move_from(&self, position: u32) -> Option<Move<Old::Node>> {
         self.changes_from(position)
-            .find_map(|change| change.moved(0))
+            .find_map(|change| change.nth_move(0))
     }
 
     /// The move of the replica with this index. The owners must be the same throughout `positions`.
@@ -190,7 +190,7 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
             before,
             after,
         };
-        change.moved(index)
+        change.nth_move(index)
     }
 
     fn changes(&self) -> impl Iterator<Item = Change<Old::Node, K>> {
@@ -213,8 +213,8 @@ impl<Old: Ranged, New: Ranged<Node = Old::Node>, const K: usize> Plan<Old, New, 
                 continue;
             };
             while let Some(next) = last.checked_add(1) {
-                let (same, end) = self.holders_at(next);
-                if same != owners {
+                let (next_owners, end) = self.holders_at(next);
+                if next_owners != owners {
                     break;
                 }
                 last = end;

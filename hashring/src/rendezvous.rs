@@ -1,13 +1,13 @@
-//! Rendezvous hashing (highest random weight, HRW): the node with the highest score, or bid, owns
-//! the key.
+//! Rendezvous hashing (highest random weight, HRW): the node with the highest score owns the key.
 //!
 //! When a node leaves, its keys should spread over all others, and no other key should move.
 //! `hash % count` moves nearly all keys, and a ring needs a sorted table of many points for even
 //! shares.
 //!
-//! Here each node's bid for a key is a hash of the node's identifier and the key `[Thaler98]`, and
-//! the highest bid wins. Removing a node moves only its own keys, and a new node takes exactly the
-//! keys for which it bids highest. The result depends only on the set of nodes, not on their order.
+//! Here each node's score for a key is a hash of the node's identifier and the key `[Thaler98]`,
+//! and the highest score wins. Removing a node moves only its own keys, and a new node takes
+//! exactly the keys for which it scores highest. The result depends only on the set of nodes, not
+//! on their order.
 //!
 //! | you have | use |
 //! |---|---|
@@ -29,10 +29,10 @@ use core::hint::select_unpredictable;
 
 pub use weighted::WeightedRendezvous;
 
-use crate::list::first_of;
+use crate::list::check_distinct;
 use crate::{Identifier, Key, Placement, Refused, basis, hash};
 
-/// Rendezvous (HRW) hashing over equal nodes: the node with the highest bid owns the key.
+/// Rendezvous (HRW) hashing over equal nodes: the node with the highest score owns the key.
 ///
 /// To change the nodes, create a new value. Only the keys of a removed node, and those that a new
 /// node wins, change owner. The results do not depend on the order of the list, but `==` does.
@@ -68,7 +68,7 @@ impl<I: Identifier, M: AsRef<[I]>> Rendezvous<I, M> {
     /// [`Refused::NoNodes`] if the list is empty, [`Refused::Duplicate`] if two nodes in it have
     /// the same number.
     pub fn new(nodes: M) -> Result<Self, Refused<I>> {
-        let first = first_of(nodes.as_ref(), |node| *node)?;
+        let first = check_distinct(nodes.as_ref(), |node| *node)?;
         Ok(Self { first, nodes })
     }
 
@@ -84,15 +84,15 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Rendezvous<I, M> {
 
     #[inline]
     fn owner(&self, key: Key) -> I {
-        let auction = Auction::new(key);
+        let scorer = Scorer::new(key);
         let (mut highest, mut owner) = (0, self.first);
         for node in self.nodes.as_ref() {
-            let bid = auction.bid(*node);
+            let score = scorer.score(*node);
             // The comparison is unpredictable, and a mispredicted branch would cost more than the
             // rest of the loop.
-            let higher = bid >= highest;
-            highest = select_unpredictable(higher, bid, highest);
-            owner = select_unpredictable(higher, *node, owner);
+            let is_higher = score >= highest;
+            highest = select_unpredictable(is_higher, score, highest);
+            owner = select_unpredictable(is_higher, *node, owner);
         }
         owner
     }
@@ -102,41 +102,41 @@ impl<I: Identifier, M: AsRef<[I]>> Placement for Rendezvous<I, M> {
         self.nodes.as_ref().iter().copied()
     }
 
-    /// Each node once, by descending bid. Each step rescans the list and needs no memory.
+    /// Each node once, by descending score. Each step rescans the list and needs no memory.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
-        let auction = Auction::new(key);
+        let scorer = Scorer::new(key);
         let mut last = None;
         core::iter::from_fn(move || {
-            let bids = self.nodes().map(|node| (auction.bid(node), node));
-            let (bid, node) = bids
-                .filter(|(bid, _)| last.is_none_or(|last| *bid < last))
+            let scores = self.nodes().map(|node| (scorer.score(node), node));
+            let (score, node) = scores
+                .filter(|(score, _)| last.is_none_or(|last| *score < last))
                 .max()?;
-            last = Some(bid);
+            last = Some(score);
             Some(node)
         })
     }
 }
 
-/// The bids for one key.
+/// Computes the nodes' scores for one key.
 #[derive(Clone, Copy)]
-struct Auction(u64);
+struct Scorer(u64);
 
-impl Auction {
+impl Scorer {
     #[inline]
     const fn new(key: Key) -> Self {
         Self(hash::mix64(key.hash()))
     }
 
-    /// A node's bid. Every step is invertible, so two nodes never tie for a key.
+    /// A node's score. Every step is invertible, so two nodes never tie for a key.
     ///
-    /// These are the two multiplications of [`hash::mix64`]. Its last shift would not change which
-    /// bid is highest. Its first shift is applied to the identifier alone, where it is free for
-    /// identifiers of up to 32 bits.
+    /// This is a cheaper variant of [`hash::mix64`], with the same two multiplications. The last
+    /// shift is omitted, because it would not change which score is highest. The first is applied
+    /// to the identifier alone, so the compiler removes it for identifiers of up to 32 bits.
     #[inline]
-    fn bid<I: Identifier>(self, node: I) -> u64 {
+    fn score<I: Identifier>(self, node: I) -> u64 {
         let number: u64 = node.into();
-        let spread = number ^ ((number >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32);
-        let mixed = (self.0 ^ spread).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let folded = number ^ ((number >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32);
+        let mixed = (self.0 ^ folded).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         (mixed ^ (mixed >> 32)).wrapping_mul(0x94d0_49bb_1331_11eb)
     }
 }

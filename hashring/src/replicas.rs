@@ -31,7 +31,7 @@ use core::fmt;
 use crate::{Key, Placement};
 
 /// The number of offers to try before scanning all nodes to see whether any can still qualify.
-const AHEAD: usize = 16;
+const OFFERS_BEFORE_SCAN: usize = 16;
 
 /// The candidate replicas of a key, with their failure domains.
 ///
@@ -66,7 +66,7 @@ const AHEAD: usize = 16;
 pub struct Candidates<'a, P, F> {
     placement: &'a P,
     key: Key,
-    place: F,
+    domains_of: F,
 }
 
 /// There are fewer zones than replicas. Request at most `zones` replicas, add zones, or use
@@ -85,14 +85,15 @@ impl<'a, P: Placement, F, const LEVELS: usize> Candidates<'a, P, F>
 where
     F: Fn(P::Node) -> [u32; LEVELS],
 {
-    /// The nodes that `placement` offers for `key`, with the failure domains that `place` gives.
+    /// The candidates for `key` in `placement`. The function `place` returns a node's failure
+    /// domains.
     #[inline]
     #[must_use]
     pub const fn new(placement: &'a P, key: Key, place: F) -> Self {
         Self {
             placement,
             key,
-            place,
+            domains_of: place,
         }
     }
 
@@ -103,8 +104,8 @@ where
     /// one, so changing the number of replicas does not move those that stay.
     #[must_use]
     pub fn preferred<'s>(&self, slots: &'s mut [P::Node]) -> &'s [P::Node] {
-        let taken = self.choose(slots, [usize::MAX; LEVELS]);
-        slots.get(..taken).unwrap_or(&[])
+        let count = self.choose(slots, [usize::MAX; LEVELS]);
+        slots.get(..count).unwrap_or(&[])
     }
 
     /// As [`preferred`](Self::preferred), but requires each node to be in a different zone, which
@@ -150,40 +151,45 @@ where
             if let Some(slot) = acting.get_mut(index) {
                 *slot = None;
             }
-            let stand_in = self.stand_in(preferred, &is_up, acting);
+            let fallback = self.fallback(preferred, &is_up, acting);
             if let Some(slot) = acting.get_mut(index) {
-                *slot = stand_in;
+                *slot = fallback;
             }
         }
     }
 
-    /// Fills the slots while some node's [`crowd`](Self::crowd) is within `crowd_limit`, and
-    /// returns the number filled.
-    fn choose(&self, slots: &mut [P::Node], crowd_limit: [usize; LEVELS]) -> usize {
+    /// Fills the slots while some unused node's [`sharing`](Self::sharing) is at most
+    /// `sharing_max`, and returns the number filled.
+    fn choose(&self, slots: &mut [P::Node], sharing_max: [usize; LEVELS]) -> usize {
         let mut offers = self.placement.offers(self.key);
-        // The minimum crowd of any node. Crowds only grow, so while this minimum is unchanged,
-        // skipped offers stay unsuitable and the search can continue where it was.
-        let mut least = [0; LEVELS];
+        // The lowest sharing that any unused node has. A node's sharing only grows as nodes are
+        // chosen. So while this minimum is unchanged, skipped offers stay unsuitable and the search
+        // can continue where it was.
+        let mut minimum = [0; LEVELS];
         for count in 0..slots.len() {
-            let Some((taken, [slot, ..])) = slots.split_at_mut_checked(count) else {
+            let Some((chosen, [slot, ..])) = slots.split_at_mut_checked(count) else {
                 return count;
             };
-            let others = || taken.iter().copied();
-            let is_free = |node: &P::Node| !taken.contains(node);
-            let fits =
-                |node: &P::Node, least| is_free(node) && self.crowd(*node, others()) <= least;
-            let mut found = offers.by_ref().take(AHEAD).find(|node| fits(node, least));
+            let others = || chosen.iter().copied();
+            let is_unused = |node: &P::Node| !chosen.contains(node);
+            let fits = |node: &P::Node, minimum| {
+                is_unused(node) && self.sharing(*node, others()) <= minimum
+            };
+            let mut found = offers
+                .by_ref()
+                .take(OFFERS_BEFORE_SCAN)
+                .find(|node| fits(node, minimum));
             if found.is_none() {
-                match self.least_crowd(is_free, others) {
-                    Some(crowd) if crowd <= crowd_limit => {
-                        if crowd != least {
-                            least = crowd;
+                match self.min_sharing(is_unused, others) {
+                    Some(sharing) if sharing <= sharing_max => {
+                        if sharing != minimum {
+                            minimum = sharing;
                             offers = self.placement.offers(self.key);
                         }
                     }
                     _ => return count,
                 }
-                found = offers.find(|node| fits(node, least));
+                found = offers.find(|node| fits(node, minimum));
             }
             match found {
                 Some(node) => *slot = node,
@@ -193,46 +199,46 @@ where
         slots.len()
     }
 
-    /// The first offer with the minimum crowd among the nodes that are up and not yet used for this
-    /// key.
-    fn stand_in(
+    /// Of the nodes that are up and not yet used for this key, the first offer that shares the
+    /// fewest failure domains with the other replicas.
+    fn fallback(
         &self,
         preferred: &[P::Node],
         is_up: impl Fn(P::Node) -> bool,
         acting: &[Option<P::Node>],
     ) -> Option<P::Node> {
         let others = || acting.iter().copied().flatten();
-        let is_able = |node: &P::Node| {
+        let is_eligible = |node: &P::Node| {
             !preferred.contains(node) && !acting.contains(&Some(*node)) && is_up(*node)
         };
-        let least = self.least_crowd(is_able, others)?;
+        let minimum = self.min_sharing(is_eligible, others)?;
         let mut offers = self.placement.offers(self.key);
-        offers.find(|node| is_able(node) && self.crowd(*node, others()) == least)
+        offers.find(|node| is_eligible(node) && self.sharing(*node, others()) == minimum)
     }
 
-    /// The minimum crowd, relative to `others`, of the nodes for which `is_able` holds.
-    fn least_crowd<O: Iterator<Item = P::Node>>(
+    /// The lowest [`sharing`](Self::sharing) with `others` of any eligible node.
+    fn min_sharing<O: Iterator<Item = P::Node>>(
         &self,
-        is_able: impl Fn(&P::Node) -> bool,
+        is_eligible: impl Fn(&P::Node) -> bool,
         others: impl Fn() -> O,
     ) -> Option<[usize; LEVELS]> {
-        let able = self.placement.nodes().filter(is_able);
-        able.map(|node| self.crowd(node, others())).min()
+        let eligible = self.placement.nodes().filter(is_eligible);
+        eligible.map(|node| self.sharing(node, others())).min()
     }
 
-    /// How many of `others` are in the same zone as `node`, how many of them in the same rack, and
-    /// so on.
-    fn crowd(&self, node: P::Node, others: impl Iterator<Item = P::Node>) -> [usize; LEVELS] {
-        let place = (self.place)(node);
-        let mut crowd = [0; LEVELS];
+    /// How many of `others` share each failure domain with `node`: first its zone, then its rack,
+    /// and so on. These arrays compare lexicographically, so zones matter most.
+    fn sharing(&self, node: P::Node, others: impl Iterator<Item = P::Node>) -> [usize; LEVELS] {
+        let domains = (self.domains_of)(node);
+        let mut sharing = [0; LEVELS];
         for other in others {
-            let parts = place.iter().zip((self.place)(other));
-            let shared = parts.take_while(|(here, there)| *here == there);
-            for (count, _) in crowd.iter_mut().zip(shared) {
+            let domain_pairs = domains.iter().zip((self.domains_of)(other));
+            let shared = domain_pairs.take_while(|(here, there)| *here == there);
+            for (count, _) in sharing.iter_mut().zip(shared) {
                 *count += 1;
             }
         }
-        crowd
+        sharing
     }
 }
 

@@ -8,9 +8,10 @@
 //!
 //! # How many points
 //!
-//! More points give a more even load. With the number per node in the table, the busiest of equal
-//! nodes has at most 1.10 times the average load, for nine in ten sets of nodes. The last column is
-//! that factor with 160 points. The memory is that of [`slots`], with identifiers of up to 32 bits.
+//! More points give a more even load. The second column is the number of points per node that keeps
+//! the busiest of equal nodes within 1.10 times the average load, for nine in ten sets of nodes.
+//! The third is the memory that this takes, as given by [`slots`] for identifiers of up to 32 bits.
+//! The last is the busiest node's load factor with only 160 points per node.
 //!
 //! | nodes | points | memory | with 160 |
 //! |---|---|---|---|
@@ -31,8 +32,8 @@
 //! # Limits
 //!
 //! It is not compatible with the rings of other programs; use [`ketama`](crate::ketama) for that.
-//! It does not know which nodes are up, so fall back to the next of [`offers`](Placement::offers),
-//! or use [`replicas`](crate::replicas).
+//! It does not know which nodes are up. If the owner is down, fall back to the key's next candidate
+//! ([`offers`](Placement::offers)), or use [`replicas`](crate::replicas).
 
 mod point;
 mod sort;
@@ -102,23 +103,23 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
     /// unless the list is exactly the points of some nodes, in order, which is checked with one
     /// lookup per point.
     ///
-    /// Such a table has no gaps. It takes half the memory, and a lookup takes a short binary
+    /// Such a ring has no unused slots. It takes half the memory, and a lookup takes a short binary
     /// search.
     #[must_use]
     pub fn stored(memory: M, points: NonZeroU16) -> Option<Self> {
         let table = Table::sorted(memory)?;
         let ring = Self { points, table };
-        let mut known = 0;
+        let mut verified = 0;
         for node in ring.nodes() {
-            let replicas = points_of(node, u32::MAX)
+            let point_count = points_of(node, u32::MAX)
                 .take_while(|point| ring.table.contains(*point))
                 .count();
-            if replicas % usize::from(points.get()) != 0 {
+            if point_count % usize::from(points.get()) != 0 {
                 return None;
             }
-            known += replicas;
+            verified += point_count;
         }
-        (known == ring.table.len()).then_some(ring)
+        (verified == ring.table.len()).then_some(ring)
     }
 
     /// All points, in the order of their positions.
@@ -151,30 +152,30 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Ring<I, M> {
     #[must_use]
     pub fn weight(&self, node: I) -> Option<u32> {
         let positions = Positions::of(node.into());
-        let shares = (0..=u32::MAX)
+        let weight_units = (0..=u32::MAX)
             .step_by(usize::from(self.points.get()))
             .take_while(|first| {
                 let position = positions.at(*first);
                 self.table.contains(Point::new(position, node))
             });
-        u32::try_from(shares.count())
+        u32::try_from(weight_units.count())
             .ok()
             .filter(|weight| *weight > 0)
     }
 
     /// The number of points for a node of this weight.
-    fn replicas(points: NonZeroU16, node: Weighted<I>) -> Result<u32, Refused<I>> {
+    fn points_for(points: NonZeroU16, node: Weighted<I>) -> Result<u32, Refused<I>> {
         match node.weight.checked_mul(u32::from(points.get())) {
             Some(0) => Err(Refused::ZeroWeight(node.node)),
-            Some(replicas) => Ok(replicas),
+            Some(point_count) => Ok(point_count),
             None => Err(Refused::Overweight),
         }
     }
 
-    /// The number of slots needed after adding `replicas` points.
-    fn needed(slots: usize, replicas: u32) -> Result<usize, Refused<I>> {
-        let replicas = usize::try_from(replicas).ok();
-        let needed = replicas.and_then(|replicas| slots.checked_add(replicas));
+    /// The number of slots needed after adding `point_count` points.
+    fn slots_needed(slots: usize, point_count: u32) -> Result<usize, Refused<I>> {
+        let point_count = usize::try_from(point_count).ok();
+        let needed = point_count.and_then(|point_count| slots.checked_add(point_count));
         needed.ok_or(Refused::Overweight)
     }
 }
@@ -194,25 +195,26 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
         nodes: impl IntoIterator<Item = impl Into<Weighted<I>>>,
     ) -> Result<Self, Refused<I>> {
         let slot_count = memory.as_ref().len();
+        // The table needs one slot more than it has points, so 1 means that there are no nodes.
         let mut needed = Ok(1);
         let counted = nodes.into_iter().map_while(|node| {
             let node = node.into();
-            let replicas = Self::replicas(points, node);
-            needed = replicas.and_then(|replicas| Self::needed(needed?, replicas));
+            let point_count = Self::points_for(points, node);
+            needed = point_count.and_then(|point_count| Self::slots_needed(needed?, point_count));
             // Points that do not fit are counted but not computed, because a large weight has
             // billions.
             let has_room = needed.ok()? <= slot_count;
-            Some((node.node, if has_room { replicas.ok()? } else { 0 }))
+            Some((node.node, if has_room { point_count.ok()? } else { 0 }))
         });
         let built = Table::new(
             memory,
-            counted.flat_map(|(node, replicas)| points_of(node, replicas)),
+            counted.flat_map(|(node, point_count)| points_of(node, point_count)),
         );
         match needed? {
             1 => Err(Refused::NoNodes),
             needed if needed > slot_count => Err(Refused::NoRoom { needed }),
             _ => match built? {
-                (_, Some(twice)) => Err(Refused::Duplicate(twice)),
+                (_, Some(duplicate)) => Err(Refused::Duplicate(duplicate)),
                 (table, None) => Ok(Self { points, table }),
             },
         }
@@ -226,15 +228,15 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
     /// [`Refused::NoRoom`] with the minimum size. The ring is unchanged.
     pub fn insert(&mut self, node: impl Into<Weighted<I>>) -> Result<(), Refused<I>> {
         let node = node.into();
-        let replicas = Self::replicas(self.points, node)?;
+        let point_count = Self::points_for(self.points, node)?;
         if self.contains(node.node) {
             return Err(Refused::Duplicate(node.node));
         }
-        let needed = Self::needed(self.table.len() + 1, replicas)?;
+        let needed = Self::slots_needed(self.table.len() + 1, point_count)?;
         if needed > self.table.len_max() + 1 {
             return Err(Refused::NoRoom { needed });
         }
-        for point in points_of(node.node, replicas) {
+        for point in points_of(node.node, point_count) {
             self.table.insert(point);
         }
         Ok(())
@@ -247,11 +249,11 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M> {
     /// [`Refused::Unknown`], or [`Refused::NoNodes`] if it is the last node. The ring is unchanged.
     pub fn remove(&mut self, node: I) -> Result<(), Refused<I>> {
         let weight = self.weight(node).ok_or(Refused::Unknown(node))?;
-        let replicas = Self::replicas(self.points, Weighted::new(node, weight))?;
-        if usize::try_from(replicas).is_ok_and(|replicas| replicas >= self.table.len()) {
+        let point_count = Self::points_for(self.points, Weighted::new(node, weight))?;
+        if usize::try_from(point_count).is_ok_and(|point_count| point_count >= self.table.len()) {
             return Err(Refused::NoNodes);
         }
-        for point in points_of(node, replicas) {
+        for point in points_of(node, point_count) {
             self.table.remove(point);
         }
         Ok(())
@@ -271,6 +273,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> Placement for Ring<I, M> {
     fn nodes(&self) -> impl Iterator<Item = I> {
         self.table
             .points()
+            // Keep only point 0 of each node, so that each node appears once.
             .filter(|point| Positions::of(point.node.into()).at(0) == point.position)
             .map(|point| point.node)
     }
@@ -298,8 +301,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]>> fmt::Debug for Ring<I, M> {
     }
 }
 
-/// The first `replicas` points of a node.
-fn points_of<I: Identifier>(node: I, replicas: u32) -> impl Iterator<Item = Point<I>> {
+/// The first `point_count` points of a node.
+fn points_of<I: Identifier>(node: I, point_count: u32) -> impl Iterator<Item = Point<I>> {
     let positions = Positions::of(node.into());
-    (0..replicas).map(move |replica| Point::new(positions.at(replica), node))
+    (0..point_count).map(move |index| Point::new(positions.at(index), node))
 }

@@ -1,5 +1,5 @@
-//! `serde` for placements that are a list of nodes. Each has the form of its memory `M`, and is
-//! read through a constructor.
+//! `serde` support for placements that consist of a list of nodes. Each is serialised as that list.
+//! Deserialisation goes through a constructor, which validates the list.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -61,8 +61,8 @@ impl<I, M: Serialize, B> Serialize for Partitions<I, M, B> {
     }
 }
 
-/// As [`Partitions::stored`]. The basis is `History`, because a deserialized table need not follow
-/// from its members.
+/// As [`Partitions::stored`]. The basis is `History`, because a deserialised table may have been
+/// edited, so the set of nodes does not determine it.
 impl<'de, I, M> Deserialize<'de> for Partitions<I, M, crate::basis::History>
 where
     I: Identifier,

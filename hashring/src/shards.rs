@@ -62,15 +62,15 @@ pub use restore::NotWhole;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Shards<K, I, const N: usize> {
     /// The shard of the lowest keys, which always exists.
-    first: Owned<I>,
+    first: Ownership<I>,
     /// The other shards, sorted by their first key.
-    later: Vec<(K, Owned<I>), N>,
+    others: Vec<(K, Ownership<I>), N>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-struct Owned<I> {
-    by: I,
+struct Ownership<I> {
+    owner: I,
     generation: u64,
 }
 
@@ -96,11 +96,11 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
     #[must_use]
     pub const fn new(owner: I) -> Self {
         Self {
-            first: Owned {
-                by: owner,
+            first: Ownership {
+                owner,
                 generation: 0,
             },
-            later: Vec::new(),
+            others: Vec::new(),
         }
     }
 
@@ -111,7 +111,7 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
     where
         K: Borrow<Q>,
     {
-        &self.owned(self.index(key)).by
+        &self.ownership(self.index(key)).owner
     }
 
     /// The shard that `key` belongs to.
@@ -120,12 +120,12 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
     where
         K: Borrow<Q>,
     {
-        self.at(self.index(key))
+        self.shard_at(self.index(key))
     }
 
     /// All shards in key order. There is at least one.
     pub fn iter(&self) -> impl Iterator<Item = Shard<&K, &I>> {
-        (0..=self.later.len()).map(|index| self.at(index))
+        (0..=self.others.len()).map(|index| self.shard_at(index))
     }
 
     /// The shards that overlap `range`, in key order. There are none if the range is empty.
@@ -144,15 +144,15 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
         let to = match end {
             Bound::Included(key) => self.index(key),
             Bound::Excluded(key) => self
-                .later
+                .others
                 .partition_point(|(start, _)| start.borrow() < key),
-            Bound::Unbounded => self.later.len(),
+            Bound::Unbounded => self.others.len(),
         };
         let count = match is_empty(start, end) {
             true => 0,
             false => (to + 1).saturating_sub(from),
         };
-        (from..).take(count).map(|index| self.at(index))
+        (from..).take(count).map(|index| self.shard_at(index))
     }
 
     /// The index of the key's shard, which is the number of boundaries at or below `key`.
@@ -161,31 +161,33 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
     where
         K: Borrow<Q>,
     {
-        self.later
+        self.others
             .partition_point(|(start, _)| start.borrow() <= key)
     }
 
     #[inline]
-    fn owned(&self, index: usize) -> &Owned<I> {
-        let later = index.checked_sub(1).and_then(|index| self.later.get(index));
-        later.map_or(&self.first, |(_, owned)| owned)
-    }
-
-    fn owned_mut(&mut self, index: usize) -> &mut Owned<I> {
-        let later = index
+    fn ownership(&self, index: usize) -> &Ownership<I> {
+        let entry = index
             .checked_sub(1)
-            .and_then(|index| self.later.get_mut(index));
-        later.map_or(&mut self.first, |(_, owned)| owned)
+            .and_then(|index| self.others.get(index));
+        entry.map_or(&self.first, |(_, ownership)| ownership)
     }
 
-    fn at(&self, index: usize) -> Shard<&K, &I> {
-        let boundary = |index: usize| self.later.get(index).map(|(start, _)| start);
-        let owned = self.owned(index);
+    fn ownership_mut(&mut self, index: usize) -> &mut Ownership<I> {
+        let entry = index
+            .checked_sub(1)
+            .and_then(|index| self.others.get_mut(index));
+        entry.map_or(&mut self.first, |(_, ownership)| ownership)
+    }
+
+    fn shard_at(&self, index: usize) -> Shard<&K, &I> {
+        let boundary = |index: usize| self.others.get(index).map(|(start, _)| start);
+        let ownership = self.ownership(index);
         Shard {
             start: index.checked_sub(1).and_then(boundary),
             end: boundary(index),
-            owner: &owned.by,
-            generation: owned.generation,
+            owner: &ownership.owner,
+            generation: ownership.generation,
         }
     }
 }

@@ -47,8 +47,8 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
     /// The complete state, to store in a snapshot together with [`applied`](Self::applied).
     pub fn saved(&self) -> impl Iterator<Item = Saved<I>> {
         let free = (self.working..self.capacity).rev();
-        free.filter_map(|slot| self.place(slot))
-            .map(|slot| Saved::Free(slot.order))
+        free.filter_map(|position| self.bucket(position))
+            .map(|entry| Saved::Free(entry.order))
             .chain(crate::Placement::nodes(self).map(Saved::Node))
     }
 
@@ -58,12 +58,13 @@ impl<I: Identifier, M: AsRef<[Place<I>]>> Anchor<I, M> {
     /// Nothing else reveals that a change was lost or reordered.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
-        self.saved().fold(u64::from(self.capacity), |sum, entry| {
-            hash::mix64(match entry {
-                Saved::Free(place) => hash::mix64(sum) ^ u64::from(place),
-                Saved::Node(node) => !hash::mix64(sum) ^ node.into(),
+        self.saved()
+            .fold(u64::from(self.capacity), |digest, entry| {
+                hash::mix64(match entry {
+                    Saved::Free(bucket) => hash::mix64(digest) ^ u64::from(bucket),
+                    Saved::Node(node) => !hash::mix64(digest) ^ node.into(),
+                })
             })
-        })
     }
 }
 
@@ -103,23 +104,31 @@ impl<I: Identifier, M: AsRef<[Place<I>]> + AsMut<[Place<I>]>> Anchor<I, M> {
         while let Some(Saved::Free(number)) =
             entries.next_if(|entry| matches!(entry, Saved::Free(_)))
         {
-            let is_working =
-                *number < capacity && anchor.place(*number).is_some_and(|place| place.left == 0);
+            let is_working = *number < capacity
+                && anchor
+                    .bucket(*number)
+                    .is_some_and(|bucket| bucket.working_after_removal == 0);
             if !is_working {
                 return Err(NotRestored::Damaged);
             }
             anchor.free(*number);
         }
-        let working = anchor.places.as_mut().iter_mut().take(capacity.into());
-        for (place, entry) in working.filter(|place| place.left == 0).zip(entries) {
+        let working = anchor.buckets.as_mut().iter_mut().take(capacity.into());
+        for (bucket, entry) in working
+            .filter(|bucket| bucket.working_after_removal == 0)
+            .zip(entries)
+        {
             match entry {
-                Saved::Node(node) => place.node = *node,
+                Saved::Node(node) => bucket.node = *node,
                 Saved::Free(_) => return Err(NotRestored::Damaged),
             }
         }
+        // Reject a node that occurs in two buckets.
         if (0..capacity)
-            .zip(anchor.all())
-            .any(|(number, place)| place.left == 0 && anchor.find(place.node) != Some(number))
+            .zip(anchor.all_buckets())
+            .any(|(number, bucket)| {
+                bucket.working_after_removal == 0 && anchor.find(bucket.node) != Some(number)
+            })
         {
             return Err(NotRestored::Damaged);
         }

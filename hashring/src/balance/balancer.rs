@@ -6,8 +6,8 @@ use clocks::{Instant, Latest, Reading};
 use heapless::Vec;
 
 use super::decay::nanos;
-use super::health::{Caution, Health, LATEST, Rules};
-use super::node::{Node, Open, place};
+use super::health::{Caution, Health, HealthConfig, TIME_MAX};
+use super::node::{Node, Open, index_of};
 use super::policy::{Lesson, Outcome, Policy};
 use crate::{Identifier, Key, Refused, Weighted, list};
 
@@ -21,8 +21,8 @@ use crate::{Identifier, Key, Refused, Weighted, list};
 pub struct Request<I> {
     node: I,
     /// The node's incarnation number when the request began.
-    stay: u32,
-    began: u64,
+    incarnation: u32,
+    started_at: u64,
 }
 
 impl<I: Identifier> Request<I> {
@@ -41,10 +41,10 @@ impl<I: Identifier> Request<I> {
 /// - For each request, call [`pick`](Self::pick) and then [`end`](Self::end).
 ///
 /// The balancer is deterministic. `now` is the time since any fixed origin, and a time that goes
-/// back counts as the latest one seen. Two advancing times in a row that are both more than about
-/// 10 s back mean that the clock was corrected, as after a reading far in the future. The balancer
-/// then continues from there: ejections and slow starts end, and the policy's per-node state is
-/// reset.
+/// back is treated as the latest one seen. The exception is two increasing times in a row that are
+/// both more than about 10 s back. They mean that the clock was corrected, as after a reading far
+/// in the future. The balancer then continues from the second one: ejections and slow starts end,
+/// and the policy's per-node state is reset.
 ///
 /// ```
 /// use core::time::Duration;
@@ -70,14 +70,16 @@ pub struct Balancer<I: Identifier, P: Policy<I>, const NODES_MAX: usize> {
     /// Sorted by identifier.
     nodes: Vec<Node<I, P::Note>, NODES_MAX>,
     policy: P,
-    rules: Rules,
+    health_config: HealthConfig,
     /// The index after that of the last pick.
-    turn: usize,
-    /// The next incarnation number for a node.
-    stays: u32,
+    next_index: usize,
+    /// The next incarnation number. A request counts only against the incarnation of the node at
+    /// which it began.
+    next_incarnation: u32,
     /// The latest time, in nanoseconds.
     now: u64,
-    /// The same time in units of 1,024 ns, which approximate microseconds without a division.
+    /// Detects corrections of the clock. It gets the time in units of 1,024 ns, which approximate
+    /// microseconds without a division.
     clock: Latest,
 }
 
@@ -88,15 +90,15 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         Self {
             nodes: Vec::new(),
             policy,
-            rules: Rules::new(caution),
-            turn: 0,
-            stays: 0,
+            health_config: HealthConfig::new(caution),
+            next_index: 0,
+            next_incarnation: 0,
             now: 0,
             clock: Latest::new(Instant::ZERO),
         }
     }
 
-    /// Adds a node, with a slow start if the [`Caution`] has one.
+    /// Adds a node, with a slow start if [`Caution::slow_start_time`] is set.
     ///
     /// # Errors
     ///
@@ -110,22 +112,22 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
         if weight == 0 {
             return Err(Refused::ZeroWeight(id));
         }
-        let Err(at) = place(&self.nodes, id) else {
+        let Err(index) = index_of(&self.nodes, id) else {
             return Err(Refused::Duplicate(id));
         };
-        let newcomer = Node {
+        let new_node = Node {
             id,
             weight,
             in_flight: 0,
-            stay: self.stays,
-            health: Health::new(self.latest(now), &self.rules),
+            incarnation: self.next_incarnation,
+            health: Health::new(self.latest(now), &self.health_config),
             note: P::Note::default(),
         };
         let needed = NODES_MAX.saturating_add(1);
-        list::insert(&mut self.nodes, at, newcomer).map_err(|_| Refused::NoRoom { needed })?;
+        list::insert(&mut self.nodes, index, new_node).map_err(|_| Refused::NoRoom { needed })?;
         self.advance(now);
-        self.stays = self.stays.wrapping_add(1);
-        self.turn += usize::from(at < self.turn);
+        self.next_incarnation = self.next_incarnation.wrapping_add(1);
+        self.next_index += usize::from(index < self.next_index);
         Ok(())
     }
 
@@ -136,9 +138,9 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     ///
     /// [`Refused::Unknown`].
     pub fn remove(&mut self, node: I) -> Result<(), Refused<I>> {
-        let at = place(&self.nodes, node).map_err(|_| Refused::Unknown(node))?;
+        let index = index_of(&self.nodes, node).map_err(|_| Refused::Unknown(node))?;
         self.nodes.retain(|other| other.id != node);
-        self.turn -= usize::from(at < self.turn);
+        self.next_index -= usize::from(index < self.next_index);
         Ok(())
     }
 
@@ -172,7 +174,7 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     ///
     /// [`Refused::Unknown`].
     pub fn resume(&mut self, node: I, now: Duration) -> Result<(), Refused<I>> {
-        let health = Health::new(self.latest(now), &self.rules);
+        let health = Health::new(self.latest(now), &self.health_config);
         self.node_mut(node)?.health = health;
         self.advance(now);
         Ok(())
@@ -180,17 +182,17 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
 
     /// Resets the node's count of requests in flight.
     ///
-    /// Call it when a [`Request`] was dropped, for example with a cancelled future. The node's
-    /// other requests may still be ended, which changes nothing.
+    /// Call it when a [`Request`] was dropped, for example with a cancelled future. Ending any of
+    /// the node's earlier requests afterwards changes nothing.
     ///
     /// # Errors
     ///
     /// [`Refused::Unknown`].
     pub fn abandon_requests(&mut self, node: I) -> Result<(), Refused<I>> {
-        let stay = self.stays;
+        let incarnation = self.next_incarnation;
         let node = self.node_mut(node)?;
-        (node.in_flight, node.stay) = (0, stay);
-        self.stays = stay.wrapping_add(1);
+        (node.in_flight, node.incarnation) = (0, incarnation);
+        self.next_incarnation = incarnation.wrapping_add(1);
         Ok(())
     }
 
@@ -201,15 +203,15 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     #[inline]
     pub fn pick(&mut self, now: Duration, key: Key) -> Option<Request<I>> {
         let now = self.advance(now);
-        let mut open = Open::new(&mut self.nodes, self.turn, now, &self.rules)?;
-        let place = self.policy.choose(&mut open, key)?;
-        let node = self.nodes.get_mut(place)?;
+        let mut available = Open::new(&mut self.nodes, self.next_index, now, &self.health_config)?;
+        let index = self.policy.choose(&mut available, key)?;
+        let node = self.nodes.get_mut(index)?;
         node.in_flight = node.in_flight.saturating_add(1);
-        self.turn = place + 1;
+        self.next_index = index + 1;
         Some(Request {
             node: node.id,
-            stay: node.stay,
-            began: now,
+            incarnation: node.incarnation,
+            started_at: now,
         })
     }
 
@@ -217,25 +219,27 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     #[inline]
     pub fn end(&mut self, request: Request<I>, now: Duration, outcome: Outcome) {
         let now = self.advance(now);
-        let Some(node) = place(&self.nodes, request.node)
+        let Some(node) = index_of(&self.nodes, request.node)
             .ok()
-            .and_then(|place| self.nodes.get_mut(place))
-            .filter(|node| node.stay == request.stay)
+            .and_then(|index| self.nodes.get_mut(index))
+            .filter(|node| node.incarnation == request.incarnation)
         else {
             return;
         };
         node.in_flight = node.in_flight.saturating_sub(1);
         match outcome {
-            Outcome::Answered => node.health.succeeded(request.began),
-            Outcome::Failed => node.health.failed(request.began, now, &self.rules),
+            Outcome::Answered => node.health.on_success(request.started_at),
+            Outcome::Failed => node
+                .health
+                .on_failure(request.started_at, now, &self.health_config),
             Outcome::Abandoned => return,
         }
-        let lesson = Lesson {
+        let feedback = Lesson {
             has_failed: outcome == Outcome::Failed,
-            latency_nanos: now.saturating_sub(request.began),
+            latency_nanos: now.saturating_sub(request.started_at),
             now_nanos: now,
         };
-        self.policy.learn(&mut node.note, lesson);
+        self.policy.learn(&mut node.note, feedback);
     }
 
     /// All nodes, in the order of identifiers.
@@ -259,18 +263,18 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     /// The later of `now` and the latest time seen, in nanoseconds.
     #[inline]
     fn latest(&self, now: Duration) -> u64 {
-        self.now.max(nanos(now).min(LATEST))
+        self.now.max(nanos(now).min(TIME_MAX))
     }
 
     /// Records a clock reading, and returns the resulting current time in nanoseconds.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     fn advance(&mut self, now: Duration) -> u64 {
-        let now = nanos(now).min(LATEST);
+        let now = nanos(now).min(TIME_MAX);
         if let Reading::Corrected { .. } = self.clock.observe(Instant::from_micros(now >> 10)) {
             self.now = 0;
             for node in &mut self.nodes {
-                node.health.forget();
+                node.health.reset_times();
                 node.note = P::Note::default();
             }
         }
@@ -279,9 +283,9 @@ impl<I: Identifier, P: Policy<I>, const NODES_MAX: usize> Balancer<I, P, NODES_M
     }
 
     fn node_mut(&mut self, node: I) -> Result<&mut Node<I, P::Note>, Refused<I>> {
-        place(&self.nodes, node)
+        index_of(&self.nodes, node)
             .ok()
-            .and_then(|place| self.nodes.get_mut(place))
+            .and_then(|index| self.nodes.get_mut(index))
             .ok_or(Refused::Unknown(node))
     }
 }

@@ -9,12 +9,12 @@ use crate::{Identifier, Key, Placement};
 /// This is consistent hashing with bounded loads `[Mirrokni18]`, applied to requests in flight.
 /// Nodes that cache benefit from getting the same keys, but a hot key would overload its owner. So
 /// no node takes more than its share of the requests in flight plus a given excess, rounded up. A
-/// key whose owner is full goes to the next of its [`offers`](Placement::offers). That order is
-/// fixed, so few nodes have to cache the key.
+/// key whose owner is full goes to the next node in its order of preference
+/// ([`offers`](Placement::offers)). That order is fixed, so few nodes have to cache the key.
 ///
-/// The limits add up to more than all requests, so some node always has room. If the placement does
-/// not know that node yet, because it was updated later than the balancer, any node with room takes
-/// the key.
+/// The limits add up to more than all requests, so some node always has room. The placement may
+/// lack that node, if it is updated later than the balancer. If all nodes of the placement are
+/// full, any node with room takes the key.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct BoundedLoad<P> {
@@ -41,35 +41,37 @@ impl<P: Placement> BoundedLoad<P> {
 impl<P: Placement> Policy<P::Node> for BoundedLoad<P> {
     type Note = ();
 
-    fn choose(&mut self, open: &mut Open<'_, P::Node, ()>, key: Key) -> Option<usize> {
-        let limit = LoadLimit::of(open, self.excess_percent);
-        let offered = self
+    fn choose(&mut self, available: &mut Open<'_, P::Node, ()>, key: Key) -> Option<usize> {
+        let limit = LoadLimit::of(available, self.excess_percent);
+        let preferred = self
             .placement
             .offers(key)
-            .filter_map(|id| open.place(id))
-            .find(|place| limit.has_room_at(open, *place));
-        offered.or_else(|| {
-            let mut places = open.in_turn().map(|(place, _)| place);
-            places.find(|place| limit.has_room_at(open, *place))
+            .filter_map(|id| available.place(id))
+            .find(|index| limit.has_room_at(available, *index));
+        preferred.or_else(|| {
+            let mut indexes = available.in_turn().map(|(index, _)| index);
+            indexes.find(|index| limit.has_room_at(available, *index))
         })
     }
 }
 
-/// The total load, including the new request, and the total capacity.
+/// The totals from which each node's limit follows: `requests * its capacity / capacity`.
 struct LoadLimit {
-    /// In hundredths of a request, including the excess.
+    /// The requests in flight plus the new one, increased by the excess, in hundredths of a
+    /// request.
     requests: u128,
     capacity: u128,
 }
 
 impl LoadLimit {
-    fn of<I: Identifier>(open: &Open<'_, I, ()>, excess_percent: u16) -> Self {
+    fn of<I: Identifier>(available: &Open<'_, I, ()>, excess_percent: u16) -> Self {
         let (in_flight, capacity) =
-            open.in_turn()
+            available
+                .in_turn()
                 .fold((1, 0), |(in_flight, capacity), (_, node)| {
                     (
                         in_flight + u64::from(node.in_flight()),
-                        capacity + open.capacity(node),
+                        capacity + available.capacity(node),
                     )
                 });
         Self {
@@ -78,12 +80,12 @@ impl LoadLimit {
         }
     }
 
-    /// Whether the node is below its limit. An integer is below the exact limit if and only if it
-    /// is below the limit rounded up.
-    fn has_room_at<I: Identifier>(&self, open: &Open<'_, I, ()>, place: usize) -> bool {
-        open.at(place).is_some_and(|node| {
+    /// Whether the node is below its limit. The limit need not be rounded up, because that would
+    /// not change its comparison with an integer.
+    fn has_room_at<I: Identifier>(&self, available: &Open<'_, I, ()>, index: usize) -> bool {
+        available.at(index).is_some_and(|node| {
             u128::from(node.in_flight()) * 100 * self.capacity
-                < self.requests * u128::from(open.capacity(node))
+                < self.requests * u128::from(available.capacity(node))
         })
     }
 }

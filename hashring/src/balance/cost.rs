@@ -1,19 +1,19 @@
 //! Cost functions for load-aware policies.
 
-use super::health::REQUEST;
+use super::health::LOAD_PER_REQUEST;
 use super::policy::Lesson;
 
 /// The measure by which [`Least`](super::Least) and [`TwoChoices`](super::TwoChoices) compare
 /// nodes. The lowest cost per unit of weight wins.
 pub trait Cost {
-    /// The state kept for each node. A new node starts with the default.
+    /// The cost function's state for each node. A new node starts with the default.
     type Note: Default;
 
     /// The cost, in any unit, of one more request at a node whose `load` is given in 1/256 of a
     /// request.
     fn cost(&self, note: &Self::Note, load: u64, now_nanos: u64) -> u64;
 
-    /// Updates a node's state after one of its requests has ended.
+    /// Updates a node's state, `note`, with the outcome and latency of a request that has ended.
     fn learn(&mut self, note: &mut Self::Note, lesson: Lesson) {
         let _ = (note, lesson);
     }
@@ -29,7 +29,7 @@ impl Cost for InFlight {
 
     #[inline]
     fn cost(&self, (): &(), load: u64, _: u64) -> u64 {
-        load.saturating_add(REQUEST)
+        load.saturating_add(LOAD_PER_REQUEST)
     }
 }
 

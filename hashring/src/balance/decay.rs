@@ -2,19 +2,19 @@
 
 use core::time::Duration;
 
-use crate::bits::low;
+use crate::bits::low_64_bits;
 
 /// 1.0, with 32 fractional bits.
 const ONE: u64 = 1 << 32;
 
-/// 0.1699 with 16 fractional bits: the coefficient of the parabola that corrects the chord from 1
-/// to 1/2, which lies above the decay curve.
+/// The coefficient `c` in the approximation `2^-x ≈ 1 - x/2 - c * x * (1 - x)` for `x` from 0 to 1.
+/// It is 0.1699, with 16 fractional bits.
 const CURVATURE: u64 = 11_132;
 
 /// Exponential decay with a given half-life.
 ///
-/// Whole half-lives are shifts. Within one, the curve is approximated by a parabola, with an error
-/// below 0.3 %.
+/// Each whole half-life is a right shift. For the remaining fraction, the curve is approximated by
+/// a parabola, with an error below 0.3 %.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct HalfLife {
@@ -36,12 +36,13 @@ impl HalfLife {
 
     /// What is left of `value` after `elapsed` nanoseconds.
     #[inline]
-    pub(super) fn left(self, value: u64, elapsed: u64) -> u64 {
+    pub(super) fn decay(self, value: u64, elapsed: u64) -> u64 {
+        // The elapsed half-lives have 64 fractional bits, of which `fraction` keeps the top 16.
         let halvings = u128::from(elapsed) * u128::from(self.rate);
-        let (whole, part) = (halvings >> 64, low(halvings) >> 48);
-        let left = ONE - (part << 15) - ((part * (65_536 - part) * CURVATURE) >> 16);
-        let shift = low(whole.min(64)) + 32;
-        low((u128::from(value) * u128::from(left)) >> shift)
+        let (whole, fraction) = (halvings >> 64, low_64_bits(halvings) >> 48);
+        let factor = ONE - (fraction << 15) - ((fraction * (65_536 - fraction) * CURVATURE) >> 16);
+        let shift = low_64_bits(whole.min(64)) + 32;
+        low_64_bits((u128::from(value) * u128::from(factor)) >> shift)
     }
 }
 

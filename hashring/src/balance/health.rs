@@ -4,8 +4,9 @@ use core::time::Duration;
 
 use super::decay::{HalfLife, nanos};
 
-/// The load of one request. Fractions of it come from decayed failures.
-pub(super) const REQUEST: u64 = 256;
+/// The load of one request in flight. It is more than 1 so that a decaying failure penalty can be a
+/// fraction of a request.
+pub(super) const LOAD_PER_REQUEST: u64 = 256;
 
 /// A node's full capacity per unit of weight. During a slow start it has a fraction of this.
 const FULL_CAPACITY: u64 = 256;
@@ -16,22 +17,23 @@ const INITIAL_CAPACITY: u64 = 26;
 /// The ejection time doubles at most this often, to 256 times its initial value.
 const DOUBLINGS_MAX: u32 = 8;
 
-/// The `closed_until` of a node that the caller has suspended.
+/// The `unavailable_until` of a node that the caller has suspended.
 const SUSPENDED: u64 = u64::MAX;
 
-/// The maximum time. Suspended nodes are unavailable even then.
-pub(super) const LATEST: u64 = SUSPENDED - 1;
+/// The maximum time. It is below `SUSPENDED`, so a suspended node never becomes available by
+/// waiting.
+pub(super) const TIME_MAX: u64 = SUSPENDED - 1;
 
-/// How a [`Balancer`](super::Balancer) treats failing and new nodes: failure penalty, ejection and
-/// slow start.
+/// The health settings of a [`Balancer`](super::Balancer): failure penalty, ejection and slow
+/// start.
 ///
 /// The defaults suit requests that take milliseconds. A time of zero disables its mechanism.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Caution {
-    /// A failed request counts as one in flight that decays with this half-life. The default is 1
-    /// s.
+    /// The half-life of the failure penalty, 1 s by default. A failed request adds the load of one
+    /// request in flight, which then decays.
     ///
     /// Otherwise a node that fails fast would have nothing in flight, and would look like the least
     /// loaded one.
@@ -71,7 +73,7 @@ impl Default for Caution {
 /// A [`Caution`], converted to internal units.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-pub(super) struct Rules {
+pub(super) struct HealthConfig {
     failure_half_life: HalfLife,
     /// What a failure adds to the load.
     failure_load: u64,
@@ -80,14 +82,14 @@ pub(super) struct Rules {
     slow_start_time: u64,
 }
 
-impl Rules {
+impl HealthConfig {
     pub(super) const fn new(caution: Caution) -> Self {
         Self {
             failure_half_life: HalfLife::new(caution.failure_half_life),
             failure_load: if caution.failure_half_life.is_zero() {
                 0
             } else {
-                REQUEST
+                LOAD_PER_REQUEST
             },
             failures_max: caution.failures_max,
             ejection_time: nanos(caution.ejection_time),
@@ -101,7 +103,7 @@ impl Rules {
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Health {
     /// The node gets no requests before this time.
-    closed_until: u64,
+    unavailable_until: u64,
     /// The end of the slow start.
     slow_start_end: u64,
     /// The failure penalty as of the last failure.
@@ -109,15 +111,16 @@ pub(super) struct Health {
     failed_at: u64,
     /// The failures since the last success.
     failures: u32,
+    /// The ejections since the last success.
     ejections: u32,
 }
 
 impl Health {
     /// The state of a node that is added or resumed at `now`, without any history.
-    pub(super) fn new(now: u64, rules: &Rules) -> Self {
+    pub(super) fn new(now: u64, config: &HealthConfig) -> Self {
         Self {
-            closed_until: now,
-            slow_start_end: now.saturating_add(rules.slow_start_time),
+            unavailable_until: now,
+            slow_start_end: now.saturating_add(config.slow_start_time),
             failure_load: 0,
             failed_at: 0,
             failures: 0,
@@ -127,85 +130,89 @@ impl Health {
 
     /// Discards all state that was timed by a clock that turned out to be wrong. A suspension
     /// stays.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn reset_times(&mut self) {
         if !self.is_suspended() {
-            self.closed_until = 0;
+            self.unavailable_until = 0;
         }
         (self.slow_start_end, self.failure_load) = (0, 0);
     }
 
     pub(super) fn suspend(&mut self) {
-        self.closed_until = SUSPENDED;
+        self.unavailable_until = SUSPENDED;
     }
 
     pub(super) fn is_suspended(&self) -> bool {
-        self.closed_until == SUSPENDED
+        self.unavailable_until == SUSPENDED
     }
 
-    /// Whether the node is available at the time `horizon`.
+    /// Whether the node is available at `time`.
     #[inline]
-    pub(super) fn is_open(&self, horizon: u64) -> bool {
-        self.closed_until <= horizon
+    pub(super) fn is_available(&self, time: u64) -> bool {
+        self.unavailable_until <= time
     }
 
-    pub(super) fn succeeded(&mut self, began: u64) {
-        if self.counts_outcome(began) {
+    pub(super) fn on_success(&mut self, started_at: u64) {
+        if self.counts_outcome(started_at) {
             self.failures = 0;
             self.ejections = 0;
         }
     }
 
-    pub(super) fn failed(&mut self, began: u64, now: u64, rules: &Rules) {
+    pub(super) fn on_failure(&mut self, started_at: u64, now: u64, config: &HealthConfig) {
         self.failure_load = self
-            .failures_left(now, rules)
-            .saturating_add(rules.failure_load);
+            .failure_penalty(now, config)
+            .saturating_add(config.failure_load);
         self.failed_at = now;
-        if !self.counts_outcome(began) {
+        if !self.counts_outcome(started_at) {
             return;
         }
         self.failures = self.failures.saturating_add(1);
-        if self.failures >= rules.failures_max && rules.ejection_time > 0 {
-            let time = rules
+        if self.failures >= config.failures_max && config.ejection_time > 0 {
+            let time = config
                 .ejection_time
                 .saturating_mul(1 << self.ejections.min(DOUBLINGS_MAX));
             self.ejections = self.ejections.saturating_add(1);
-            self.closed_until = now.saturating_add(time).min(LATEST);
-            self.slow_start_end = self.closed_until.saturating_add(rules.slow_start_time);
+            self.unavailable_until = now.saturating_add(time).min(TIME_MAX);
+            self.slow_start_end = self
+                .unavailable_until
+                .saturating_add(config.slow_start_time);
         }
     }
 
-    /// Whether the outcome of a request that started at `began` counts. Requests from before the
-    /// end of an ejection do not, so that a hundred that fail together cause one ejection.
-    fn counts_outcome(&self, began: u64) -> bool {
-        self.closed_until <= began
+    /// Whether the outcome of a request counts towards ejection. It does not if the request started
+    /// before the last ejection ended. So a hundred requests that fail together cause only one
+    /// ejection.
+    fn counts_outcome(&self, started_at: u64) -> bool {
+        self.unavailable_until <= started_at
     }
 
     /// The failure penalty, decayed to `now`.
     #[inline]
-    pub(super) fn failures_left(&self, now: u64, rules: &Rules) -> u64 {
+    pub(super) fn failure_penalty(&self, now: u64, config: &HealthConfig) -> u64 {
         match self.failure_load {
             0 => 0,
-            load => rules
+            load => config
                 .failure_half_life
-                .left(load, now.saturating_sub(self.failed_at)),
+                .decay(load, now.saturating_sub(self.failed_at)),
         }
     }
 
     /// The fraction of its weight that the node can take now, in units of 1/256.
     #[inline]
-    pub(super) fn ramp_up(&self, now: u64, rules: &Rules) -> u64 {
+    pub(super) fn capacity_fraction(&self, now: u64, config: &HealthConfig) -> u64 {
         match self.slow_start_end.saturating_sub(now) {
             0 => FULL_CAPACITY,
-            missing => slow_start(missing, rules.slow_start_time),
+            remaining => slow_start_capacity(remaining, config.slow_start_time),
         }
     }
 }
 
+/// The capacity, in units of 1/256, with `remaining` left of a slow start that lasts `time`.
 #[cold]
-fn slow_start(missing: u64, time: u64) -> u64 {
+fn slow_start_capacity(remaining: u64, time: u64) -> u64 {
     // Divide the slow start into 256 steps, so that the result is below 256.
     let step = (time / FULL_CAPACITY).max(1);
     FULL_CAPACITY
-        .saturating_sub(missing / step)
+        .saturating_sub(remaining / step)
         .max(INITIAL_CAPACITY)
 }

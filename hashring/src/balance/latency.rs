@@ -1,10 +1,10 @@
-//! The peak-EWMA latency cost.
+//! A cost based on latency: the peak exponentially weighted moving average (EWMA).
 
 use core::time::Duration;
 
 use super::cost::Cost;
 use super::decay::HalfLife;
-use super::health::REQUEST;
+use super::health::LOAD_PER_REQUEST;
 use super::policy::Lesson;
 
 /// The latency assumed for a node that has requests in flight but has never responded: 1 s.
@@ -13,13 +13,14 @@ const UNKNOWN_NANOS: u64 = 1_000_000_000;
 /// Peak EWMA: the expected latency times the requests in flight, including the new one.
 ///
 /// This approximates the new request's wait, and is the cost that Finagle, Linkerd and Tower use. A
-/// response that is slower than expected replaces the estimate at once. A faster one lowers it
-/// gradually, by more if the previous response is older. Failures never lower it.
+/// response that is slower than expected replaces the estimate at once. A faster one only moves the
+/// estimate towards it, and the longer ago the previous response was, the further. Failures never
+/// lower the estimate.
 ///
-/// A node that is avoided gives no responses, and would be avoided forever. So the estimate of an
-/// idle node decays too. Once a request is in flight, the undecayed estimate applies until a
-/// response arrives, so that the node is probed by one request and not flooded. A new node is
-/// probed in the same way.
+/// A node with a high estimate gets no requests, so its estimate would never improve. The estimate
+/// of an idle node therefore decays too, until the node gets a request. While that request is in
+/// flight, the undecayed estimate applies again, so the node is probed by one request and not
+/// flooded. A new node is probed in the same way.
 #[doc(alias = "PeakEwma")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -44,9 +45,9 @@ impl PeakLatency {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Latency {
-    /// 0 if unknown.
+    /// In nanoseconds, or 0 if unknown.
     estimate: u64,
-    learned_at: u64,
+    updated_at: u64,
 }
 
 impl Latency {
@@ -70,23 +71,26 @@ impl Cost for PeakLatency {
             (0, _) => UNKNOWN_NANOS,
             (estimate, 0) => self
                 .half_life
-                .left(estimate, now_nanos.saturating_sub(latency.learned_at)),
+                .decay(estimate, now_nanos.saturating_sub(latency.updated_at)),
             (estimate, _) => estimate,
         };
         // Costs saturate at 2^64, and nodes that reach it count as equally bad.
-        expected.saturating_mul(load.saturating_add(REQUEST))
+        expected.saturating_mul(load.saturating_add(LOAD_PER_REQUEST))
     }
 
     #[inline]
-    fn learn(&mut self, latency: &mut Latency, lesson: Lesson) {
-        let taken = lesson.latency_nanos.max(1);
-        let elapsed = lesson.now_nanos.saturating_sub(latency.learned_at);
-        latency.learned_at = lesson.now_nanos;
-        latency.estimate = match (latency.estimate, lesson.has_failed) {
+    fn learn(&mut self, latency: &mut Latency, feedback: Lesson) {
+        let measured = feedback.latency_nanos.max(1);
+        let elapsed = feedback.now_nanos.saturating_sub(latency.updated_at);
+        latency.updated_at = feedback.now_nanos;
+        latency.estimate = match (latency.estimate, feedback.has_failed) {
             (0, true) => 0,
-            (estimate, true) => estimate.max(taken),
+            (estimate, true) => estimate.max(measured),
             (estimate, false) => {
-                taken + self.half_life.left(estimate.saturating_sub(taken), elapsed)
+                measured
+                    + self
+                        .half_life
+                        .decay(estimate.saturating_sub(measured), elapsed)
             }
         };
     }

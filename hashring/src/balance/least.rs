@@ -29,25 +29,25 @@ impl<I: Identifier, C: Cost> Policy<I> for Least<C> {
     type Note = C::Note;
 
     #[inline]
-    fn choose(&mut self, open: &mut Open<'_, I, C::Note>, _: Key) -> Option<usize> {
-        least(&self.cost, open)
+    fn choose(&mut self, available: &mut Open<'_, I, C::Note>, _: Key) -> Option<usize> {
+        cheapest(&self.cost, available)
     }
 
     #[inline]
-    fn learn(&mut self, note: &mut C::Note, lesson: Lesson) {
-        self.cost.learn(note, lesson);
+    fn learn(&mut self, state: &mut C::Note, feedback: Lesson) {
+        self.cost.learn(state, feedback);
     }
 }
 
 /// The index of the cheapest available node, with ties broken in round-robin order.
 #[inline]
-pub(super) fn least<I: Identifier, C: Cost>(
+pub(super) fn cheapest<I: Identifier, C: Cost>(
     cost: &C,
-    open: &Open<'_, I, C::Note>,
+    available: &Open<'_, I, C::Note>,
 ) -> Option<usize> {
     let none_yet = (None, CostRatio::INFINITE);
-    let (best, _) = open.in_turn().fold(none_yet, |best, (index, node)| {
-        let cost_ratio = cost_ratio(cost, open, node);
+    let (best, _) = available.in_turn().fold(none_yet, |best, (index, node)| {
+        let cost_ratio = cost_ratio(cost, available, node);
         match cost_ratio.is_below(best.1) {
             true => (Some(index), cost_ratio),
             false => best,
@@ -56,14 +56,15 @@ pub(super) fn least<I: Identifier, C: Cost>(
     best
 }
 
+/// The cost of one more request at `node`, relative to its capacity.
 #[inline]
 pub(super) fn cost_ratio<I: Identifier, C: Cost>(
     cost: &C,
-    open: &Open<'_, I, C::Note>,
+    available: &Open<'_, I, C::Note>,
     node: &Node<I, C::Note>,
 ) -> CostRatio {
     CostRatio {
-        cost: cost.cost(&node.note, open.load(node), open.now_nanos()),
-        capacity: open.capacity(node),
+        cost: cost.cost(&node.note, available.load(node), available.now_nanos()),
+        capacity: available.capacity(node),
     }
 }

@@ -1,6 +1,7 @@
-//! The view of the nodes that a policy gets. A node is *open* if it may be given a request.
+//! The view of the nodes that a policy gets. A node is *open* if it may be given a request, and
+//! *closed* if it is ejected or suspended. The API calls a node's index its *place*.
 
-use super::health::{Health, LATEST, REQUEST, Rules};
+use super::health::{Health, HealthConfig, LOAD_PER_REQUEST, TIME_MAX};
 use crate::Identifier;
 
 /// A node and its state in the balancer.
@@ -11,7 +12,7 @@ pub struct Node<I, T> {
     pub(super) weight: u32,
     pub(super) in_flight: u32,
     /// The incarnation number, which changes if the node is removed and added again.
-    pub(super) stay: u32,
+    pub(super) incarnation: u32,
     pub(super) health: Health,
     /// The policy's state for this node.
     pub note: T,
@@ -40,8 +41,8 @@ impl<I: Identifier, T> Node<I, T> {
     }
 
     #[inline]
-    fn capacity(&self, now: u64, rules: &Rules) -> u64 {
-        u64::from(self.weight) * self.health.ramp_up(now, rules)
+    fn capacity(&self, now: u64, config: &HealthConfig) -> u64 {
+        u64::from(self.weight) * self.health.capacity_fraction(now, config)
     }
 }
 
@@ -54,12 +55,12 @@ impl<I: Identifier, T> Node<I, T> {
 pub struct Open<'a, I, T> {
     nodes: &'a mut [Node<I, T>],
     /// The index after that of the last pick.
-    turn: usize,
+    next_index: usize,
     now: u64,
-    /// The time at which availability is tested. It is `now`, or `LATEST` if no node is available
+    /// The time at which availability is tested. It is `now`, or `TIME_MAX` if no node is available
     /// now, so that ejected nodes count as open.
-    horizon: u64,
-    rules: &'a Rules,
+    available_at: u64,
+    config: &'a HealthConfig,
 }
 
 impl<'a, I: Identifier, T> Open<'a, I, T> {
@@ -69,23 +70,23 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
     #[inline]
     pub(super) fn new(
         nodes: &'a mut [Node<I, T>],
-        turn: usize,
+        next_index: usize,
         now: u64,
-        rules: &'a Rules,
+        config: &'a HealthConfig,
     ) -> Option<Self> {
-        let horizon = if nodes.iter().any(|node| node.health.is_open(now)) {
+        let available_at = if nodes.iter().any(|node| node.health.is_available(now)) {
             now
         } else if nodes.iter().any(|node| !node.health.is_suspended()) {
-            LATEST
+            TIME_MAX
         } else {
             return None;
         };
         Some(Self {
             nodes,
-            turn,
+            next_index,
             now,
-            horizon,
-            rules,
+            available_at,
+            config,
         })
     }
 
@@ -110,7 +111,7 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
     pub fn at(&self, place: usize) -> Option<&Node<I, T>> {
         self.nodes
             .get(place)
-            .filter(|node| node.health.is_open(self.horizon))
+            .filter(|node| node.health.is_available(self.available_at))
     }
 
     /// The index of this node, if it is open.
@@ -118,33 +119,33 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
     #[inline]
     #[must_use]
     pub fn place(&self, id: I) -> Option<usize> {
-        let place = place(self.nodes, id).ok()?;
-        self.at(place).map(|_| place)
+        let index = index_of(self.nodes, id).ok()?;
+        self.at(index).map(|_| index)
     }
 
     /// The open nodes with their indexes, in round-robin order, starting after the last pick.
     #[inline]
     pub fn in_turn(&self) -> impl Iterator<Item = (usize, &Node<I, T>)> {
-        let (before, from) = self
+        let (before, rest) = self
             .nodes
-            .split_at_checked(self.turn)
+            .split_at_checked(self.next_index)
             .unwrap_or((self.nodes, &[]));
-        let from = (self.turn..).zip(from);
-        from.chain((0..).zip(before))
-            .filter(|(_, node)| node.health.is_open(self.horizon))
+        let rest = (self.next_index..).zip(rest);
+        rest.chain((0..).zip(before))
+            .filter(|(_, node)| node.health.is_available(self.available_at))
     }
 
     /// The index, the [capacity](Self::capacity) and the policy state of every node, in index
     /// order. A closed node has a capacity of zero.
     #[inline]
     pub fn shares(&mut self) -> impl Iterator<Item = (usize, u64, &mut T)> {
-        let (now, horizon, rules) = (self.now, self.horizon, self.rules);
-        (0..).zip(&mut *self.nodes).map(move |(place, node)| {
-            let capacity = match node.health.is_open(horizon) {
-                true => node.capacity(now, rules),
+        let (now, available_at, config) = (self.now, self.available_at, self.config);
+        (0..).zip(&mut *self.nodes).map(move |(index, node)| {
+            let capacity = match node.health.is_available(available_at) {
+                true => node.capacity(now, config),
                 false => 0,
             };
-            (place, capacity, &mut node.note)
+            (index, capacity, &mut node.note)
         })
     }
 
@@ -152,7 +153,8 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
     #[inline]
     #[must_use]
     pub fn load(&self, node: &Node<I, T>) -> u64 {
-        u64::from(node.in_flight) * REQUEST + node.health.failures_left(self.now, self.rules)
+        u64::from(node.in_flight) * LOAD_PER_REQUEST
+            + node.health.failure_penalty(self.now, self.config)
     }
 
     /// The node's capacity in 1/256 of a unit of weight. It is reduced during a slow start, but is
@@ -160,12 +162,12 @@ impl<'a, I: Identifier, T> Open<'a, I, T> {
     #[inline]
     #[must_use]
     pub fn capacity(&self, node: &Node<I, T>) -> u64 {
-        node.capacity(self.now, self.rules)
+        node.capacity(self.now, self.config)
     }
 }
 
 /// The index of the node, or the index at which it would be inserted.
 #[inline]
-pub(super) fn place<I: Identifier, T>(nodes: &[Node<I, T>], id: I) -> Result<usize, usize> {
+pub(super) fn index_of<I: Identifier, T>(nodes: &[Node<I, T>], id: I) -> Result<usize, usize> {
     nodes.binary_search_by(|node| node.id.cmp(&id))
 }

@@ -29,7 +29,8 @@ pub struct Lesson {
     pub now_nanos: u64,
 }
 
-/// Chooses which of the open nodes gets a request.
+/// Chooses which node gets a request. It chooses among the available nodes, which the API calls
+/// [`Open`].
 ///
 /// The [`Balancer`](super::Balancer) counts requests in flight, excludes unavailable nodes and
 /// keeps the round-robin position, so most policies take a few lines. This one is round robin:
@@ -48,16 +49,16 @@ pub struct Lesson {
 /// }
 /// ```
 pub trait Policy<I: Identifier> {
-    /// The state kept for each node. A new node starts with the default.
+    /// The policy's state for each node. A new node starts with the default.
     type Note: Default;
 
     /// The index of the node that gets the request for `key`.
     ///
-    /// `None` leaves the request without a node although one is open. The built-in policies never
-    /// return it.
+    /// `None` leaves the request without a node although one is available. The built-in policies
+    /// never return it.
     fn choose(&mut self, open: &mut Open<'_, I, Self::Note>, key: Key) -> Option<usize>;
 
-    /// Updates a node's state after one of its requests has ended.
+    /// Updates a node's state, `note`, with the outcome and latency of a request that has ended.
     fn learn(&mut self, note: &mut Self::Note, lesson: Lesson) {
         let _ = (note, lesson);
     }

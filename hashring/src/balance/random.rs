@@ -1,7 +1,7 @@
 //! A seeded pseudorandom number generator.
 
-use crate::bits::{halves, part};
-use crate::hash::{STEP, mix64};
+use crate::bits::{halves, uniform_below};
+use crate::hash::{SPLITMIX_INCREMENT, mix64};
 
 /// SplitMix64 `[Steele14]`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -16,11 +16,11 @@ impl Random {
     /// A uniformly random pair of distinct numbers below `count`, which must be at least 2.
     #[inline]
     pub(super) fn pair(&mut self, count: u32) -> (u32, u32) {
-        self.0 = self.0.wrapping_add(STEP);
-        let (first, other) = halves(mix64(self.0));
-        let first = part(count, first);
-        let other = part(count.saturating_sub(1), other);
+        self.0 = self.0.wrapping_add(SPLITMIX_INCREMENT);
+        let (first, second) = halves(mix64(self.0));
+        let first = uniform_below(count, first);
+        let second = uniform_below(count.saturating_sub(1), second);
         // The second number is drawn from the remaining values, so skip over the first.
-        (first, other + u32::from(other >= first))
+        (first, second + u32::from(second >= first))
     }
 }

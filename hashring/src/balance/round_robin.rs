@@ -16,7 +16,7 @@ impl<I: Identifier> Policy<I> for RoundRobin {
     type Note = ();
 
     #[inline]
-    fn choose(&mut self, open: &mut Open<'_, I, ()>, _: Key) -> Option<usize> {
-        open.in_turn().next().map(|(index, _)| index)
+    fn choose(&mut self, available: &mut Open<'_, I, ()>, _: Key) -> Option<usize> {
+        available.in_turn().next().map(|(index, _)| index)
     }
 }

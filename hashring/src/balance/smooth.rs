@@ -13,14 +13,15 @@ use crate::{Identifier, Key};
 /// as the total weight, each node is picked exactly as often as its weight.
 ///
 /// Weights and nodes may change at any time. Credits are then rescaled to the new total weight, so
-/// that they keep their value in *requests*. Otherwise credit earned with weights of 1,000 would
-/// become a burst of 1,000 picks with weights of 1.
+/// that each is still worth the same number of picks. Otherwise credit earned with weights of 1,000
+/// would become a burst of 1,000 picks with weights of 1.
 ///
 /// A pick makes three passes over the nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct SmoothRoundRobin {
-    /// The total capacity of the available nodes at the last pick. It can hold eight million nodes
+    /// The total capacity of the available nodes at the last pick. A node's capacity is its weight
+    /// in units of 1/256, reduced during a slow start. An `i64` is enough for eight million nodes
     /// of the maximum weight.
     total: i64,
 }
@@ -29,23 +30,24 @@ impl<I: Identifier> Policy<I> for SmoothRoundRobin {
     /// The node's credit, in 1/256 of a unit of weight.
     type Note = i64;
 
-    fn choose(&mut self, open: &mut Open<'_, I, i64>, _: Key) -> Option<usize> {
-        let (mut total, mut sum) = (0, 0);
-        for (_, capacity, credit) in open.shares() {
+    fn choose(&mut self, available: &mut Open<'_, I, i64>, _: Key) -> Option<usize> {
+        let (mut total, mut credit_sum) = (0, 0);
+        for (_, capacity, credit) in available.shares() {
             total += capacity.cast_signed();
-            sum += *credit;
+            credit_sum += *credit;
         }
-        if total != self.total || sum != 0 {
-            self.rescale(open, total);
+        if total != self.total || credit_sum != 0 {
+            self.rescale(available, total);
         }
-        let mut most: Option<(usize, &mut i64)> = None;
-        for (index, capacity, credit) in open.shares().filter(|(_, capacity, _)| *capacity > 0) {
+        let mut best: Option<(usize, &mut i64)> = None;
+        for (index, capacity, credit) in available.shares().filter(|(_, capacity, _)| *capacity > 0)
+        {
             *credit += capacity.cast_signed();
-            if most.as_ref().is_none_or(|(_, most)| *credit > **most) {
-                most = Some((index, credit));
+            if best.as_ref().is_none_or(|(_, best)| *credit > **best) {
+                best = Some((index, credit));
             }
         }
-        let (index, credit) = most?;
+        let (index, credit) = best?;
         *credit -= total;
         Some(index)
     }
@@ -55,18 +57,18 @@ impl SmoothRoundRobin {
     /// Rescales the credits to a new total weight, and spreads the credit of removed nodes over the
     /// rest, so that the sum is 0 again.
     #[cold]
-    fn rescale<I: Identifier>(&mut self, open: &mut Open<'_, I, i64>, total: i64) {
+    fn rescale<I: Identifier>(&mut self, available: &mut Open<'_, I, i64>, total: i64) {
         let (old, new) = (i128::from(self.total.max(1)), i128::from(total));
-        let mut missing = 0;
-        for (_, _, credit) in open.shares() {
+        let mut deficit = 0;
+        for (_, _, credit) in available.shares() {
             *credit = i64::try_from(i128::from(*credit) * new / old).unwrap_or(0);
-            missing -= *credit;
+            deficit -= *credit;
         }
-        let count = i64::try_from(open.places()).unwrap_or(i64::MAX).max(1);
-        let (each, mut rest) = (missing / count, missing % count);
-        for (_, _, credit) in open.shares() {
-            *credit += each + rest.signum();
-            rest -= rest.signum();
+        let count = i64::try_from(available.places()).unwrap_or(i64::MAX).max(1);
+        let (per_node, mut remainder) = (deficit / count, deficit % count);
+        for (_, _, credit) in available.shares() {
+            *credit += per_node + remainder.signum();
+            remainder -= remainder.signum();
         }
         self.total = total;
     }

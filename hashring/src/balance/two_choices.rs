@@ -1,14 +1,14 @@
 //! The power-of-two-choices policy.
 
 use super::cost::{Cost, InFlight};
-use super::least::{cost_ratio, least};
+use super::least::{cheapest, cost_ratio};
 use super::node::Open;
 use super::policy::{Lesson, Policy};
 use super::random::Random;
 use crate::{Identifier, Key};
 
 /// The number of pairs to try before falling back to a scan of all nodes.
-const DRAWS: u32 = 8;
+const ATTEMPTS_MAX: u32 = 8;
 
 /// Power of two choices: picks two nodes at random, and takes the one with the lower [cost](Cost)
 /// for its weight `[Mitzenmacher01]`.
@@ -40,24 +40,24 @@ impl<I: Identifier, C: Cost> Policy<I> for TwoChoices<C> {
     type Note = C::Note;
 
     #[inline]
-    fn choose(&mut self, open: &mut Open<'_, I, C::Note>, _: Key) -> Option<usize> {
-        let count = u32::try_from(open.places()).unwrap_or(u32::MAX);
-        let draws = if count < 2 { 0 } else { DRAWS };
-        for _ in 0..draws {
-            let (one, other) = self.random.pair(count);
-            let (one, other) = (one as usize, other as usize);
-            if let (Some(a), Some(b)) = (open.at(one), open.at(other)) {
-                let is_other =
-                    cost_ratio(&self.cost, open, b).is_below(cost_ratio(&self.cost, open, a));
-                return Some(if is_other { other } else { one });
+    fn choose(&mut self, available: &mut Open<'_, I, C::Note>, _: Key) -> Option<usize> {
+        let count = u32::try_from(available.places()).unwrap_or(u32::MAX);
+        let attempts = if count < 2 { 0 } else { ATTEMPTS_MAX };
+        for _ in 0..attempts {
+            let (first, second) = self.random.pair(count);
+            let (first, second) = (first as usize, second as usize);
+            if let (Some(a), Some(b)) = (available.at(first), available.at(second)) {
+                let is_second_cheaper = cost_ratio(&self.cost, available, b)
+                    .is_below(cost_ratio(&self.cost, available, a));
+                return Some(if is_second_cheaper { second } else { first });
             }
         }
         // Most nodes are unavailable, or there is only one.
-        least(&self.cost, open)
+        cheapest(&self.cost, available)
     }
 
     #[inline]
-    fn learn(&mut self, note: &mut C::Note, lesson: Lesson) {
-        self.cost.learn(note, lesson);
+    fn learn(&mut self, state: &mut C::Note, feedback: Lesson) {
+        self.cost.learn(state, feedback);
     }
 }

@@ -1,4 +1,5 @@
-//! The values that the shards of a [`Handoff`](super::Handoff) store and exchange.
+//! The values that shards store and exchange while they move hash slots with a
+//! [`Handoff`](super::Handoff).
 
 use core::fmt;
 use core::ops::RangeInclusive;
@@ -82,12 +83,12 @@ pub struct Move {
     pub number: u64,
     /// The slots.
     pub slots: Slots,
-    /// Their generation once they are given.
+    /// The generation that the slots have once the move is committed.
     pub generation: u32,
 }
 
 impl Move {
-    /// The claim that the target has once the slots are given.
+    /// The claim that the target has once the move is committed.
     #[must_use]
     pub const fn claim(&self) -> Claim {
         Claim {
@@ -138,9 +139,9 @@ impl Transfer {
 pub struct Inbound {
     /// The source.
     pub source: u16,
-    /// The number up to which its moves have ended.
+    /// The source's moves up to this number have ended.
     pub closed: u64,
-    /// The move whose chunks the target holds.
+    /// The move in progress, whose chunks the target holds.
     pub open: Option<Transfer>,
 }
 
@@ -175,7 +176,7 @@ pub enum Route {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Applied {
-    /// It took effect, and the caller does the same to the data.
+    /// The step took effect. The caller must now make the matching change to its data.
     Now,
     /// It was a duplicate.
     Before,

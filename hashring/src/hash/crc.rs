@@ -9,8 +9,9 @@ static NIBBLE_TABLE: [[u32; 16]; 8] = nibble_table();
 
 /// The CRC-32 of Ethernet, zip and PNG, which nginx hashes keys with.
 ///
-/// Its result is a [position](crate::Key::position), so `Key::at(crc32(bytes))` is the key for
-/// [`ketama`](crate::ketama). For any other use, [`xx64`](super::xx64) is faster and more uniform.
+/// For nginx's ring in [`ketama`](crate::ketama), the result is the key's
+/// [position](crate::Key::position), so use `Key::at(crc32(bytes))`. For any other use,
+/// [`xx64`](super::xx64) is faster and more uniform.
 ///
 /// ```
 /// use hashring::hash::crc32;
@@ -20,21 +21,22 @@ static NIBBLE_TABLE: [[u32; 16]; 8] = nibble_table();
 #[inline]
 #[must_use]
 pub const fn crc32(bytes: &[u8]) -> u32 {
-    crc32_on(0, bytes)
+    crc32_continue(0, bytes)
 }
 
-/// Continues the CRC-32 `before` with `bytes`.
+/// Extends `previous`, the CRC-32 of some earlier bytes, with `bytes`.
 #[must_use]
-pub(crate) const fn crc32_on(before: u32, bytes: &[u8]) -> u32 {
-    let mut crc = !before;
+pub(crate) const fn crc32_continue(previous: u32, bytes: &[u8]) -> u32 {
+    let mut crc = !previous;
     let mut rest = bytes;
     while let Some((word, after)) = rest.split_first_chunk::<4>() {
-        crc = after_word(crc ^ u32::from_le_bytes(*word));
+        crc = process_word(crc ^ u32::from_le_bytes(*word));
         rest = after;
     }
     while let Some((byte, after)) = rest.split_first() {
-        // Put the byte at the top of a word, where it has only 8 bit steps left.
-        crc = (crc >> 8) ^ after_word((crc ^ *byte as u32) << 24);
+        // `process_word` does 32 bit steps. With the byte at the top of the word, the first 24 only
+        // shift it down, and the last 8 process it.
+        crc = (crc >> 8) ^ process_word((crc ^ *byte as u32) << 24);
         rest = after;
     }
     !crc
@@ -44,7 +46,8 @@ pub(crate) const fn crc32_on(before: u32, bytes: &[u8]) -> u32 {
     clippy::indexing_slicing,
     reason = "a nibble is below 16, which the compiler can prove"
 )]
-const fn after_word(word: u32) -> u32 {
+/// The CRC register after 32 bit steps, starting from `word`.
+const fn process_word(word: u32) -> u32 {
     let [a, b, c, d, e, f, g, h] = &NIBBLE_TABLE;
     a[(word & 15) as usize]
         ^ b[(word >> 4 & 15) as usize]
@@ -67,6 +70,7 @@ const fn nibble_table() -> [[u32; 16]; 8] {
         let mut crc = (entry & 15) << (4 * (entry / 16));
         let mut bit = 0;
         while bit < 32 {
+            // XOR in the polynomial if the bit that is shifted out is set.
             crc = (crc >> 1) ^ (POLYNOMIAL & (crc & 1).wrapping_neg());
             bit += 1;
         }

@@ -1,6 +1,6 @@
 //! SipHash-2-4, for keys from untrusted clients.
 
-use crate::bits::low;
+use crate::bits::low_64_bits;
 
 /// SipHash-2-4 with a 64-bit result `[Aumasson12]`. Its output cannot be predicted without
 /// `secret`.
@@ -18,14 +18,14 @@ use crate::bits::low;
 #[must_use]
 pub const fn sip24(secret: &[u8; 16], bytes: &[u8]) -> u64 {
     let secret = u128::from_le_bytes(*secret);
-    let mut state = State::new(low(secret), low(secret >> 64));
+    let mut state = State::new(low_64_bits(secret), low_64_bits(secret >> 64));
     let mut rest = bytes;
     while let Some((word, after)) = rest.split_first_chunk::<8>() {
-        state = state.with(u64::from_le_bytes(*word));
+        state = state.absorb(u64::from_le_bytes(*word));
         rest = after;
     }
-    // The last word holds the remaining bytes, at most seven, and the low byte of the length at the
-    // top.
+    // The last word holds the remaining bytes, at most seven. Its top byte is the message length,
+    // modulo 256.
     let mut last = (bytes.len() as u64) << 56;
     let mut shift = 0_u32;
     while let Some((byte, after)) = rest.split_first() {
@@ -33,23 +33,23 @@ pub const fn sip24(secret: &[u8; 16], bytes: &[u8]) -> u64 {
         shift += 8;
         rest = after;
     }
-    state.with(last).finish()
+    state.absorb(last).finish()
 }
 
 #[derive(Clone, Copy)]
 struct State(u64, u64, u64, u64);
 
 impl State {
-    const fn new(low: u64, high: u64) -> Self {
+    const fn new(key_low: u64, key_high: u64) -> Self {
         Self(
-            low ^ 0x736f_6d65_7073_6575,
-            high ^ 0x646f_7261_6e64_6f6d,
-            low ^ 0x6c79_6765_6e65_7261,
-            high ^ 0x7465_6462_7974_6573,
+            key_low ^ 0x736f_6d65_7073_6575,
+            key_high ^ 0x646f_7261_6e64_6f6d,
+            key_low ^ 0x6c79_6765_6e65_7261,
+            key_high ^ 0x7465_6462_7974_6573,
         )
     }
 
-    const fn with(self, word: u64) -> Self {
+    const fn absorb(self, word: u64) -> Self {
         let Self(a, b, c, d) = self;
         let Self(a, b, c, d) = Self(a, b, c, d ^ word).round().round();
         Self(a ^ word, b, c, d)

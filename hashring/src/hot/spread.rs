@@ -4,26 +4,27 @@ use super::HotKeys;
 use crate::{Identifier, Key, hash};
 
 impl<const N: usize> HotKeys<N> {
-    /// How many of `nodes` nodes should serve `key`, given its current `width`.
+    /// How many nodes, out of `nodes`, should serve `key`. `width` is how many serve it now.
     ///
     /// They are the first nodes of its [preference list](crate::replicas::Candidates::preferred).
     /// Pass a `width` of 1 for a key that is not spread yet.
     ///
-    /// The result is a power of two, or all nodes. The width doubles until each node's requests for
-    /// this key are at most a node's fair share of all requests. It halves only while each would
-    /// then have at most half of that share, and this hysteresis keeps it from oscillating. The
-    /// decision uses the key's guaranteed count, `requests_min`.
+    /// The result is a power of two, or all nodes. A node's fair share is the total of all requests
+    /// divided by `nodes`. The width doubles until this key's requests per serving node are at most
+    /// one fair share. It halves only if they would then be at most half a fair share, so that it
+    /// does not oscillate. The decision uses the lower bound on the key's requests, `requests_min`.
     #[must_use]
     pub fn width(&self, key: Key, nodes: usize, width: usize) -> usize {
         let total = u128::from(self.total());
-        // The key's load in fair shares of a node, multiplied by `total`.
-        let heat = u128::from(self.requests(key).requests_min).saturating_mul(nodes as u128);
-        let power = width.min(nodes).max(1).checked_next_power_of_two();
-        let mut width = power.unwrap_or(nodes);
-        while width < nodes && heat > total.saturating_mul(width as u128) {
+        // `key_load / total` is the key's load in fair shares. The comparisons multiply by `total`
+        // instead of dividing.
+        let key_load = u128::from(self.requests(key).requests_min).saturating_mul(nodes as u128);
+        let rounded_up = width.min(nodes).max(1).checked_next_power_of_two();
+        let mut width = rounded_up.unwrap_or(nodes);
+        while width < nodes && key_load > total.saturating_mul(width as u128) {
             width = width.saturating_mul(2);
         }
-        while width > 1 && heat.saturating_mul(4) <= total.saturating_mul(width as u128) {
+        while width > 1 && key_load.saturating_mul(4) <= total.saturating_mul(width as u128) {
             width /= 2;
         }
         width.min(nodes).max(1)
@@ -48,7 +49,7 @@ impl<const N: usize> HotKeys<N> {
 #[must_use]
 pub fn reader<I: Identifier>(nodes: &[I], client: u64) -> Option<I> {
     let client = hash::mix64(client);
-    let draw = |node: I| hash::mix64(client ^ hash::mix64(node.into()));
-    let by_draw = |one: &I, other: &I| draw(*one).cmp(&draw(*other)).then(other.cmp(one));
-    nodes.iter().copied().max_by(by_draw)
+    let score = |node: I| hash::mix64(client ^ hash::mix64(node.into()));
+    let by_score = |one: &I, other: &I| score(*one).cmp(&score(*other)).then(other.cmp(one));
+    nodes.iter().copied().max_by(by_score)
 }

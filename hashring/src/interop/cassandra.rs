@@ -5,8 +5,8 @@
 
 /// The token of a partition key with one column, as CQL's `token()` gives it.
 ///
-/// Cassandra takes the bytes after the last block of 16 as signed, so the usual MurmurHash3
-/// differs if one of them is above 127. Only the empty key has the token `i64::MIN`.
+/// Cassandra treats the bytes after the last 16-byte block as signed. So its token differs from the
+/// standard MurmurHash3 if one of them is above 127. Only the empty key has the token `i64::MIN`.
 ///
 /// ```
 /// use hashring::interop::cassandra::token;
@@ -40,7 +40,8 @@ pub fn composite_token(columns: &[&[u8]]) -> Option<i64> {
 
 /// The node whose range holds `token`, or `None` if the ring is empty.
 ///
-/// `ring` has each token of each node, sorted by token. A range ends with its node's token.
+/// `ring` lists every token with its node, sorted by token. A node's range ends with its token,
+/// inclusive.
 /// Further replicas depend on the keyspace's strategy, which is not computed here.
 ///
 /// ```
@@ -68,8 +69,8 @@ struct Murmur3 {
 impl Murmur3 {
     fn write(&mut self, bytes: &[u8]) {
         for byte in bytes {
-            if let Some(free) = self.block.as_flattened_mut().get_mut(self.len % 16) {
-                *free = *byte;
+            if let Some(slot) = self.block.as_flattened_mut().get_mut(self.len % 16) {
+                *slot = *byte;
             }
             self.len = self.len.wrapping_add(1);
             if self.len.is_multiple_of(16) {
@@ -85,13 +86,10 @@ impl Murmur3 {
 
     /// The lanes with two words mixed in. A word of zero changes nothing.
     fn absorb(&self, [low, high]: [u64; 2]) -> [u64; 2] {
-        const FIRST: u64 = 0x87c3_7b91_1142_53d5;
-        const SECOND: u64 = 0x4cf5_ad43_2745_937f;
-        let low = low.wrapping_mul(FIRST).rotate_left(31).wrapping_mul(SECOND);
-        let high = high
-            .wrapping_mul(SECOND)
-            .rotate_left(33)
-            .wrapping_mul(FIRST);
+        const C1: u64 = 0x87c3_7b91_1142_53d5;
+        const C2: u64 = 0x4cf5_ad43_2745_937f;
+        let low = low.wrapping_mul(C1).rotate_left(31).wrapping_mul(C2);
+        let high = high.wrapping_mul(C2).rotate_left(33).wrapping_mul(C1);
         [self.lanes[0] ^ low, self.lanes[1] ^ high]
     }
 
@@ -99,10 +97,11 @@ impl Murmur3 {
         if self.len == 0 {
             return i64::MIN;
         }
-        let extend = |word: i64, byte: &u8| (word << 8) ^ i64::from(byte.cast_signed());
+        // Sign extension flips the higher bytes of the word, as in Cassandra.
+        let append_signed_byte = |word: i64, byte: &u8| (word << 8) ^ i64::from(byte.cast_signed());
         let tail = self
             .block
-            .map(|bytes| bytes.iter().rfold(0, extend).cast_unsigned());
+            .map(|bytes| bytes.iter().rfold(0, append_signed_byte).cast_unsigned());
         let [low, high] = self.absorb(tail).map(|lane| lane ^ self.len as u64);
         let low = low.wrapping_add(high);
         let hash = finalise(low).wrapping_add(finalise(high.wrapping_add(low)));
@@ -113,6 +112,7 @@ impl Murmur3 {
     }
 }
 
+/// MurmurHash3's `fmix64`.
 fn finalise(lane: u64) -> u64 {
     let fold = |word: u64| word ^ (word >> 33);
     fold(fold(fold(lane).wrapping_mul(0xff51_afd7_ed55_8ccd)).wrapping_mul(0xc4ce_b9fe_1a85_ec53))

@@ -1,7 +1,8 @@
 //! The default partitioners of Kafka's producers.
 //!
-//! There are two, and they disagree. Use the one of the clients that write to your topic. Both
-//! take the key as it is serialised. A record without a key may go to any partition.
+//! The Java client and librdkafka choose different partitions for the same key. Use the function
+//! that matches the clients that write to your topic. Both take the serialised key. A record
+//! without a key may go to any partition.
 
 use core::num::NonZeroU32;
 
@@ -26,7 +27,7 @@ pub fn partition(key: &[u8], partitions: NonZeroU32) -> u32 {
 
 /// The partition that librdkafka and its wrappers, such as confluent-kafka, choose by default.
 ///
-/// It is `None` for an empty key, which they send to any partition.
+/// Returns `None` for an empty key, which these clients send to any partition.
 #[doc(alias = "consistent_random")]
 #[must_use]
 pub fn librdkafka_partition(key: &[u8], partitions: NonZeroU32) -> Option<u32> {
@@ -37,11 +38,11 @@ pub fn librdkafka_partition(key: &[u8], partitions: NonZeroU32) -> Option<u32> {
 fn murmur2(key: &[u8]) -> u32 {
     const SEED: u32 = 0x9747_b28c;
     let multiply = |word: u32| word.wrapping_mul(0x5bd1_e995);
-    let fold = |word: u32, bits: u32| word ^ (word >> bits);
+    let xor_shift = |word: u32, bits: u32| word ^ (word >> bits);
     let (words, tail) = key.as_chunks::<4>();
     let (_, len) = halves(key.len() as u64);
     let mut hash = words.iter().fold(SEED ^ len, |hash, word| {
-        multiply(hash) ^ multiply(fold(multiply(u32::from_le_bytes(*word)), 24))
+        multiply(hash) ^ multiply(xor_shift(multiply(u32::from_le_bytes(*word)), 24))
     });
     if !tail.is_empty() {
         let word = tail
@@ -49,5 +50,5 @@ fn murmur2(key: &[u8]) -> u32 {
             .rfold(0, |word, byte| (word << 8) | u32::from(*byte));
         hash = multiply(hash ^ word);
     }
-    fold(multiply(fold(hash, 13)), 15)
+    xor_shift(multiply(xor_shift(hash, 13)), 15)
 }

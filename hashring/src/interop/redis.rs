@@ -5,7 +5,7 @@ pub const SLOTS: u16 = 16_384;
 
 /// The slot of a key, below [`SLOTS`], as `CLUSTER KEYSLOT` gives it.
 ///
-/// If the key has a [`hash_tag`], only that counts, so related keys can share a slot.
+/// If the key has a [`hash_tag`], only the tag is hashed, so related keys can share a slot.
 ///
 /// ```
 /// use hashring::interop::redis::slot;
@@ -32,8 +32,8 @@ pub fn hash_tag(key: &[u8]) -> Option<&[u8]> {
 /// CRC-16/XMODEM. Its polynomial x^16 + x^12 + x^5 + 1 is so sparse that shifts replace a table.
 fn crc16(bytes: &[u8]) -> u16 {
     bytes.iter().fold(0, |crc, byte| {
-        let leaving = (crc >> 8) ^ u16::from(*byte);
-        let quotient = leaving ^ (leaving >> 4);
+        let top_byte = (crc >> 8) ^ u16::from(*byte);
+        let quotient = top_byte ^ (top_byte >> 4);
         (crc << 8) ^ (quotient << 12) ^ (quotient << 5) ^ quotient
     })
 }

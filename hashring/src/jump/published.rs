@@ -83,11 +83,12 @@ const fn upper_31(state: u64) -> u32 {
 fn next_jump(from: u64, divisor: NonZeroU32) -> u64 {
     let divisor = u64::from(divisor.get());
     let product = from << 31;
-    let (next, rest) = (product / divisor, product % divisor);
-    // The two roundings have a relative error of at most 2^-52. Multiplied by `divisor`, it is
-    // below this.
-    let error = (from >> 21) + 1;
-    if rest >= error && rest + error <= divisor {
+    let (next, remainder) = (product / divisor, product % divisor);
+    // The two roundings have a relative error of at most 2^-52. In units of the remainder, that is
+    // less than this margin. If the remainder is further than that from both 0 and `divisor`,
+    // rounding cannot change the integer part.
+    let rounding_margin = (from >> 21) + 1;
+    if remainder >= rounding_margin && remainder + rounding_margin <= divisor {
         next
     } else {
         next_jump_rounded(from, divisor)
@@ -97,26 +98,26 @@ fn next_jump(from: u64, divisor: NonZeroU32) -> u64 {
 /// The same, emulating the floating-point steps of the published code.
 #[cold]
 fn next_jump_rounded(from: u64, divisor: u64) -> u64 {
-    // 2^31 / divisor is `quotient / 2^(21 + bits)`, with 53 bits before the rounding. The division
-    // is in two steps, because 2^(52 + bits) has more than 64 bits.
+    // Compute the significand of `2^31 / divisor`: a 53-bit `quotient`, scaled by `2^(21 + bits)`.
+    // The dividend `2^(52 + bits)` may exceed 64 bits, so the division is in two steps.
     let bits = u64::BITS - (divisor - 1).leading_zeros();
-    let first = (52 + bits).min(62);
-    let second = 52 + bits - first;
-    let rest = ((1 << first) % divisor) << second;
-    let quotient = (((1 << first) / divisor) << second) + rest / divisor;
-    let rest = rest % divisor;
-    let up = 2 * rest > divisor || (2 * rest == divisor && quotient % 2 == 1);
-    let quotient = quotient + u64::from(up);
+    let first_shift = (52 + bits).min(62);
+    let second_shift = 52 + bits - first_shift;
+    let remainder = ((1 << first_shift) % divisor) << second_shift;
+    let quotient = (((1 << first_shift) / divisor) << second_shift) + remainder / divisor;
+    let remainder = remainder % divisor;
+    let rounds_up = 2 * remainder > divisor || (2 * remainder == divisor && quotient % 2 == 1);
+    let quotient = quotient + u64::from(rounds_up);
 
     let product = u128::from(from) * u128::from(quotient);
-    let excess = (u128::BITS - product.leading_zeros()).saturating_sub(53);
+    let excess_bits = (u128::BITS - product.leading_zeros()).saturating_sub(53);
     // Round to nearest, ties to even: add half a unit in the last place, minus one if that place is
     // even.
-    let half = (1 << excess) >> 1;
-    let odd = (product >> excess) & 1;
-    let rounded = match excess {
+    let half = (1 << excess_bits) >> 1;
+    let odd = (product >> excess_bits) & 1;
+    let rounded = match excess_bits {
         0 => product,
-        _ => ((product + half - 1 + odd) >> excess) << excess,
+        _ => ((product + half - 1 + odd) >> excess_bits) << excess_bits,
     };
     u64::try_from(rounded >> (21 + bits)).unwrap_or(u64::MAX)
 }

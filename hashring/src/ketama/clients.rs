@@ -1,17 +1,18 @@
 //! The rings of the Java client spymemcached and the Python library uhashring.
 //!
-//! They hash like libmemcached, but keep port 11211 in a name and count points in other ways.
+//! They hash like libmemcached, with four points from each MD5 digest. But they keep the default
+//! port 11211 in a server's name, and compute its number of points differently.
 
 use core::convert::identity;
 
-use super::memcached::{DIGESTS, positions, total_weight, weighted_count};
+use super::memcached::{DIGESTS_PER_SERVER, positions, total_weight, weighted_count};
 use super::{Memcached, Ring, Server};
 use crate::ring::Point;
 use crate::{Identifier, Refused};
 
 impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Memcached> {
     /// The ring of spymemcached's `KetamaConnectionFactory` without weights. Each server has 160
-    /// points, and [`Server::weight`] is not read.
+    /// points, and [`Server::weight`] is ignored.
     ///
     /// A name is Java's text of the socket address without a leading slash: `10.0.0.1:11211`, or
     /// `cache.example/10.0.0.1:11211` if the client was given a host name.
@@ -20,17 +21,24 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Memcach
     ///
     /// As for [`memcached`](Self::memcached).
     pub fn spymemcached(memory: M, servers: &[Server<'_, I>]) -> Result<Self, Refused<I>> {
-        Self::with(memory, servers, |_| 4 * DIGESTS, identity, positions)
+        Self::build(
+            memory,
+            servers,
+            |_| 4 * DIGESTS_PER_SERVER,
+            identity,
+            positions,
+        )
     }
 
     /// The ring of spymemcached with a map of weights. It can differ from that of
-    /// [`spymemcached`](Self::spymemcached) even if all weights are equal. Names are the same.
+    /// [`spymemcached`](Self::spymemcached) even if all weights are equal. Servers are named in the
+    /// same way.
     ///
     /// # Errors
     ///
     /// As for [`memcached`](Self::memcached).
     pub fn spymemcached_weighted(memory: M, servers: &[Server<'_, I>]) -> Result<Self, Refused<I>> {
-        Self::with(
+        Self::build(
             memory,
             servers,
             weighted_count(servers)?,
@@ -39,7 +47,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Memcach
         )
     }
 
-    /// The ring of uhashring's `HashRing(nodes, hash_fn="ketama")`. A name is that in `nodes`.
+    /// The ring of uhashring's `HashRing(nodes, hash_fn="ketama")`. Name each server as in `nodes`.
     ///
     /// # Errors
     ///
@@ -47,15 +55,16 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Memcach
     pub fn uhashring(memory: M, servers: &[Server<'_, I>]) -> Result<Self, Refused<I>> {
         let (total, digests) = (
             total_weight(servers),
-            DIGESTS.saturating_mul(servers.len() as u64),
+            DIGESTS_PER_SERVER.saturating_mul(servers.len() as u64),
         );
         digests.checked_mul(total).ok_or(Refused::Overweight)?;
         let count = |server: &Server<'_, I>| {
             let share = (digests * u64::from(server.weight)).checked_div(total);
             share.unwrap_or(0).saturating_mul(4)
         };
-        // In uhashring, a key that lies exactly on a point belongs to the next point.
+        // In uhashring, a key that lies exactly on a point belongs to the next point. Moving every
+        // point back by one has the same effect.
         let positions = |name| positions(name).map(|position| position.wrapping_sub(1));
-        Self::with(memory, servers, count, identity, positions)
+        Self::build(memory, servers, count, identity, positions)
     }
 }

@@ -92,22 +92,22 @@ pub(super) fn md5<const PARTS: usize>(parts: [&[u8]; PARTS]) -> [u32; 4] {
         }
         filled += 1;
         if filled == block.len() {
-            state = after_block(state, &block);
+            state = process_block(state, &block);
             block = [0; 64];
             filled = 0;
         }
     }
     if filled > 56 {
-        state = after_block(state, &block);
+        state = process_block(state, &block);
         block = [0; 64];
     }
     if let Some(last) = block.last_chunk_mut::<8>() {
         *last = length.wrapping_mul(8).to_le_bytes();
     }
-    after_block(state, &block)
+    process_block(state, &block)
 }
 
-fn after_block(state: [u32; 4], block: &[u8; 64]) -> [u32; 4] {
+fn process_block(state: [u32; 4], block: &[u8; 64]) -> [u32; 4] {
     let mut words = [0; 16];
     for (word, bytes) in words.iter_mut().zip(block.as_chunks::<4>().0) {
         *word = u32::from_le_bytes(*bytes);

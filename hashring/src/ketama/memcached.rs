@@ -6,10 +6,10 @@ use crate::ring::Point;
 use crate::{Identifier, Refused};
 
 /// The number of digests per server if all weights are equal. Each gives four points.
-pub(super) const DIGESTS: u64 = 40;
+pub(super) const DIGESTS_PER_SERVER: u64 = 40;
 
-/// Marks the [`Ring`] of [`Ring::memcached`], and those of the other clients that hash keys with
-/// MD5.
+/// The marker type for a [`Ring`] that hashes keys with MD5, as [`Ring::memcached`] and the other
+/// memcached clients do.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Memcached {}
@@ -67,7 +67,7 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Memcach
     /// - [`Refused::NoRoom`]: the memory must hold one more point than the ring has.
     /// - [`Refused::Overweight`]: no memory could be large enough.
     pub fn memcached(memory: M, servers: &[Server<'_, I>]) -> Result<Self, Refused<I>> {
-        Self::with(
+        Self::build(
             memory,
             servers,
             weighted_count(servers)?,
@@ -82,16 +82,19 @@ pub(super) fn total_weight<I>(servers: &[Server<'_, I>]) -> u64 {
     weights.fold(0, u64::saturating_add)
 }
 
-/// The number of points of each server, computed in single precision.
+/// Returns a function that gives a server's number of points, computed in single precision.
 pub(super) fn weighted_count<I>(
     servers: &[Server<'_, I>],
 ) -> Result<impl Fn(&Server<'_, I>) -> u64, Refused<I>> {
-    let total = Single::new(total_weight(servers));
+    let total = SoftF32::new(total_weight(servers));
     let len = u32::try_from(servers.len()).map_err(|_| Refused::Overweight)?;
-    let len = Single::new(u64::from(len));
+    let len = SoftF32::new(u64::from(len));
     Ok(move |server: &Server<'_, I>| {
-        let share = Single::new(u64::from(server.weight)).over(total);
-        4 * share.times(Single::new(DIGESTS)).times(len).floor()
+        let share = SoftF32::new(u64::from(server.weight)).over(total);
+        4 * share
+            .times(SoftF32::new(DIGESTS_PER_SERVER))
+            .times(len)
+            .floor()
     })
 }
 
@@ -126,47 +129,51 @@ fn decimal(number: u32) -> ([u8; 10], usize) {
 /// An emulated single-precision float: a 24-bit significand and an exponent, rounded after each
 /// step.
 #[derive(Clone, Copy)]
-struct Single {
+struct SoftF32 {
     /// From 2^23 to 2^24 - 1, or 0.
-    digits: u64,
+    significand: u64,
     exponent: i32,
 }
 
-impl Single {
+impl SoftF32 {
     const fn new(number: u64) -> Self {
         Self::rounded(number, 0)
     }
 
-    /// `digits * 2^exponent`, rounded to nearest with ties to even.
-    const fn rounded(digits: u64, exponent: i32) -> Self {
-        let length = u64::BITS - digits.leading_zeros();
+    /// `significand * 2^exponent`, rounded to nearest with ties to even.
+    const fn rounded(significand: u64, exponent: i32) -> Self {
+        let length = u64::BITS - significand.leading_zeros();
         let Some(excess) = length.checked_sub(24) else {
             return Self {
-                digits: digits << (24 - length),
+                significand: significand << (24 - length),
                 exponent: exponent - (24 - length).cast_signed(),
             };
         };
-        let kept = digits >> excess;
-        let twice_the_rest = (digits - (kept << excess)) << 1;
-        let up = twice_the_rest + (kept & 1) > 1 << excess;
+        let kept = significand >> excess;
+        let twice_dropped = (significand - (kept << excess)) << 1;
+        // Round up if the dropped bits exceed half a unit, or equal it and `kept` is odd.
+        let rounds_up = twice_dropped + (kept & 1) > 1 << excess;
         Self {
-            digits: kept + up as u64,
+            significand: kept + rounds_up as u64,
             exponent: exponent + excess.cast_signed(),
         }
     }
 
     const fn times(self, other: Self) -> Self {
-        Self::rounded(self.digits * other.digits, self.exponent + other.exponent)
+        Self::rounded(
+            self.significand * other.significand,
+            self.exponent + other.exponent,
+        )
     }
 
     /// Divides. Dividing by zero gives zero.
     const fn over(self, other: Self) -> Self {
-        let dividend = self.digits << 27;
-        let Some(quotient) = dividend.checked_div(other.digits) else {
+        let dividend = self.significand << 27;
+        let Some(quotient) = dividend.checked_div(other.significand) else {
             return other;
         };
         // Append a sticky bit that says whether the quotient is inexact.
-        let inexact = quotient * other.digits != dividend;
+        let inexact = quotient * other.significand != dividend;
         let exponent = self.exponent - other.exponent - 28;
         Self::rounded((quotient << 1) | inexact as u64, exponent)
     }
@@ -175,8 +182,8 @@ impl Single {
     const fn floor(self) -> u64 {
         let shift = self.exponent.unsigned_abs();
         match self.exponent {
-            0.. => self.digits << shift,
-            -63..0 => self.digits >> shift,
+            0.. => self.significand << shift,
+            -63..0 => self.significand >> shift,
             _ => 0,
         }
     }

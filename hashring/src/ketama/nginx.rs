@@ -3,14 +3,14 @@
 use core::iter::successors;
 
 use super::{Program, Ring, Server};
-use crate::hash::{crc32, crc32_on};
+use crate::hash::{crc32, crc32_continue};
 use crate::ring::Point;
 use crate::{Identifier, Refused};
 
 /// The number of points per unit of weight.
-const POINTS: u64 = 160;
+const POINTS_PER_WEIGHT: u64 = 160;
 
-/// Marks the [`Ring`] of [`Ring::nginx`].
+/// The marker type for a [`Ring`] that is built by [`Ring::nginx`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Nginx {}
@@ -43,9 +43,10 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Nginx> 
     /// # Servers that are down
     ///
     /// Pass all servers except those marked `backup`. Include those marked `down`, because they
-    /// keep their points. If a key's owner is down or does not respond, nginx tries the next server
-    /// of [`offers`](crate::Placement::offers). After 20 unsuccessful points it falls back to round
-    /// robin, which it uses from the start for an empty key.
+    /// keep their points. If a key's owner is down or does not respond, nginx tries the servers of
+    /// the following points, which [`offers`](crate::Placement::offers) yields. After 20
+    /// unsuccessful points it falls back to round robin. For an empty key it always uses round
+    /// robin.
     ///
     /// # Errors
     ///
@@ -58,8 +59,8 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Nginx> 
     /// - [`Refused::NoRoom`]: the memory must hold 160 points per unit of weight, plus one.
     /// - [`Refused::Overweight`]: no memory could be large enough.
     pub fn nginx(memory: M, servers: &[Server<'_, I>]) -> Result<Self, Refused<I>> {
-        let count = |server: &Server<'_, I>| u64::from(server.weight) * POINTS;
-        Self::with(memory, servers, count, |name| name, positions)
+        let count = |server: &Server<'_, I>| u64::from(server.weight) * POINTS_PER_WEIGHT;
+        Self::build(memory, servers, count, |name| name, positions)
     }
 }
 
@@ -67,9 +68,11 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Nginx> 
 /// little-endian order.
 fn positions(name: &[u8]) -> impl Iterator<Item = u32> {
     let (host, port) = host_and_port(name);
-    let server = crc32_on(crc32_on(crc32(host), &[0]), port);
-    let after = move |position: u32| crc32_on(server, &position.to_le_bytes());
-    successors(Some(after(0)), move |position| Some(after(*position)))
+    let prefix_crc = crc32_continue(crc32_continue(crc32(host), &[0]), port);
+    let next_position = move |position: u32| crc32_continue(prefix_crc, &position.to_le_bytes());
+    successors(Some(next_position(0)), move |position| {
+        Some(next_position(*position))
+    })
 }
 
 /// Splits off the port, which is the trailing digits after a colon. Nothing is validated.

@@ -5,7 +5,7 @@ use super::{Program, Ring, Server};
 use crate::ring::Point;
 use crate::{Identifier, Refused};
 
-/// Marks the [`Ring`] of [`Ring::twemproxy`].
+/// The marker type for a [`Ring`] that is built by [`Ring::twemproxy`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum Twemproxy {}
@@ -24,16 +24,17 @@ impl<I: Identifier, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Ring<I, M, Twempro
     /// The ring of twemproxy (nutcracker) with its defaults, `distribution: ketama` and
     /// `hash: fnv1a_64`. Keys, names and weights are as for [`Ring::memcached`].
     ///
-    /// twemproxy hashes C's `char`, and this is its ring where that is signed, as on x86-64. Where
-    /// it is unsigned, as on ARM Linux, ask for the [`owner`](crate::Placement::owner) of
-    /// `Key::at(hash::fnv1a64(key) as u32)`. The two agree for ASCII keys.
+    /// twemproxy hashes keys as C `char`s. This ring matches platforms on which `char` is signed,
+    /// such as x86-64. Where it is unsigned, as on ARM Linux, ask for the
+    /// [`owner`](crate::Placement::owner) of `Key::at(hash::fnv1a64(key) as u32)`. The two agree
+    /// for ASCII keys.
     ///
     /// # Errors
     ///
     /// As for [`Ring::memcached`].
     #[doc(alias = "nutcracker")]
     pub fn twemproxy(memory: M, servers: &[Server<'_, I>]) -> Result<Self, Refused<I>> {
-        Self::with(
+        Self::build(
             memory,
             servers,
             weighted_count(servers)?,

@@ -1,6 +1,6 @@
 //! A node's permutation of the table's entries.
 
-use crate::bits::{halves, part};
+use crate::bits::{halves, uniform_below};
 use crate::partitions::ranges;
 use crate::{Identifier, Key};
 
@@ -15,22 +15,22 @@ pub(super) struct Permutation {
 }
 
 impl Permutation {
-    /// The walk of `node` over a table of `entries`.
+    /// The permutation of `node` for a table with `entries` entries.
     pub(super) fn new<I: Identifier>(node: I, entries: u32) -> Self {
-        let (first, step) = halves(draw(node));
-        let shorter = entries.saturating_sub(1);
-        let mut step = 1 + part(shorter, step);
+        let (first, step) = halves(node_hash(node));
+        let step_max = entries.saturating_sub(1);
+        let mut step = 1 + uniform_below(step_max, step);
         // `entries - 1` is coprime with `entries`, so the search terminates.
-        while step < shorter && gcd(entries, step) > 1 {
+        while step < step_max && gcd(entries, step) > 1 {
             step += 1;
         }
         Self {
-            next: part(entries, first),
+            next: uniform_below(entries, first),
             step,
         }
     }
 
-    /// The next entry.
+    /// Returns the next entry, and advances by one step, modulo `entries`.
     #[inline]
     pub(super) fn advance(&mut self, entries: u32) -> u32 {
         let entry = self.next;
@@ -44,21 +44,23 @@ impl Permutation {
 }
 
 /// The first entry in the permutation of `node` that it owns.
-pub(super) fn home<I: Identifier>(node: I, table: &[I]) -> Option<usize> {
+pub(super) fn first_owned_entry<I: Identifier>(node: I, table: &[I]) -> Option<usize> {
     let entries = ranges::count(table);
-    let has = |entry: &usize| table.get(*entry) == Some(&node);
-    // That is nearly always the very first one, which avoids computing the step.
-    let first = part(entries, halves(draw(node)).0);
-    Some(ranges::index(first)).filter(has).or_else(|| {
-        let mut order = Permutation::new(node, entries);
+    let is_owned = |entry: &usize| table.get(*entry) == Some(&node);
+    // A node nearly always owns the first entry of its permutation. Checking that first avoids
+    // computing the step.
+    let first = uniform_below(entries, halves(node_hash(node)).0);
+    Some(ranges::index(first)).filter(is_owned).or_else(|| {
+        let mut permutation = Permutation::new(node, entries);
         (0..entries)
-            .map(|_| ranges::index(order.advance(entries)))
-            .find(has)
+            .map(|_| ranges::index(permutation.advance(entries)))
+            .find(is_owned)
     })
 }
 
-/// The hash that seeds a node's permutation. It differs from the key with the same number.
-fn draw<I: Identifier>(node: I) -> u64 {
+/// The hash that seeds a node's permutation. It is rehashed so that it differs from
+/// `Key::number(node)`.
+fn node_hash<I: Identifier>(node: I) -> u64 {
     Key::number(node.into()).again(1).hash()
 }
 

@@ -1,18 +1,20 @@
-//! Populating the table, in which the nodes take turns.
+//! Populating a Maglev table. The nodes take turns to claim the next free entry in their
+//! permutations.
 
 use core::mem::swap;
 
-use super::{PER_SHARE, permutation::Permutation};
+use super::{ENTRIES_PER_NODE_MIN, permutation::Permutation};
 use crate::bits::halves;
 use crate::partitions::ranges;
 use crate::{Identifier, Refused, Weighted, list};
 
 /// A node's state while the table is populated: its index in the list, the two fields of its
-/// [`Permutation`], and its credit.
-type Turn = [u32; WORDS];
+/// [`Permutation`], and its credit. A node gains its weight as credit in each round, and spends it
+/// on entries. The state is an array so that it can live in the caller's `u32` scratch memory.
+type NodeState = [u32; NODE_STATE_WORDS];
 
-/// The words of a [`Turn`].
-pub(super) const WORDS: usize = 4;
+/// The number of words in a [`NodeState`].
+pub(super) const NODE_STATE_WORDS: usize = 4;
 
 /// Populates `table`, or leaves it unchanged on an error.
 pub(super) fn fill<I: Identifier, N: Copy + Into<Weighted<I>>>(
@@ -20,31 +22,34 @@ pub(super) fn fill<I: Identifier, N: Copy + Into<Weighted<I>>>(
     table: &mut [I],
     scratch: &mut [u32],
 ) -> Result<(), Refused<I>> {
-    let weights = check(nodes, ranges::count(table))?;
+    let total_weight = check(nodes, ranges::count(table))?;
     let needed = super::scratch(nodes.len(), table.len());
-    let (turns, taken) = scratch
+    let (states, taken) = scratch
         .get_mut(..needed)
-        .and_then(|scratch| scratch.split_at_mut_checked(nodes.len().saturating_mul(WORDS)))
+        .and_then(|scratch| {
+            scratch.split_at_mut_checked(nodes.len().saturating_mul(NODE_STATE_WORDS))
+        })
         .ok_or(Refused::NoRoom { needed })?;
-    let (turns, _) = turns.as_chunks_mut::<WORDS>();
-    init_turns(nodes, turns, ranges::count(table))?;
+    let (states, _) = states.as_chunks_mut::<NODE_STATE_WORDS>();
+    init_states(nodes, states, ranges::count(table))?;
     taken.fill(0);
-    let mut left = ranges::count(table);
-    while left > 0 {
-        for turn in &mut *turns {
-            left = take_turn(nodes, turn, weights, table, taken, left);
+    let mut free_entries = ranges::count(table);
+    while free_entries > 0 {
+        for state in &mut *states {
+            free_entries = take_turn(nodes, state, total_weight, table, taken, free_entries);
         }
     }
     Ok(())
 }
 
-/// Checks that `entries` are enough for the weights, and returns their sum.
+/// Checks that a table with `entries` entries is long enough for the weights, and returns their
+/// sum.
 fn check<I: Identifier, N: Copy + Into<Weighted<I>>>(
     nodes: &[N],
     entries: u32,
 ) -> Result<u32, Refused<I>> {
-    let (sum, least) = list::weights(nodes)?;
-    let needed = (u64::from(sum) * u64::from(PER_SHARE)).div_ceil(u64::from(least));
+    let (sum, weight_min) = list::weight_sum_and_min(nodes)?;
+    let needed = (u64::from(sum) * u64::from(ENTRIES_PER_NODE_MIN)).div_ceil(u64::from(weight_min));
     if needed > u64::from(entries) {
         let needed = usize::try_from(needed).unwrap_or(usize::MAX);
         return Err(Refused::NoRoom { needed });
@@ -52,44 +57,44 @@ fn check<I: Identifier, N: Copy + Into<Weighted<I>>>(
     Ok(sum)
 }
 
-/// Prepares a turn for each node, in the order of the identifiers.
-fn init_turns<I: Identifier, N: Copy + Into<Weighted<I>>>(
+/// Initialises the state of each node, in the order of the identifiers, and rejects duplicates.
+fn init_states<I: Identifier, N: Copy + Into<Weighted<I>>>(
     nodes: &[N],
-    turns: &mut [Turn],
+    states: &mut [NodeState],
     entries: u32,
 ) -> Result<(), Refused<I>> {
-    for (list_index, turn) in (0..).zip(&mut *turns) {
-        *turn = [list_index, 0, 0, 0];
+    for (list_index, state) in (0..).zip(&mut *states) {
+        *state = [list_index, 0, 0, 0];
     }
-    let name = |turn: &Turn| node_of(nodes, turn).map(|weighted| weighted.node);
-    sort(turns, name);
-    let mut before = None;
-    for turn in turns {
-        let node = name(turn);
+    let id_of = |state: &NodeState| node_of(nodes, state).map(|weighted| weighted.node);
+    sort(states, id_of);
+    let mut previous = None;
+    for state in states {
+        let node = id_of(state);
         if let Some(node) = node {
-            if before == Some(node) {
+            if previous == Some(node) {
                 return Err(Refused::Duplicate(node));
             }
             let Permutation { next, step } = Permutation::new(node, entries);
-            let [list_index, ..] = *turn;
-            *turn = [list_index, next, step, 0];
+            let [list_index, ..] = *state;
+            *state = [list_index, next, step, 0];
         }
-        before = node;
+        previous = node;
     }
     Ok(())
 }
 
-/// Shellsorts the turns by node identifier. The standard library's sort has more code than this
+/// Shellsorts the states by node identifier. The standard library's sort has more code than this
 /// whole module, and can panic on an inconsistent order.
-fn sort<K: Ord>(turns: &mut [Turn], name: impl Fn(&Turn) -> K) {
-    let mut gap = turns.len();
+fn sort<K: Ord>(states: &mut [NodeState], id_of: impl Fn(&NodeState) -> K) {
+    let mut gap = states.len();
     while gap > 1 {
         gap = (gap.saturating_mul(5) / 11).max(1);
-        for last in gap..turns.len() {
+        for last in gap..states.len() {
             let mut upper = last;
             while let Some(lower) = upper.checked_sub(gap) {
-                match turns.get_disjoint_mut([lower, upper]) {
-                    Ok([low, high]) if name(low) > name(high) => swap(low, high),
+                match states.get_disjoint_mut([lower, upper]) {
+                    Ok([low, high]) if id_of(low) > id_of(high) => swap(low, high),
                     _ => break,
                 }
                 upper = lower;
@@ -98,46 +103,47 @@ fn sort<K: Ord>(turns: &mut [Turn], name: impl Fn(&Turn) -> K) {
     }
 }
 
-/// Lets one node claim entries for its credit. Takes and returns the number of free entries.
+/// Lets one node claim as many entries as its credit pays for. Returns the number of entries that
+/// are still free.
 #[inline]
 fn take_turn<I: Identifier, N: Copy + Into<Weighted<I>>>(
     nodes: &[N],
-    turn: &mut Turn,
-    weights: u32,
+    state: &mut NodeState,
+    total_weight: u32,
     table: &mut [I],
     taken: &mut [u32],
-    mut left: u32,
+    mut free_entries: u32,
 ) -> u32 {
-    let Some(Weighted { node, weight }) = node_of(nodes, turn) else {
-        return left;
+    let Some(Weighted { node, weight }) = node_of(nodes, state) else {
+        return free_entries;
     };
     let entries = ranges::count(table);
-    let [_, next, step, saved] = turn;
-    let mut order = Permutation {
+    let [_, next, step, saved_credit] = state;
+    let mut permutation = Permutation {
         next: *next,
         step: *step,
     };
-    // An entry costs the average weight. Both are multiplied by the number of nodes to stay in
-    // integers.
-    let mut credit = u64::from(*saved) + u64::from(weight) * nodes.len() as u64;
-    while credit >= u64::from(weights) && left > 0 {
-        credit -= u64::from(weights);
-        left -= 1;
+    // An entry costs the average weight. To stay in integers, credit and cost are both multiplied
+    // by the number of nodes, so the cost is the total weight.
+    let mut credit = u64::from(*saved_credit) + u64::from(weight) * nodes.len() as u64;
+    while credit >= u64::from(total_weight) && free_entries > 0 {
+        credit -= u64::from(total_weight);
+        free_entries -= 1;
         let free = (0..entries)
-            .map(|_| ranges::index(order.advance(entries)))
-            .find(|entry| take(taken, *entry));
+            .map(|_| ranges::index(permutation.advance(entries)))
+            .find(|entry| try_claim(taken, *entry));
         if let Some(entry) = free.and_then(|entry| table.get_mut(entry)) {
             *entry = node;
         }
     }
-    *next = order.next;
-    *saved = halves(credit).1;
-    left
+    *next = permutation.next;
+    *saved_credit = halves(credit).1;
+    free_entries
 }
 
-/// Marks an entry as taken, and returns whether it was free.
+/// Marks an entry in the bitmap `taken`, and returns whether it was free.
 #[inline]
-fn take(taken: &mut [u32], entry: usize) -> bool {
+fn try_claim(taken: &mut [u32], entry: usize) -> bool {
     let bit = 1 << (entry % 32);
     match taken.get_mut(entry / 32) {
         Some(word) if *word & bit == 0 => {
@@ -151,9 +157,9 @@ fn take(taken: &mut [u32], entry: usize) -> bool {
 #[inline]
 fn node_of<I: Identifier, N: Copy + Into<Weighted<I>>>(
     nodes: &[N],
-    turn: &Turn,
+    state: &NodeState,
 ) -> Option<Weighted<I>> {
-    let [list_index, ..] = turn;
+    let [list_index, ..] = state;
     nodes
         .get(ranges::index(*list_index))
         .map(|node| (*node).into())

@@ -3,8 +3,8 @@
 use crate::plan::Holders;
 use crate::{Key, Placement, Ranged, basis};
 
-/// The ownership after a migration was stopped: the new placement up to some position, and the old
-/// one from there on.
+/// The ownership after a migration was stopped. Keys below some [position](Key::position) follow
+/// the new placement, and all others the old one.
 ///
 /// It is an ordinary placement, so a [`Plan`](crate::plan::Plan) can lead from it to any other,
 /// such as the old placement or one without a node that has died.
@@ -32,7 +32,7 @@ impl<Old, New> Midway<Old, New> {
 
 impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old, New> {
     type Node = Old::Node;
-    /// It depends on the progress at which the migration stopped.
+    /// The results depend on where the migration stopped, not just on the set of nodes.
     type Basis = basis::History;
 
     fn owner(&self, key: Key) -> Old::Node {
@@ -43,11 +43,12 @@ impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old,
     }
 
     fn nodes(&self) -> impl Iterator<Item = Old::Node> {
-        let newcomers = self.new.nodes();
-        let newcomers = newcomers.filter(|node| !self.old.nodes().any(|old| old == *node));
-        self.old.nodes().chain(newcomers)
+        let added = self.new.nodes();
+        let added = added.filter(|node| !self.old.nodes().any(|old| old == *node));
+        self.old.nodes().chain(added)
     }
 
+    /// The key's candidates in the placement that applies to it, followed by the nodes of both.
     fn offers(&self, key: Key) -> impl Iterator<Item = Old::Node> {
         let has_moved = self.has_moved(key.position());
         let new = has_moved.then(|| self.new.offers(key));
@@ -58,8 +59,8 @@ impl<Old: Placement, New: Placement<Node = Old::Node>> Placement for Midway<Old,
             .chain(self.nodes())
     }
 
-    /// The holders in the new placement if the key has moved, and otherwise in the old one. No
-    /// other node has the data, so none is added even if there are fewer nodes than copies.
+    /// The nodes that store the key in the new placement if it has moved, and otherwise in the old
+    /// one. No other node has the data, so none is added even if there are fewer nodes than copies.
     fn holders<const K: usize>(&self, key: Key) -> Holders<Old::Node, K> {
         match self.has_moved(key.position()) {
             true => self.new.holders(key),

@@ -8,8 +8,8 @@ use crate::{Key, Ranged};
 /// The current owner or owners of a key.
 ///
 /// A write is acknowledged once all [`nodes`](Route::nodes) have it. A read consults all of them,
-/// and the newest version wins. With several copies, `I` is [`Holders`], and each set needs a
-/// quorum.
+/// and the newest version wins. With several copies, `I` is a set of replicas ([`Holders`]), and
+/// each set needs a quorum.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -36,7 +36,8 @@ impl<I: Copy> Route<I> {
     }
 }
 
-/// The progress of a migration, which must be persisted and sent to all routers.
+/// The progress of a migration, as two key [positions](Key::position). It must be persisted and
+/// sent to all routers.
 ///
 /// It only grows, so the value with the larger numbers is the newer one. The default is a migration
 /// that has not started.

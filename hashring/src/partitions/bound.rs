@@ -9,7 +9,7 @@ use crate::{Identifier, Key, Placement, Refused, Weighted, list};
 /// partition is unassigned, some node is below its bound, for any weights.
 pub(super) struct Quotas<'a, N> {
     nodes: &'a [N],
-    left: &'a mut [i64],
+    remaining: &'a mut [i64],
 }
 
 impl<'a, N: Copy> Quotas<'a, N> {
@@ -23,32 +23,32 @@ impl<'a, N: Copy> Quotas<'a, N> {
     where
         N: Into<Weighted<I>>,
     {
-        let (weights, _) = list::weights(nodes)?;
+        let (total_weight, _) = list::weight_sum_and_min(nodes)?;
         // Called only to reject duplicate nodes.
-        list::first_of(nodes, |node| (*node).into().node)?;
+        list::check_distinct(nodes, |node| (*node).into().node)?;
         let needed = nodes.len();
-        let left = scratch
+        let remaining = scratch
             .get_mut(..needed)
             .ok_or(Refused::NoRoom { needed })?;
-        for (node, left) in nodes.iter().zip(&mut *left) {
+        for (node, remaining) in nodes.iter().zip(&mut *remaining) {
             let Weighted { weight, .. } = (*node).into();
-            *left = i64::from(bound(partitions, weight, weights, excess_percent));
+            *remaining = i64::from(bound(partitions, weight, total_weight, excess_percent));
         }
-        Ok(Self { nodes, left })
+        Ok(Self { nodes, remaining })
     }
 
     /// The remaining quota of `node`, or `None` if it is not listed.
-    pub(super) fn left<I: Identifier>(&mut self, node: I) -> Option<&mut i64>
+    pub(super) fn remaining<I: Identifier>(&mut self, node: I) -> Option<&mut i64>
     where
         N: Into<Weighted<I>>,
     {
-        let mut names = self.nodes.iter().map(|node| (*node).into().node);
-        let place = names.position(|name| name == node)?;
-        self.left.get_mut(place)
+        let mut ids = self.nodes.iter().map(|node| (*node).into().node);
+        let index = ids.position(|id| id == node)?;
+        self.remaining.get_mut(index)
     }
 
     /// Finds a node for `partition`: the first candidate of the placement `source` that has room.
-    pub(super) fn place<I: Identifier, P: Placement<Node = I>>(
+    pub(super) fn assign<I: Identifier, P: Placement<Node = I>>(
         &mut self,
         partition: u32,
         source: &P,
@@ -56,11 +56,14 @@ impl<'a, N: Copy> Quotas<'a, N> {
     where
         N: Into<Weighted<I>>,
     {
-        let mut offers = source.offers(key(partition));
-        let node = offers
-            .find(|node| self.left(*node).is_some_and(|left| *left > 0))
+        let mut candidates = source.offers(key(partition));
+        let node = candidates
+            .find(|node| {
+                self.remaining(*node)
+                    .is_some_and(|remaining| *remaining > 0)
+            })
             .or_else(|| self.first_with_room())?;
-        *self.left(node)? -= 1;
+        *self.remaining(node)? -= 1;
         Some(node)
     }
 
@@ -70,8 +73,8 @@ impl<'a, N: Copy> Quotas<'a, N> {
     where
         N: Into<Weighted<I>>,
     {
-        let nodes = self.nodes.iter().zip(&*self.left);
-        let free = nodes.filter(|(_, left)| **left > 0);
+        let nodes = self.nodes.iter().zip(&*self.remaining);
+        let free = nodes.filter(|(_, remaining)| **remaining > 0);
         free.map(|(node, _)| (*node).into().node).min()
     }
 }
@@ -81,17 +84,17 @@ pub(super) const fn key(partition: u32) -> Key {
     Key::number(partition as u64)
 }
 
-/// `partitions * weight / weights` increased by `excess_percent` percent, and rounded up. `weights`
-/// is the total weight.
+/// A node's limit: `partitions * weight / total_weight`, increased by `excess_percent` percent and
+/// rounded up.
 ///
 /// The full product would need 81 bits, so the percentage is applied separately to the share's
 /// integer part and to its remainder.
-fn bound(partitions: u32, weight: u32, weights: u32, excess_percent: u16) -> u32 {
-    let weights = u64::from(weights.max(1));
+fn bound(partitions: u32, weight: u32, total_weight: u32, excess_percent: u16) -> u32 {
+    let total_weight = u64::from(total_weight.max(1));
     let percent = 100 + u64::from(excess_percent);
     let share = u64::from(partitions) * u64::from(weight);
-    let whole = share / weights * percent;
-    let rest = share % weights * percent + whole % 100 * weights;
-    let bound = whole / 100 + rest.div_ceil(100 * weights);
+    let whole = share / total_weight * percent;
+    let rest = share % total_weight * percent + whole % 100 * total_weight;
+    let bound = whole / 100 + rest.div_ceil(100 * total_weight);
     u32::try_from(bound).unwrap_or(u32::MAX)
 }

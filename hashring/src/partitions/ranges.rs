@@ -1,16 +1,16 @@
-//! Division of the positions into equal ranges, for tables with one entry per range.
+//! Division of the 2^32 key positions into equal ranges, for tables with one entry per range.
 
-use crate::bits::{halves, part};
+use crate::bits::{halves, uniform_below};
 
 /// The index of the range that contains `position`, out of `ranges` ranges.
 #[inline]
 pub(crate) const fn range_at(position: u32, ranges: u32) -> u32 {
-    part(ranges, position)
+    uniform_below(ranges, position)
 }
 
 /// The first position of a range.
 #[inline]
-pub(crate) const fn begin(range: u32, ranges: u32) -> u32 {
+pub(crate) const fn first_position(range: u32, ranges: u32) -> u32 {
     match ranges {
         0 => 0,
         _ => halves(((range as u64) << 32).div_ceil(ranges as u64)).1,
@@ -19,7 +19,7 @@ pub(crate) const fn begin(range: u32, ranges: u32) -> u32 {
 
 /// The last position of the range that contains `position`.
 #[inline]
-pub(crate) const fn end(position: u32, ranges: u32) -> u32 {
+pub(crate) const fn last_position(position: u32, ranges: u32) -> u32 {
     match ranges {
         0 => u32::MAX,
         _ => {
@@ -44,7 +44,7 @@ pub(crate) fn index(range: u32) -> usize {
 
 /// All entries of a table, starting at that of `position` and wrapping around.
 pub(crate) fn wrapping_from<T: Copy>(table: &[T], position: u32) -> impl Iterator<Item = T> {
-    let here = index(range_at(position, count(table)));
-    let (before, from) = table.split_at_checked(here).unwrap_or_default();
+    let start = index(range_at(position, count(table)));
+    let (before, from) = table.split_at_checked(start).unwrap_or_default();
     from.iter().chain(before).copied()
 }

@@ -11,10 +11,14 @@ pub(super) struct Change<I, const K: usize> {
 }
 
 impl<I: Copy + PartialEq, const K: usize> Change<I, K> {
-    /// Pairs the joining node with this index with the leaving node with the same index.
-    pub(super) fn moved(&self, index: usize) -> Option<Move<I>> {
+    /// The move to the `index`-th node that gains the range. Its source is the `index`-th node that
+    /// loses the range. If there is none, because the range had fewer than `K` copies, the source
+    /// is the old owner.
+    pub(super) fn nth_move(&self, index: usize) -> Option<Move<I>> {
         let to = self.after.without(self.before).nth(index)?;
-        let from = self.dropped(index).or_else(|| self.before.iter().next())?;
+        let from = self
+            .nth_leaving(index)
+            .or_else(|| self.before.iter().next())?;
         Some(Move {
             positions: self.positions,
             from,
@@ -22,7 +26,8 @@ impl<I: Copy + PartialEq, const K: usize> Change<I, K> {
         })
     }
 
-    pub(super) fn dropped(&self, index: usize) -> Option<I> {
+    /// The `index`-th node that loses the range.
+    pub(super) fn nth_leaving(&self, index: usize) -> Option<I> {
         self.before.without(self.after).nth(index)
     }
 }

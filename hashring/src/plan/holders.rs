@@ -10,18 +10,21 @@ pub struct Holders<I, const K: usize>(
 
 impl<I: Copy + PartialEq, const K: usize> Holders<I, K> {
     /// The owner, followed by the placement's next candidates for the key.
-    pub(crate) fn first<O: IntoIterator<Item = I>>(owner: I, offers: impl FnOnce() -> O) -> Self {
+    pub(crate) fn first<O: IntoIterator<Item = I>>(
+        owner: I,
+        candidates: impl FnOnce() -> O,
+    ) -> Self {
         let mut holders = [owner; K];
         if K > 1 {
-            let mut offers = offers().into_iter();
-            let mut taken = 1;
-            while taken < K {
-                let Some(node) = offers.next() else { break };
+            let mut candidates = candidates().into_iter();
+            let mut filled = 1;
+            while filled < K {
+                let Some(node) = candidates.next() else { break };
                 if !holders.contains(&node)
-                    && let Some(slot) = holders.get_mut(taken)
+                    && let Some(slot) = holders.get_mut(filled)
                 {
                     *slot = node;
-                    taken += 1;
+                    filled += 1;
                 }
             }
         }

@@ -1,7 +1,8 @@
 //! Ranges of positions, and their share of the key space.
 //!
-//! Rings, tables and partitions all divide the same 32-bit space of positions into ranges. So a
-//! plan can lead from any of them to any other, and data can be copied by range.
+//! A key's *position* is the high 32 bits of its hash. Rings, tables and partitions all divide
+//! these positions into ranges. So a plan can lead from any of them to any other, and data can be
+//! copied by range.
 
 use core::fmt;
 
@@ -64,9 +65,10 @@ impl Share {
     /// Pass 1,000,000 for parts per million, or the number of stored bytes for the expected bytes.
     #[must_use]
     pub fn of(self, total: u64) -> u64 {
-        let parts = u128::from(self.0) * u128::from(total);
-        // The addition cannot overflow: (2^64 - 1)^2 is almost 2^65 below 2^128.
-        u64::try_from((parts + (1 << 31)) >> 32).unwrap_or(u64::MAX)
+        let product = u128::from(self.0) * u128::from(total);
+        // Adding 2^31 rounds to nearest. It cannot overflow, because the product is at most (2^64 -
+        // 1)^2.
+        u64::try_from((product + (1 << 31)) >> 32).unwrap_or(u64::MAX)
     }
 
     pub(super) const fn plus(self, other: Self) -> Self {

@@ -1,10 +1,10 @@
-//! The logarithm of a bid (a node's hash score for a key), in integers.
+//! The logarithm of a node's hash score for a key, in integer arithmetic.
 
-/// The table divides the range between two powers of two into `2^PARTS_LOG2` segments.
-const PARTS_LOG2: u32 = 5;
+/// The table divides the range between two powers of two into `2^SEGMENTS_LOG2` segments.
+const SEGMENTS_LOG2: u32 = 5;
 
-/// `-log2(1 - t / 2) / t` for `t` = 0, 1/32, ..., 1, times 2^31. At 0 it is the limit, half of 1 /
-/// ln 2.
+/// `-log2(1 - t / 2) / t` for `t` = 0, 1/32, ..., 1, times 2^31. The entry for 0 is the limit,
+/// `1 / (2 ln 2)`.
 const SLOPES: [u32; 33] = [
     1_549_082_005,
     1_561_311_768,
@@ -41,43 +41,45 @@ const SLOPES: [u32; 33] = [
     2_147_483_648,
 ];
 
-/// `-log2(bid / 2^64)` with 57 fractional bits. It is never zero, and never increases with `bid`.
+/// `-log2(score / 2^64)` with 57 fractional bits. It is never zero, and never increases with
+/// `score`.
 ///
-/// The relative error is below 1 in 10,000, except for a few bids so close to 0 or 2^64 that they
+/// The relative error is below 1 in 10,000, except for a few scores so close to 0 or 2^64 that they
 /// have too few significant bits.
 ///
-/// The leading zeros give the integer part. A plain table of logarithms would be useless for the
-/// highest bids, whose logarithms are close to 0 and are compared by ratio. So the table holds the
-/// logarithm divided by the distance from the next power of two, which varies little and is
-/// interpolated.
+/// The leading zeros give the integer part. The highest scores have logarithms close to 0, which
+/// are compared by ratio, so a plain table of logarithms would be too imprecise for them. The table
+/// instead holds the *slope*: the logarithm divided by the score's distance from the next power of
+/// two. That varies little, so it can be interpolated.
 #[inline]
-pub(super) fn logarithm(bid: u64) -> u64 {
-    let zeros = (bid | 1).leading_zeros();
+pub(super) fn logarithm(score: u64) -> u64 {
+    let zeros = (score | 1).leading_zeros();
     // The distance below the next power of two, as a fraction with 63 bits.
-    let distance = !((bid | 1) << zeros);
+    let distance = !((score | 1) << zeros);
     let slope = slope(distance);
     let (high, low) = (distance >> 32, distance & 0xffff_ffff);
     let fraction = (high * slope + ((low * slope) >> 32)) >> 5;
     (u64::from(zeros) << 57) + fraction + 1
 }
 
-/// A lower bound on [`logarithm`] that is tight for the highest bids: the tangent there, with 23/16
-/// for 1 / ln 2.
+/// A cheap lower bound on [`logarithm`] that is tight for the highest scores. It uses
+/// `-log2(1 - x) >= x / ln 2`, with 23/16 in place of `1 / ln 2`.
 #[inline]
-pub(super) const fn logarithm_min(bid: u64) -> u64 {
-    (!bid >> 11) * 23
+pub(super) const fn logarithm_min(score: u64) -> u64 {
+    (!score >> 11) * 23
 }
 
+/// Interpolates linearly between two entries of [`SLOPES`].
 #[inline]
 fn slope(distance: u64) -> u64 {
-    const BETWEEN_BITS: u32 = 26;
-    let between = (distance >> (63 - PARTS_LOG2 - BETWEEN_BITS)) & ((1 << BETWEEN_BITS) - 1);
-    let segment = (distance >> (63 - PARTS_LOG2)) & ((1 << PARTS_LOG2) - 1);
+    const OFFSET_BITS: u32 = 26;
+    let offset = (distance >> (63 - SEGMENTS_LOG2 - OFFSET_BITS)) & ((1 << OFFSET_BITS) - 1);
+    let segment = (distance >> (63 - SEGMENTS_LOG2)) & ((1 << SEGMENTS_LOG2) - 1);
     let segment = usize::try_from(segment).unwrap_or(0);
     match (SLOPES.get(segment), SLOPES.get(segment + 1)) {
-        (Some(from), Some(to)) => {
-            let (from, to) = (u64::from(*from), u64::from(*to));
-            from + (((to - from) * between) >> BETWEEN_BITS)
+        (Some(lower), Some(upper)) => {
+            let (lower, upper) = (u64::from(*lower), u64::from(*upper));
+            lower + (((upper - lower) * offset) >> OFFSET_BITS)
         }
         _ => 0,
     }

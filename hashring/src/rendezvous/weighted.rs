@@ -2,9 +2,9 @@
 
 use core::hint::select_unpredictable;
 
-use super::Auction;
+use super::Scorer;
 use super::logarithm::{logarithm, logarithm_min};
-use crate::list::first_of;
+use crate::list::check_distinct;
 use crate::{Identifier, Key, Placement, Refused, Weighted, basis};
 
 /// Rendezvous hashing in which each node's share is proportional to its weight.
@@ -25,8 +25,8 @@ use crate::{Identifier, Key, Placement, Refused, Weighted, basis};
 ///
 /// # Algorithm
 ///
-/// A node's *bid* is its score for a key: a hash of both, scaled to between 0 and 1. Each node has
-/// the lowest `-ln(bid) / weight` with a probability proportional to its weight
+/// A node's score for a key is a hash of both, scaled to between 0 and 1. The node with the lowest
+/// `-ln(score) / weight` wins, which happens with a probability proportional to its weight
 /// `[Schindelhauer05]`. Two nodes are compared by cross-multiplication, without a division. The
 /// logarithm comes from a small table, which changes the shares by a relative error below 1 in
 /// 5,000.
@@ -47,7 +47,7 @@ impl<I: Identifier, M: AsRef<[Weighted<I>]>> WeightedRendezvous<I, M> {
     /// the same number, [`Refused::ZeroWeight`] if a weight is 0.
     pub fn new(nodes: M) -> Result<Self, Refused<I>> {
         let list = nodes.as_ref();
-        let first = first_of(list, |entry| entry.node)?;
+        let first = check_distinct(list, |entry| entry.node)?;
         match list.iter().find(|entry| entry.weight == 0) {
             Some(entry) => Err(Refused::ZeroWeight(entry.node)),
             None => Ok(Self { first, nodes }),
@@ -66,21 +66,21 @@ impl<I: Identifier, M: AsRef<[Weighted<I>]>> Placement for WeightedRendezvous<I,
 
     #[inline]
     fn owner(&self, key: Key) -> I {
-        let auction = Auction::new(key);
-        let (mut highest, mut owner) = (Bid::NONE, self.first);
+        let scorer = Scorer::new(key);
+        let (mut highest, mut owner) = (WeightedScore::NONE, self.first);
         for entry in self.nodes.as_ref() {
-            // Few bids come close to the highest so far, so a cheap bound avoids most logarithms.
-            let plain = auction.bid(entry.node);
-            if highest.surely_beats(entry.weight, plain) {
+            // Few scores come close to the highest so far, so a cheap bound avoids most logarithms.
+            let unweighted = scorer.score(entry.node);
+            if highest.surely_beats(entry.weight, unweighted) {
                 continue;
             }
-            let bid = Bid::new(entry.weight, plain);
-            let beats = bid.beats(highest);
+            let score = WeightedScore::new(entry.weight, unweighted);
+            let beats = score.beats(highest);
             owner = select_unpredictable(beats, entry.node, owner);
-            highest = Bid {
-                weight: select_unpredictable(beats, bid.weight, highest.weight),
-                logarithm: select_unpredictable(beats, bid.logarithm, highest.logarithm),
-                plain: select_unpredictable(beats, bid.plain, highest.plain),
+            highest = WeightedScore {
+                weight: select_unpredictable(beats, score.weight, highest.weight),
+                logarithm: select_unpredictable(beats, score.logarithm, highest.logarithm),
+                unweighted: select_unpredictable(beats, score.unweighted, highest.unweighted),
             };
         }
         owner
@@ -91,64 +91,68 @@ impl<I: Identifier, M: AsRef<[Weighted<I>]>> Placement for WeightedRendezvous<I,
         self.nodes.as_ref().iter().map(|entry| entry.node)
     }
 
-    /// Each node once, by descending weighted bid. Each step rescans the list and needs no memory.
+    /// Each node once, by descending weighted score. Each step rescans the list and needs no
+    /// memory.
     fn offers(&self, key: Key) -> impl Iterator<Item = I> {
-        let auction = Auction::new(key);
-        let mut last: Option<Bid> = None;
+        let scorer = Scorer::new(key);
+        let mut last: Option<WeightedScore> = None;
         core::iter::from_fn(move || {
-            let mut next: Option<(Bid, I)> = None;
+            let mut next: Option<(WeightedScore, I)> = None;
             for entry in self.nodes.as_ref() {
-                let bid = Bid::new(entry.weight, auction.bid(entry.node));
-                if last.is_none_or(|last| last.beats(bid))
-                    && next.is_none_or(|(highest, _)| bid.beats(highest))
+                let score = WeightedScore::new(entry.weight, scorer.score(entry.node));
+                if last.is_none_or(|last| last.beats(score))
+                    && next.is_none_or(|(highest, _)| score.beats(highest))
                 {
-                    next = Some((bid, entry.node));
+                    next = Some((score, entry.node));
                 }
             }
-            let (bid, node) = next?;
-            last = Some(bid);
+            let (score, node) = next?;
+            last = Some(score);
             Some(node)
         })
     }
 }
 
+/// The ratio `weight / logarithm`, kept as a fraction. The highest one wins.
 #[derive(Clone, Copy)]
-struct Bid {
+struct WeightedScore {
     weight: u32,
     logarithm: u64,
-    /// The unweighted bid, which is unique and breaks ties.
-    plain: u64,
+    /// The unweighted score, which is unique and breaks ties.
+    unweighted: u64,
 }
 
-impl Bid {
-    /// A bid that every other one beats.
+impl WeightedScore {
+    /// A score that every other one beats.
     const NONE: Self = Self {
         weight: 0,
         logarithm: 1,
-        plain: 0,
+        unweighted: 0,
     };
 
     #[inline]
-    fn new(weight: u32, plain: u64) -> Self {
-        let logarithm = logarithm(plain);
+    fn new(weight: u32, unweighted: u64) -> Self {
+        let logarithm = logarithm(unweighted);
         Self {
             weight,
             logarithm,
-            plain,
+            unweighted,
         }
     }
 
     #[inline]
     fn beats(self, other: Self) -> bool {
-        let this = u128::from(self.weight) * u128::from(other.logarithm);
-        let that = u128::from(other.weight) * u128::from(self.logarithm);
-        (this > that) | ((this == that) & (self.plain > other.plain))
+        let own_product = u128::from(self.weight) * u128::from(other.logarithm);
+        let other_product = u128::from(other.weight) * u128::from(self.logarithm);
+        (own_product > other_product)
+            | ((own_product == other_product) & (self.unweighted > other.unweighted))
     }
 
-    /// Whether this bid wins even against the lower bound of the other's logarithm.
+    /// Whether this score is certain to beat that of a node with this weight and unweighted score.
+    /// It uses only a lower bound on that node's logarithm.
     #[inline]
-    fn surely_beats(self, weight: u32, plain: u64) -> bool {
-        u128::from(self.weight) * u128::from(logarithm_min(plain))
+    fn surely_beats(self, weight: u32, unweighted: u64) -> bool {
+        u128::from(self.weight) * u128::from(logarithm_min(unweighted))
             > u128::from(weight) * u128::from(self.logarithm)
     }
 }

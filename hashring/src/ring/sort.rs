@@ -1,9 +1,9 @@
-//! An in-place radix sort for points, whose positions are uniformly distributed.
+//! An in-place radix sort for the points of a ring, whose positions are uniformly distributed.
 //!
 //! The standard library's sort has more code than the rest of the ring, and can panic on an
 //! inconsistent order. This one distributes the points into 32 buckets by their top five bits, and
-//! repeats that within each bucket until few are left. Insertion sort then orders those, and points
-//! with equal positions.
+//! repeats that with the next bits until every bucket is small. A final insertion sort orders the
+//! points within the buckets, including those with equal positions.
 
 use core::mem::swap;
 
@@ -13,33 +13,33 @@ use super::Point;
 const INSERTION_SORT_MAX: usize = 16;
 
 /// The bits per digit, and the resulting number of buckets.
-const DIGIT: u32 = 5;
-const BUCKETS: usize = 1 << DIGIT;
+const DIGIT_BITS: u32 = 5;
+const BUCKETS: usize = 1 << DIGIT_BITS;
 
 /// Sorts the points in at most seven linear passes. Points with equal positions take quadratic
 /// time.
 pub(super) fn sort<I: Copy + Ord>(points: &mut [Point<I>]) {
-    let mut known = 0;
-    while known < u32::BITS {
-        let unknown = u32::BITS - known;
-        let mut many = false;
+    let mut sorted_bits = 0;
+    while sorted_bits < u32::BITS {
+        let unsorted_bits = u32::BITS - sorted_bits;
+        let mut has_large_bucket = false;
         let mut rest = &mut *points;
         while let Some(&first) = rest.first() {
-            let is_with_first = |point: &&Point<I>| {
+            let is_in_same_bucket = |point: &&Point<I>| {
                 let difference = first.position ^ point.position;
-                difference.checked_shr(unknown).unwrap_or(0) == 0
+                difference.checked_shr(unsorted_bits).unwrap_or(0) == 0
             };
-            let len = rest.iter().take_while(is_with_first).count();
+            let len = rest.iter().take_while(is_in_same_bucket).count();
             let bucket = rest.split_off_mut(..len).unwrap_or_default();
             if bucket.len() > INSERTION_SORT_MAX {
-                distribute(bucket, unknown.saturating_sub(DIGIT));
-                many = true;
+                distribute(bucket, unsorted_bits.saturating_sub(DIGIT_BITS));
+                has_large_bucket = true;
             }
         }
-        if !many {
+        if !has_large_bucket {
             break;
         }
-        known += DIGIT;
+        sorted_bits += DIGIT_BITS;
     }
     insertion_sort(points);
 }
@@ -63,12 +63,12 @@ fn distribute<I: Copy>(points: &mut [Point<I>], shift: u32) {
         {
             // Follow the cycle: swap each displaced point into its bucket, until one belongs here.
             let mut moving = *free;
-            while let Some(there) = buckets
+            while let Some(target_slot) = buckets
                 .get_mut(digit(&moving))
                 .filter(|_| digit(&moving) != bucket)
                 .and_then(|bucket| bucket.split_off_first_mut())
             {
-                swap(there, &mut moving);
+                swap(target_slot, &mut moving);
             }
             *free = moving;
         }

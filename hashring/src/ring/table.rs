@@ -1,14 +1,16 @@
-//! An ordered hash table of points, with lookups in expected constant time.
+//! An ordered hash table of a ring's points (virtual nodes), with lookups in expected constant
+//! time.
 //!
 //! In a sorted array, each step of a binary search waits for memory, and each change moves half of
 //! the points. Positions are uniformly distributed, so a point's slot can instead be computed from
 //! its position. This is a hash table with an order-preserving hash function `[Amble74]`.
 //!
-//! The first `homes` slots divide the positions evenly. A point is stored in the slot of its
-//! position, its *home*, or as soon after it as the smaller points allow. An unused slot, a *gap*,
-//! holds a copy of the next point. So all slots are sorted, and a position's successor is the first
-//! slot from its home on that is not smaller, which is usually in the same cache line. An insertion
-//! or removal shifts points only as far as the next gap.
+//! The first `homes` slots divide the positions evenly, and the slot that a position falls into is
+//! its *home*. A point is stored in its home, or in the first slot after it that the smaller points
+//! leave free. An unused slot, a *gap*, holds a copy of the next point, so all slots are sorted. A
+//! lookup starts at the position's home and takes the first slot that is not smaller, which is
+//! usually in the same cache line. An insertion or removal shifts points only as far as the next
+//! gap.
 //!
 //! The last point is followed by at least one sentinel, with the first point's node at the maximum
 //! position. That closes the ring.
@@ -26,8 +28,9 @@ use super::{Point, Refused};
 /// The number of slots from the home on that are compared at once, without branches.
 const WINDOW: usize = 4;
 
-/// The number of slots searched next if that was not enough. It then grows by factors of four.
-const NEAR: usize = 32;
+/// The number of slots searched if the window was not enough. The span then grows by factors of
+/// four.
+const GALLOP_START: usize = 32;
 
 /// The points, stored in the slots of `M`. There is always at least one.
 #[derive(Clone)]
@@ -108,37 +111,37 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
     /// The position of the first point at or after `position`, if there is one.
     pub(crate) fn next_position(&self, position: u32) -> Option<u32> {
         let target = self.find(position);
-        self.live().get(target).map(|point| point.position)
+        self.used_slots().get(target).map(|point| point.position)
     }
 
     pub(crate) fn contains(&self, point: Point<I>) -> bool {
-        self.live().get(self.target(point)) == Some(&point)
+        self.used_slots().get(self.slot_for(point)) == Some(&point)
     }
 
     /// All points in order.
     pub(crate) fn points(&self) -> impl Iterator<Item = Point<I>> {
-        without_gaps(self.live(), None)
+        without_gaps(self.used_slots(), None)
     }
 
     /// All points, clockwise from the first one at or after `position`.
     pub(crate) fn points_from(&self, position: u32) -> impl Iterator<Item = Point<I>> {
-        let live = self.live();
-        let (before, after) = live
+        let used_slots = self.used_slots();
+        let (before, after) = used_slots
             .split_at_checked(self.find(position))
-            .unwrap_or((live, &[]));
+            .unwrap_or((used_slots, &[]));
         without_gaps(after, None).chain(without_gaps(before, after.first()))
     }
 
     /// The slots up to the last point.
-    fn live(&self) -> &[Point<I>] {
+    fn used_slots(&self) -> &[Point<I>] {
         let slots = self.slots.as_ref();
         slots.get(..self.end).unwrap_or(slots)
     }
 
     /// The slot where `point` is or belongs: the first from its home on that is not smaller.
-    fn target(&self, point: Point<I>) -> usize {
+    fn slot_for(&self, point: Point<I>) -> usize {
         let home = home(point.position, self.homes);
-        match self.live().get(home..) {
+        match self.used_slots().get(home..) {
             Some(slots) => home + count_before(slots, |slot| *slot < point),
             None => home,
         }
@@ -146,8 +149,8 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]>> Table<I, M> {
 }
 
 impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
-    /// Builds a table from points in any order. Duplicates are stored once, and the node of one of
-    /// them is returned too.
+    /// Builds a table from points in any order. Duplicate points are stored once. If there are any,
+    /// the second result is the node of one of them.
     pub(crate) fn new(
         mut slots: M,
         points: impl Iterator<Item = Point<I>>,
@@ -171,7 +174,8 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         let Some(&Point { node: first, .. }) = sorted.first() else {
             return Err(Refused::NoNodes);
         };
-        let twice = gap(sorted).and_then(|target| sorted.get(target).map(|point| point.node));
+        let duplicate =
+            first_gap(sorted).and_then(|target| sorted.get(target).map(|point| point.node));
         let mut table = Self {
             slots,
             homes: 0,
@@ -179,11 +183,11 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             end: slot_count,
             first,
         };
-        if twice.is_some() {
+        if duplicate.is_some() {
             table.compact(slot_count - len);
         }
         table.spread(homes_max(slot_count));
-        Ok((table, twice))
+        Ok((table, duplicate))
     }
 
     /// Inserts a point. Returns `false` and changes nothing if it exists or does not fit.
@@ -192,16 +196,16 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             return false;
         }
         loop {
-            let target = self.target(point);
-            if self.live().get(target) == Some(&point) {
+            let target = self.slot_for(point);
+            if self.used_slots().get(target) == Some(&point) {
                 return false;
             }
-            if self.put(point, target) {
+            if self.insert_at(point, target) {
                 break;
             }
             // The points reach the end of the table, so use fewer homes. With 0 homes there are no
             // gaps.
-            let Some(homes) = fewer(self.homes) else {
+            let Some(homes) = fewer_homes(self.homes) else {
                 return false;
             };
             self.compact(0);
@@ -214,14 +218,14 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
     /// Removes a point. Returns `false` and changes nothing if it does not exist or is the last
     /// one.
     pub(crate) fn remove(&mut self, point: Point<I>) -> bool {
-        let target = self.target(point);
-        if self.len <= 1 || self.live().get(target) != Some(&point) {
+        let target = self.slot_for(point);
+        if self.len <= 1 || self.used_slots().get(target) != Some(&point) {
             return false;
         }
         let (homes, end, sentinel) = (self.homes, self.end, self.sentinel());
         let slots = self.slots.as_mut();
-        // Shift back the points that are not at home. A gap ends the shift, because the point that
-        // it copies is at home further on.
+        // Shift the following points back by one slot, until one is already at its home. A gap also
+        // ends the shift, because the point that it copies has its home further on.
         let mut freed = target;
         let mut next = sentinel;
         for index in target + 1..end {
@@ -234,19 +238,20 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
             next = sentinel;
         }
         write(slots, freed, next);
+        // The gaps before the removed point held copies of it, and must now copy its successor.
         let successor = slots.get(target).copied().unwrap_or(sentinel);
-        let copies = replace_back(slots, target, successor, |_, slot| *slot == point);
+        let first_copy = replace_back(slots, target, successor, |_, slot| *slot == point);
         if freed + 1 == end {
-            self.end = if freed == target { copies } else { freed };
+            self.end = if freed == target { first_copy } else { freed };
         }
         self.len -= 1;
         self.update_sentinels();
-        self.widen();
+        self.restore_homes();
         true
     }
 
     /// Restores the homes that `insert` gave up, once half of the slots are free again.
-    fn widen(&mut self) {
+    fn restore_homes(&mut self) {
         let slot_count = self.slots.as_ref().len();
         let homes = homes_max(slot_count);
         if self.len == slot_count / 2 && self.homes < homes {
@@ -256,10 +261,10 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
     }
 
     /// Inserts a new point at the slot `target`, unless that would use the last slot.
-    fn put(&mut self, point: Point<I>, target: usize) -> bool {
+    fn insert_at(&mut self, point: Point<I>, target: usize) -> bool {
         let end = self.end;
-        let gap = match self.live().get(target..) {
-            Some(slots) => gap(slots).map_or(end, |gap| target + gap),
+        let gap = match self.used_slots().get(target..) {
+            Some(slots) => first_gap(slots).map_or(end, |gap| target + gap),
             None => target,
         };
         let slots = self.slots.as_mut();
@@ -270,6 +275,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         for slot in slots.get_mut(target..=gap).unwrap_or_default() {
             moving = replace(slot, moving);
         }
+        // The gaps before the new point must now copy it.
         replace_back(slots, target, point, |index, slot| {
             index >= end || *slot > point
         });
@@ -298,11 +304,11 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
     /// fit.
     fn spread(&mut self, homes: u32) {
         let slots = self.slots.as_mut();
-        let gathered = slots.len().saturating_sub(self.len);
-        let sorted = slots.get(gathered..).unwrap_or_default();
+        let compacted_start = slots.len().saturating_sub(self.len);
+        let sorted = slots.get(compacted_start..).unwrap_or_default();
         self.homes = homes;
         while slots_used(sorted, self.homes) >= slots.len() {
-            let Some(homes) = fewer(self.homes) else {
+            let Some(homes) = fewer_homes(self.homes) else {
                 break;
             };
             self.homes = homes;
@@ -310,7 +316,7 @@ impl<I: Copy + Ord, M: AsRef<[Point<I>]> + AsMut<[Point<I>]>> Table<I, M> {
         // Every point moves towards the start, because the last one does, so none is overwritten
         // before it is read.
         let mut end = 0;
-        for index in gathered..slots.len() {
+        for index in compacted_start..slots.len() {
             let Some(&point) = slots.get(index) else {
                 break;
             };
@@ -370,12 +376,12 @@ fn home(position: u32, homes: u32) -> usize {
 
 /// The number of homes in a new table. The last slots are reserved for overflow.
 fn homes_max(slot_count: usize) -> u32 {
-    let spare = (slot_count / 8).clamp(1, NEAR);
+    let spare = (slot_count / 8).clamp(1, GALLOP_START);
     u32::try_from(slot_count.saturating_sub(spare)).unwrap_or(u32::MAX)
 }
 
 /// The next smaller number of homes to try.
-fn fewer(homes: u32) -> Option<u32> {
+fn fewer_homes(homes: u32) -> Option<u32> {
     homes.checked_sub(homes / 4 + 1)
 }
 
@@ -387,7 +393,7 @@ fn slots_used<I>(sorted: &[Point<I>], homes: u32) -> usize {
 }
 
 /// The first gap, which is a slot that equals the next one.
-fn gap<I: PartialEq>(slots: &[Point<I>]) -> Option<usize> {
+fn first_gap<I: PartialEq>(slots: &[Point<I>]) -> Option<usize> {
     let after = slots.iter().skip(1);
     slots
         .iter()
@@ -411,12 +417,12 @@ fn without_gaps<I: Copy + PartialEq>(
 
 /// The length of the prefix for which `before` holds, by galloping search.
 fn count_before<I>(slots: &[Point<I>], before: impl Fn(&Point<I>) -> bool) -> usize {
-    let mut near = NEAR;
-    while let Some(slots) = slots.get(..near) {
+    let mut span = GALLOP_START;
+    while let Some(slots) = slots.get(..span) {
         if slots.last().is_some_and(|last| !before(last)) {
             return slots.partition_point(before);
         }
-        near = near.saturating_mul(4);
+        span = span.saturating_mul(4);
     }
     slots.partition_point(before)
 }
@@ -427,17 +433,17 @@ fn write<I>(slots: &mut [Point<I>], index: usize, point: Point<I>) {
     }
 }
 
-/// Writes `point` into the slots before `target`, as far back as `stale` holds, and returns the
-/// first of them.
+/// Overwrites the slots before `target` with `point`, going backwards while `is_stale` holds.
+/// Returns the first slot overwritten, or `target` if there is none.
 fn replace_back<I: Copy>(
     slots: &mut [Point<I>],
     target: usize,
     point: Point<I>,
-    stale: impl Fn(usize, &Point<I>) -> bool,
+    is_stale: impl Fn(usize, &Point<I>) -> bool,
 ) -> usize {
     let mut first = target;
     for (index, slot) in slots.iter_mut().enumerate().take(target).rev() {
-        if !stale(index, slot) {
+        if !is_stale(index, slot) {
             break;
         }
         *slot = point;

@@ -1,9 +1,10 @@
-//! Splitting, merging and reassigning shards.
+//! Splitting, merging and reassigning shards. Each shard has a generation that every change
+//! increases, and a change names the generation that it expects.
 
 use core::borrow::Borrow;
 use core::{fmt, mem};
 
-use super::{Owned, Shards};
+use super::{Ownership, Shards};
 use crate::list;
 
 /// Why a change was rejected. Nothing changed.
@@ -40,17 +41,17 @@ impl<K: Ord, I: Clone + PartialEq, const N: usize> Shards<K, I, N> {
     /// [`Full`](RefusedChange::Full). Nothing changed.
     pub fn split(&mut self, at: K, generation: u64) -> Result<(), RefusedChange<I>> {
         let index = self.index(&at);
-        let next = self.next_generation(index, generation)?;
-        if self.at(index).start == Some(&at) {
+        let new_generation = self.next_generation(index, generation)?;
+        if self.shard_at(index).start == Some(&at) {
             return Err(RefusedChange::Border);
         }
-        let by = self.owned(index).by.clone();
-        let new = Owned {
-            by,
-            generation: next,
+        let owner = self.ownership(index).owner.clone();
+        let new = Ownership {
+            owner,
+            generation: new_generation,
         };
-        list::insert(&mut self.later, index, (at, new)).map_err(|_| RefusedChange::Full)?;
-        self.owned_mut(index).generation = next;
+        list::insert(&mut self.others, index, (at, new)).map_err(|_| RefusedChange::Full)?;
+        self.ownership_mut(index).generation = new_generation;
         Ok(())
     }
 
@@ -72,24 +73,24 @@ impl<K: Ord, I: Clone + PartialEq, const N: usize> Shards<K, I, N> {
         K: Borrow<Q>,
     {
         let index = self.index(key);
-        let next = self.next_generation(index, generation)?;
-        let Some((_, after)) = self.later.get(index) else {
+        let new_generation = self.next_generation(index, generation)?;
+        let Some((_, second)) = self.others.get(index) else {
             return Err(RefusedChange::Last);
         };
-        if after.by != self.owned(index).by {
-            return Err(RefusedChange::OtherOwner(after.by.clone()));
+        if second.owner != self.ownership(index).owner {
+            return Err(RefusedChange::OtherOwner(second.owner.clone()));
         }
-        let next = next.max(after.generation.saturating_add(1));
-        // Rotate the entry to the end and pop it.
-        let moved = self.later.get_mut(index..).unwrap_or_default();
+        let new_generation = new_generation.max(second.generation.saturating_add(1));
+        // Rotate the second shard to the end and pop it. `Vec::remove` would link in a panic.
+        let moved = self.others.get_mut(index..).unwrap_or_default();
         if let Some((last, others)) = moved.split_last_mut() {
             others
                 .iter_mut()
                 .rev()
                 .for_each(|other| mem::swap(other, last));
         }
-        self.later.pop();
-        self.owned_mut(index).generation = next;
+        self.others.pop();
+        self.ownership_mut(index).generation = new_generation;
         Ok(())
     }
 
@@ -112,16 +113,13 @@ impl<K: Ord, I: Clone + PartialEq, const N: usize> Shards<K, I, N> {
     {
         let index = self.index(key);
         let generation = self.next_generation(index, generation)?;
-        *self.owned_mut(index) = Owned {
-            by: owner,
-            generation,
-        };
+        *self.ownership_mut(index) = Ownership { owner, generation };
         Ok(())
     }
 
     /// Checks that the shard has `generation`, and returns the next one.
     fn next_generation(&self, index: usize, generation: u64) -> Result<u64, RefusedChange<I>> {
-        match self.owned(index).generation {
+        match self.ownership(index).generation {
             current if current == generation => Ok(generation.saturating_add(1)),
             generation => Err(RefusedChange::Stale { generation }),
         }

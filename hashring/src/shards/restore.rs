@@ -4,16 +4,16 @@ use core::fmt;
 
 use heapless::Vec;
 
-use super::{Owned, Shard, Shards};
+use super::{Ownership, Shard, Shards};
 
 /// Why a list of shards is not a valid map.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub enum NotWhole {
-    /// The shard with this index does not start where the previous one ends, or ends before it
-    /// starts. If the index is the list's length, the last keys are not covered. The list is
-    /// corrupt or out of order.
+    /// The list is corrupt or out of order. The shard with this index does not start where the
+    /// previous one ends, or does not end after it starts. If the index is the list's length, the
+    /// last shard has an end, so the highest keys are not covered.
     Gap {
         /// The index, from 0.
         shard: usize,
@@ -36,32 +36,32 @@ impl<K: Ord, I, const N: usize> Shards<K, I, N> {
             return Err(NotWhole::Gap { shard: 0 });
         }
         let mut restored = Self {
-            first: Owned {
-                by: first.owner,
+            first: Ownership {
+                owner: first.owner,
                 generation: first.generation,
             },
-            later: Vec::new(),
+            others: Vec::new(),
         };
         let mut boundary = first.end;
-        for (number, shard) in (1..).zip(shards) {
-            let gap = NotWhole::Gap { shard: number };
+        for (index, shard) in (1..).zip(shards) {
+            let gap = NotWhole::Gap { shard: index };
             let start = boundary.filter(|boundary| shard.start.as_ref() == Some(boundary));
             let start = start.ok_or(gap)?;
             if shard.end.as_ref().is_some_and(|end| *end <= start) {
                 return Err(gap);
             }
             boundary = shard.end;
-            let owned = Owned {
-                by: shard.owner,
+            let ownership = Ownership {
+                owner: shard.owner,
                 generation: shard.generation,
             };
-            let room = restored.later.push((start, owned));
-            room.map_err(|_| NotWhole::Full)?;
+            let pushed = restored.others.push((start, ownership));
+            pushed.map_err(|_| NotWhole::Full)?;
         }
         match boundary {
             None => Ok(restored),
             Some(_) => Err(NotWhole::Gap {
-                shard: restored.later.len() + 1,
+                shard: restored.others.len() + 1,
             }),
         }
     }
