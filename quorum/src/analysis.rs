@@ -68,7 +68,7 @@ pub use strategy::{Capacity, Distribution, DistributionError, Strategy, Workload
 
 use crate::{Member, MemberSet, System};
 
-/// The largest number of members whose sets are enumerated: there are 2^20, about a million.
+/// The most members that can be analysed. They have 2^20 subsets, about a million.
 pub const MEMBERS_MAX: usize = 20;
 
 /// One, in parts per billion.
@@ -126,16 +126,16 @@ impl Error for TooManyMembers {}
 #[must_use]
 pub fn latency<S: System + ?Sized>(system: &S, answer: impl Fn(Member) -> u64) -> Option<u64> {
     let mut times = [0; Member::COUNT_MAX];
-    let mut silent = system.members();
-    for member in silent {
+    let mut unanswered = system.members();
+    for member in unanswered {
         if let Some(time) = times.get_mut(member.index()) {
             *time = answer(member);
         }
     }
     let time_of = |member: &Member| times.get(member.index()).copied().unwrap_or(u64::MAX);
     let mut answered = MemberSet::EMPTY;
-    while let Some(next) = silent.iter().min_by_key(time_of) {
-        silent.remove(next);
+    while let Some(next) = unanswered.iter().min_by_key(time_of) {
+        unanswered.remove(next);
         answered.insert(next);
         if system.is_quorum(answered) {
             return Some(time_of(&next));

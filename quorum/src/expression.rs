@@ -9,12 +9,12 @@
 //! and one loop evaluates them with a stack of bits in a single word.
 //!
 //! All three questions use that evaluator. A vote is won if the members that granted it are a
-//! quorum, and lost if those that have not refused are not one. A value is committed if the members
-//! that have reached it are a quorum. So "and" yields the smaller of two values, "or" the larger,
-//! and "choose `k`" the `k`-th largest.
+//! quorum, and lost if those that have not refused are no longer a quorum. A value is committed if
+//! the members that have reached it are a quorum. So "and" yields the smaller of two values, "or"
+//! the larger, and "choose `k`" the `k`-th largest.
 //!
-//! Expressions can be built and checked in `const`, so that rules whose quorums do not intersect
-//! are a compile error.
+//! Expressions can be built and checked in `const`, so an assertion can turn quorums that do not
+//! intersect into a compile error.
 //!
 //! # Costs
 //!
@@ -152,13 +152,13 @@ impl<const STEPS: usize> Expression<STEPS> {
 impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
     /// The dual system, whose quorums are the sets that intersect every quorum of this one.
     ///
-    /// It is the smallest safe write rule for a read rule, and the other way round. "And" becomes
-    /// "or", and `k` of `n` becomes `n - k + 1` of `n`. The dual of the dual is the expression
-    /// itself.
+    /// If this expression describes the read quorums, the dual has the smallest safe write quorums,
+    /// and vice versa. "And" becomes "or", and `k` of `n` becomes `n - k + 1` of `n`. The dual of
+    /// the dual is the expression itself.
     #[must_use]
     pub const fn dual(&self) -> Self {
         let mut dual = *self;
-        let mut weighed = 0u32;
+        let mut pending_weight = 0u32;
         let mut steps = dual.steps.as_mut_slice();
         while let [step, rest @ ..] = steps {
             match step {
@@ -166,17 +166,17 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
                     members, weight, ..
                 } => {
                     let added = members.bits().count_ones().wrapping_mul(*weight);
-                    weighed = weighed.wrapping_add(added);
+                    pending_weight = pending_weight.wrapping_add(added);
                 }
                 Step::Choose { members, needed } => {
-                    let total = weighed.wrapping_add(members.bits().count_ones());
+                    let total = pending_weight.wrapping_add(members.bits().count_ones());
                     *needed = total.wrapping_sub(*needed).wrapping_add(1);
-                    weighed = 0;
+                    pending_weight = 0;
                 }
                 Step::Combine { groups, needed } => {
-                    let total = weighed.wrapping_add(*groups as u32);
+                    let total = pending_weight.wrapping_add(*groups as u32);
                     *needed = total.wrapping_sub(*needed).wrapping_add(1);
-                    weighed = 0;
+                    pending_weight = 0;
                 }
                 Step::End => break,
             }
@@ -188,9 +188,9 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
     /// Whether `agreeing` contains a quorum. Votes and commit indexes are derived from this.
     #[inline]
     const fn evaluate(&self, agreeing: &WideSet<WORDS>) -> bool {
-        let first = agreeing.word(0);
+        let first_word = agreeing.word(0);
         let mut results = 0u64;
-        let mut weighed = 0u32;
+        let mut pending_weight = 0u32;
         let mut steps = self.steps.as_slice();
         while let [step, rest @ ..] = steps {
             match *step {
@@ -204,18 +204,21 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
                         .intersection(members)
                         .bits()
                         .count_ones();
-                    weighed = weighed.wrapping_add(agreeing.wrapping_mul(weight));
+                    pending_weight = pending_weight.wrapping_add(agreeing.wrapping_mul(weight));
                 }
                 Step::Choose { members, needed } => {
-                    let agreeing = first.intersection(members).bits().count_ones();
-                    results = results << 1 | (agreeing.wrapping_add(weighed) >= needed) as u64;
-                    weighed = 0;
+                    let agreeing = first_word.intersection(members).bits().count_ones();
+                    results =
+                        results << 1 | (agreeing.wrapping_add(pending_weight) >= needed) as u64;
+                    pending_weight = 0;
                 }
                 Step::Combine { groups, needed } => {
-                    let last = (results & !(u64::MAX << (groups & 63))).count_ones();
+                    // The top of the stack is the lowest bit. Count the lowest `groups` bits, pop
+                    // them, and push the gate's result.
+                    let true_groups = (results & !(u64::MAX << (groups & 63))).count_ones();
                     results = results >> (groups & 63) << 1
-                        | (last.wrapping_add(weighed) >= needed) as u64;
-                    weighed = 0;
+                        | (true_groups.wrapping_add(pending_weight) >= needed) as u64;
+                    pending_weight = 0;
                 }
                 Step::End => break,
             }
@@ -230,27 +233,27 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         let mut committed = 0;
         // The members whose values are above all remaining candidates.
         let mut above = WideSet::EMPTY;
-        let mut open = self.members;
-        while let Some(pivot) = open.iter().next() {
-            let least = value(pivot);
+        let mut candidates = self.members;
+        while let Some(pivot) = candidates.iter().next() {
+            let pivot_value = value(pivot);
             let mut reached = WideSet::EMPTY;
-            let mut beyond = WideSet::EMPTY;
+            let mut above_pivot = WideSet::EMPTY;
             reached.insert(pivot);
-            for member in open.difference(reached).iter() {
+            for member in candidates.difference(reached).iter() {
                 let value = value(member);
-                if value >= least {
+                if value >= pivot_value {
                     reached.insert(member);
                 }
-                if value > least {
-                    beyond.insert(member);
+                if value > pivot_value {
+                    above_pivot.insert(member);
                 }
             }
             if self.evaluate(&above.union(reached)) {
-                committed = least;
-                open = beyond;
+                committed = pivot_value;
+                candidates = above_pivot;
             } else {
                 above = above.union(reached);
-                open = open.difference(reached);
+                candidates = candidates.difference(reached);
             }
         }
         committed

@@ -38,7 +38,7 @@ use crate::{Member, MemberSet, System};
 /// How many steps [`always_share`] takes at most before it gives up.
 pub const STEPS_MAX: u32 = 1 << 22;
 
-/// The number of varying members in [`System::quorums_among`].
+/// The number of members whose subsets [`System::quorums_among`] checks in one call.
 const VARYING: usize = 6;
 
 /// Why two systems failed the intersection check.
@@ -94,25 +94,25 @@ macro_rules! search {
         while steps < STEPS_MAX {
             steps += 1;
             // The other system has lost no member since it was last checked.
-            let possible = match partition.lost {
+            let has_quorum = match partition.last_reduced {
                 Side::First => $first.is_quorum(partition.first),
                 Side::Second => $second.is_quorum(partition.second),
             };
-            let apart = if !possible {
+            let is_counterexample = if !has_quorum {
                 false
-            } else if shared_max == 0 && partition.open.len() <= VARYING {
+            } else if shared_max == 0 && partition.unassigned.len() <= VARYING {
                 // The second quorum gets the complement of the first, so bit `i` pairs with bit
                 // `63 - i`.
                 steps += 63;
-                let first = $first.quorums_among(partition.first, partition.open);
-                let second = $second.quorums_among(partition.second, partition.open);
-                partition.finish(first & second.reverse_bits())
-            } else if partition.refine(shared_max) {
+                let first = $first.quorums_among(partition.first, partition.unassigned);
+                let second = $second.quorums_among(partition.second, partition.unassigned);
+                partition.assign_rest(first & second.reverse_bits())
+            } else if partition.assign_next(shared_max) {
                 continue;
             } else {
                 true
             };
-            if apart {
+            if is_counterexample {
                 return Err(IntersectionError::Apart {
                     first: minimal_quorum!($first, partition.first),
                     second: minimal_quorum!($second, partition.second),
@@ -130,13 +130,13 @@ macro_rules! search {
 macro_rules! minimal_quorum {
     ($system:expr, $quorum:expr) => {{
         let mut quorum = $quorum;
-        let mut tried = $quorum;
-        while !tried.is_empty() {
-            let fewer = quorum.difference(MemberSet::single(Member::lowest(tried.bits())));
+        let mut untried = $quorum;
+        while !untried.is_empty() {
+            let fewer = quorum.difference(MemberSet::single(Member::lowest(untried.bits())));
             if $system.is_quorum(fewer) {
                 quorum = fewer;
             }
-            tried = tried.without_lowest();
+            untried = untried.without_lowest();
         }
         quorum
     }};
@@ -252,9 +252,9 @@ struct Partition {
     /// Members of both systems.
     common: MemberSet,
     /// The common members that are not assigned yet. They are in both `first` and `second`.
-    open: MemberSet,
+    unassigned: MemberSet,
     /// The system that last lost a member.
-    lost: Side,
+    last_reduced: Side,
 }
 
 enum Side {
@@ -269,61 +269,62 @@ impl Partition {
             first,
             second,
             common,
-            open: common,
-            lost: Side::First,
+            unassigned: common,
+            last_reduced: Side::First,
         }
     }
 
     /// Assigns the next member to the first system only. Returns `false` if at most `shared_max`
     /// are still shared.
-    const fn refine(&mut self, shared_max: usize) -> bool {
+    const fn assign_next(&mut self, shared_max: usize) -> bool {
         if self.first.intersection(self.second).len() <= shared_max {
             return false;
         }
-        // At most `shared_max` members are assigned to both, so an open one exists.
-        let next = Member::lowest(self.open.bits());
-        self.open.remove(next);
+        // At most `shared_max` members are assigned to both, so an unassigned one exists.
+        let next = Member::lowest(self.unassigned.bits());
+        self.unassigned.remove(next);
         self.second.remove(next);
-        self.lost = Side::Second;
+        self.last_reduced = Side::Second;
         true
     }
 
-    /// Assigns all open members by the lowest bit of `ways`. The first system gets the subset that
-    /// this bit means in [`System::quorums_among`], and the second the rest. Returns `false` if
-    /// `ways` is 0.
-    const fn finish(&mut self, ways: u64) -> bool {
-        let mut way = ways.trailing_zeros();
-        while ways != 0 && !self.open.is_empty() {
-            let next = Member::lowest(self.open.bits());
-            self.open.remove(next);
-            if way & 1 == 1 {
+    /// Assigns all remaining members. `splits` has a bit for each way of dividing them that leaves
+    /// both systems a quorum, numbered as in [`System::quorums_among`]. The first system gets the
+    /// subset of the lowest such bit, and the second the rest. Returns `false` if there is none.
+    const fn assign_rest(&mut self, splits: u64) -> bool {
+        let mut split = splits.trailing_zeros();
+        while splits != 0 && !self.unassigned.is_empty() {
+            let next = Member::lowest(self.unassigned.bits());
+            self.unassigned.remove(next);
+            if split & 1 == 1 {
                 self.second.remove(next);
             } else {
                 self.first.remove(next);
             }
-            way >>= 1;
+            split >>= 1;
         }
-        ways != 0
+        splits != 0
     }
 
-    /// Abandons this branch, and tries the next assignment of the last assigned member. Returns
-    /// `false` when the search is exhausted.
+    /// Abandons this branch, and tries the next assignment of the last assigned member. The order
+    /// is: to the first system only, to the second only, and to both. Returns `false` when the
+    /// search is exhausted.
     const fn backtrack(&mut self, shared_max: usize) -> bool {
         loop {
-            let decided = self.common.difference(self.open);
-            if decided.is_empty() {
+            let assigned = self.common.difference(self.unassigned);
+            if assigned.is_empty() {
                 return false;
             }
-            let last = Member::highest(decided.bits());
+            let last = Member::highest(assigned.bits());
             if !self.second.contains(last) {
                 self.first.remove(last);
                 self.second.insert(last);
-                self.lost = Side::First;
+                self.last_reduced = Side::First;
                 return true;
             }
             if !self.first.contains(last) {
                 self.first.insert(last);
-                if decided
+                if assigned
                     .intersection(self.first)
                     .intersection(self.second)
                     .len()
@@ -332,7 +333,7 @@ impl Partition {
                     return true;
                 }
             }
-            self.open.insert(last);
+            self.unassigned.insert(last);
         }
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! Decisions must survive the loss of some members, and must not contradict each other. Requiring
 //! all members fails as soon as one is down. Requiring half or fewer allows two disjoint groups to
-//! decide. Any two sets of more than half share a member `[Thomas79]`, which knows both decisions.
-//! Raft and Paxos depend on that.
+//! decide. Any two sets of more than half share a member `[Thomas79]`, and that member takes part
+//! in both decisions. Raft and Paxos depend on that.
 //!
 //! [`Majority::outcome`] counts a vote, and [`Majority::committed`] computes a leader's commit
 //! index [Ongaro14 Fig. 3.1].
@@ -22,8 +22,9 @@ const SIZE_MAX: usize = Member::COUNT_MAX / 2 + 1;
 ///
 /// A majority of no members has no quorum, loses every vote ([`Outcome::Lost`]) and commits
 /// nothing. If it agreed vacuously, a node that has not received its configuration yet would elect
-/// itself. In etcd an empty half always agrees, because there it means "not joint". Here that is
-/// the `None` of [`Joint::new`](crate::Joint::new).
+/// itself. In etcd an empty majority always agrees, because it marks the unused half of a
+/// configuration that is not joint. Here an unused half is the `None` of
+/// [`Joint::new`](crate::Joint::new).
 ///
 /// ```
 /// use quorum::{Majority, Member, MemberSet};
@@ -110,6 +111,8 @@ impl Majority {
         self.committed_by(&value)
     }
 
+    /// [`committed`](Self::committed) with `value` borrowed, so that a joint configuration can use
+    /// it for both halves.
     #[inline]
     pub(crate) fn committed_by<F: Fn(Member) -> u64>(&self, value: &F) -> u64 {
         let mut members = self.0.iter();
@@ -117,17 +120,18 @@ impl Majority {
             Some(member) => value(member),
             None => 0,
         };
-        // Clearing low bits is cheaper than counting on targets without a popcount instruction.
-        let all_but_1 = self.0.without_lowest();
-        let all_but_3 = all_but_1.without_lowest().without_lowest();
-        let all_but_5 = all_but_3.without_lowest().without_lowest();
+        // Find the size by removing members, which is cheaper than counting them on targets without
+        // a popcount instruction.
+        let after_1st = self.0.without_lowest();
+        let after_3rd = after_1st.without_lowest().without_lowest();
+        let after_5th = after_3rd.without_lowest().without_lowest();
         // An even count has the same quorum size as the next odd one, so padding with a 0 changes
         // nothing. Each network therefore serves two sizes.
-        if all_but_1.is_empty() {
+        if after_1st.is_empty() {
             next()
-        } else if all_but_3.is_empty() {
+        } else if after_3rd.is_empty() {
             median_of_3(next(), next(), next())
-        } else if all_but_5.is_empty() {
+        } else if after_5th.is_empty() {
             median_of_5([next(), next(), next(), next(), next()])
         } else {
             committed_beyond_5(self, value)
@@ -170,14 +174,14 @@ fn nth_largest<const RANK_MAX: usize, F: Fn(Member) -> u64>(
     rank: usize,
     value: &F,
 ) -> u64 {
-    let mut kept = [0; RANK_MAX];
+    let mut largest = [0; RANK_MAX];
     for member in members {
-        let mut sinking = value(member);
-        for slot in kept.iter_mut().take(rank) {
-            let larger = sinking.max(*slot);
-            sinking = sinking.min(*slot);
+        let mut carried = value(member);
+        for slot in largest.iter_mut().take(rank) {
+            let larger = carried.max(*slot);
+            carried = carried.min(*slot);
             *slot = larger;
         }
     }
-    kept.iter().take(rank).next_back().copied().unwrap_or(0)
+    largest.iter().take(rank).next_back().copied().unwrap_or(0)
 }

@@ -47,16 +47,16 @@ impl Member {
         (self.0 & 63) as usize
     }
 
-    /// The member of the lowest set bit; member 0 when no bit is set, so that there is no failing
-    /// path.
+    /// The member whose index is that of the lowest set bit. If no bit is set, it returns member 0
+    /// instead of failing.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     pub(crate) const fn lowest(bits: u64) -> Self {
         Self((bits.trailing_zeros() & 63) as u8)
     }
 
-    /// The member of the highest set bit; member 0 when no bit is set, so that there is no failing
-    /// path.
+    /// The member whose index is that of the highest set bit. If no bit is set, it returns member 0
+    /// instead of failing.
     #[inline]
     #[expect(
         clippy::cast_possible_truncation,

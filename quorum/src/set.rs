@@ -159,7 +159,8 @@ impl MemberSet {
 /// last comes the empty set.
 #[inline]
 pub(crate) const fn next_subset(subset: MemberSet, members: MemberSet) -> MemberSet {
-    // Adds one with all bits outside `members` set, so that the carry passes through them.
+    // Subtracting `members` is the same as setting all bits outside `members` and adding one. The
+    // carry then skips those bits, and the mask clears them again.
     MemberSet(subset.0.wrapping_sub(members.0) & members.0)
 }
 

@@ -101,10 +101,10 @@ pub trait System {
     {
         let members = self.members();
         let mut committed = 0;
-        for least in members.iter().map(&value) {
-            let reached = || members.iter().filter(|member| value(*member) >= least);
-            if least > committed && self.is_quorum(reached().collect()) {
-                committed = least;
+        for candidate in members.iter().map(&value) {
+            let reached = || members.iter().filter(|member| value(*member) >= candidate);
+            if candidate > committed && self.is_quorum(reached().collect()) {
+                committed = candidate;
             }
         }
         committed

@@ -47,18 +47,18 @@ impl<const WORDS: usize> WideSet<WORDS> {
     #[must_use]
     pub const fn first(count: usize) -> Self {
         let mut set = Self::EMPTY;
-        let mut left = count;
+        let mut remaining = count;
         let mut words = set.0.as_mut_slice();
         while let [word, rest @ ..] = words {
-            *word = MemberSet::first(left);
-            left = left.saturating_sub(Member::COUNT_MAX);
+            *word = MemberSet::first(remaining);
+            remaining = remaining.saturating_sub(Member::COUNT_MAX);
             words = rest;
         }
         set
     }
 
-    /// Adds the member at `index`; `true` if it was not there before, `false` also if there is no
-    /// such member.
+    /// Adds the member at `index`. Returns `false` if it was already present, or if `index` is out
+    /// of range.
     #[inline]
     pub const fn insert(&mut self, index: usize) -> bool {
         match (

@@ -21,15 +21,18 @@ pub struct Common {
     pub heartbeat_interval: Duration,
     pub persist_timeout: Duration,
     pub frame_bytes_max: usize,
+    /// Whether a leader serves compacted entries from the driver's storage.
     pub lends: bool,
     pub commands_version: u8,
 }
 
 impl Common {
+    /// The default settings.
     pub const fn usual(id: NodeId) -> Self {
         Self::of(&Config::defaults(id))
     }
 
+    /// The protocol-independent part of `config`.
     pub const fn of(config: &Config) -> Self {
         Common {
             id: config.id,
@@ -47,7 +50,8 @@ impl Common {
 /// Fills the identity fields that only Raft uses.
 const PLACEHOLDER: Identity = Identity::new(NodeId::new(0), Incarnation::new(0));
 
-/// A constant ticket, for a protocol with one write in flight at a time.
+/// The token with which a driver reports a completed write. A constant is enough for a protocol
+/// with one write in flight at a time.
 pub const TICKET: Ticket = Ticket {
     node: PLACEHOLDER.node,
     group: GroupId::new(0),
@@ -55,10 +59,12 @@ pub const TICKET: Ticket = Ticket {
     version: 0,
 };
 
+/// The ticket that identifies the read with this number.
 pub const fn read_ticket(number: u64) -> ReadTicket {
     ReadTicket { nonce: 0, number }
 }
 
+/// A received snapshot chunk, for the driver to store.
 pub const fn piece(snapshot: Snapshot, offset: u64, data: &[u8]) -> Piece<'_> {
     Piece {
         from: PLACEHOLDER,
@@ -68,11 +74,12 @@ pub const fn piece(snapshot: Snapshot, offset: u64, data: &[u8]) -> Piece<'_> {
     }
 }
 
-/// A receipt's snapshot, and the offset and length of its chunk.
+/// The snapshot, offset and length of the chunk that the driver reports on with `receipt`.
 pub const fn open_receipt(receipt: &Receipt) -> (Snapshot, u64, u64) {
     (receipt.snapshot, receipt.offset, receipt.len)
 }
 
+/// A request to the driver for the stored entries in `(after, last]`, which `to` needs.
 pub const fn fetch(to: Identity, after: LogIndex, last: LogIndex, bytes_max: u32) -> Fetch {
     Fetch {
         to,
@@ -83,10 +90,12 @@ pub const fn fetch(to: Identity, after: LogIndex, last: LogIndex, bytes_max: u32
     }
 }
 
+/// Wraps an encoded message, to which the driver may still have to add snapshot data.
 pub const fn draft(frame: Outgoing<'_>) -> Draft<'_> {
     Draft(frame)
 }
 
+/// Whether the transport can send to `node` now.
 pub fn is_ready(ready: Ready<'_>, node: NodeId) -> bool {
     ready.has(node)
 }

@@ -5,11 +5,19 @@
 //! lax, because a vote depends on how recently the leader was heard from. A canonical form keeps
 //! only what can affect the protocol, and lets the caller rename ids for symmetry reduction.
 //!
+//! Vocabulary:
+//!
+//! - A *round* is a numbered heartbeat, whose number followers echo.
+//! - *Hollow* means without payloads, as sent to a witness (a voter that stores none).
+//! - A *quiet* node is quiescent: its idle group has stopped heartbeats.
+//! - A *question* is a ReadIndex request, and *room* is free space in the in-memory log (the
+//!   *window*).
+//!
 //! # Contents
 //!
-//! - Times are relative to now. A leader's deadlines and contact ages (capped at the check-quorum
-//!   timeout) are written as durations. Other times are only "past" or "future", unless
-//!   [`Names::is_timed`] is set.
+//! - Times are relative to now. A leader's deadlines are written as durations. So is the time since
+//!   each follower last responded, capped at the check-quorum timeout. Other times are only "past"
+//!   or "future", unless [`Names::is_timed`] is set.
 //! - Random timeouts and write versions are omitted. So is state that is reset before its next use:
 //!   follower progress on a non-leader, the attempt number outside a pre-vote, unfetched events,
 //!   and the round-robin cursor.
@@ -132,8 +140,8 @@ pub trait Names {
 pub enum Detail {
     /// The node's vote. Only a vote request in the same term can observe it.
     Vote,
-    /// That the node is a candidate or pre-candidate, and its replies so far. If omitted, the node
-    /// is written as a follower without a leader.
+    /// The node's campaign: that it is a candidate or pre-candidate, and the replies that it has
+    /// received. If omitted, the node is written as a follower without a leader.
     Asking,
 }
 
@@ -144,7 +152,8 @@ pub struct AsTheyAre;
 
 impl Names for AsTheyAre {}
 
-/// The writer of a canonical form.
+/// The writer of a canonical form. Each method renames a value through `names`, and passes it to
+/// `word`.
 pub(crate) struct Form<'a> {
     pub(crate) names: &'a dyn Names,
     pub(crate) word: &'a mut dyn FnMut(u64),
@@ -230,7 +239,7 @@ impl Form<'_> {
         }
     }
 
-    pub(crate) fn hard(&mut self, hard: HardState) {
+    pub(crate) fn hard_state(&mut self, hard: HardState) {
         self.term(hard.term);
         let is_kept = self.names.keeps(Detail::Vote);
         self.option(hard.vote.filter(|_| is_kept), Form::identity);
@@ -264,7 +273,7 @@ impl Form<'_> {
         self.time(encoded.stickiness);
         let mut previous = None;
         while let Some(Seat { identity, standing }) =
-            next_by_name(self.names, previous, encoded.seats(), |seat| {
+            next_by_renamed_id(self.names, previous, encoded.members(), |seat| {
                 seat.identity.node
             })
         {
@@ -284,15 +293,17 @@ impl Form<'_> {
     }
 
     fn entries(&mut self, first: LogIndex, entries: Entries<'_>) {
-        let mut len = entries.len() as u64;
+        let mut non_payload_bytes = entries.len() as u64;
         for entry in entries.iter(first) {
-            len = len.saturating_sub(entry.payload.len() as u64);
+            non_payload_bytes = non_payload_bytes.saturating_sub(entry.payload.len() as u64);
             self.entry(&entry);
         }
-        // An end marker, which also accounts for trailing bytes after the last whole entry.
-        self.put(len | 1 << 63);
+        // The top bit marks the end of the list. The byte count distinguishes lists that differ
+        // only in trailing bytes after the last whole entry.
+        self.put(non_payload_bytes | 1 << 63);
     }
 
+    /// Writes entries without payloads, and the same end marker as `entries`.
     fn hollow(&mut self, entries: &HollowEntries<'_>) {
         let mut runs = entries.iter();
         for run in runs.by_ref() {
@@ -305,6 +316,7 @@ impl Form<'_> {
         self.put(runs.remainder() as u64 | 1 << 63);
     }
 
+    /// Writes the header, a tag for the type of the body, and the body's fields.
     fn message(&mut self, from: NodeId, to: NodeId, message: &Message<'_>) {
         self.node(from);
         self.node(to);
@@ -396,7 +408,7 @@ impl Form<'_> {
 }
 
 /// The item with the smallest renamed id above `previous`.
-pub(crate) fn next_by_name<T>(
+pub(crate) fn next_by_renamed_id<T>(
     names: &dyn Names,
     previous: Option<NodeId>,
     items: impl Iterator<Item = T>,

@@ -1,4 +1,5 @@
-//! A member's capabilities: the versions that it understands and the sizes that it can hold.
+//! A member's capabilities ([`Capacity`]): the versions that it understands and the sizes that it
+//! can hold.
 //!
 //! Members of a group can differ in build, version and memory. A leader that does not know this
 //! could accept entries or members that others cannot hold, and nothing would commit any more. So
@@ -47,7 +48,8 @@ impl Capacity {
         }
     }
 
-    /// Whether the member reported these capabilities.
+    /// Whether the member reported these capabilities. Version 1 never reports any, so it marks the
+    /// assumed ones.
     pub(crate) const fn is_known(&self) -> bool {
         self.version > 1
     }
@@ -64,14 +66,15 @@ impl Capacity {
         }
     }
 
+    /// Writes the form by which a model checker compares states, see [`crate::canonical`].
     pub(crate) fn canonical(&self, form: &mut Form<'_>) {
         form.option(self.is_known().then_some(self), |form, reported| {
-            let small = [
+            let byte_fields = [
                 reported.version,
                 reported.commands_version,
                 reported.members_max,
             ];
-            for number in small {
+            for number in byte_fields {
                 form.put(u64::from(number));
             }
             form.flag(reported.has_witnesses);

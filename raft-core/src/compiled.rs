@@ -3,12 +3,12 @@
 //!
 //! Each part is guarded by a constant, not by `#[cfg]`, and the optimiser drops the unused code. So
 //! all code is compiled in every build, the public API is always the same, and two test runs cover
-//! the builds with all parts and with none. The cost is some error variants that only reduced
-//! builds return. `docs/sizing.md` lists the savings.
+//! the builds with all parts and with none. In return, every build has some error variants that
+//! only reduced builds produce. `docs/sizing.md` lists the savings.
 //!
-//! A node without a part refuses local calls that need it, with an error that says so, and ignores
-//! such requests from peers as if it were down. It cannot ignore a configuration with witnesses, so
-//! it refuses that entry and all after it.
+//! If a part is left out, local calls that need it fail with an error that says so. Requests from
+//! peers that need it are ignored, as if the node were down. A configuration with witnesses cannot
+//! be ignored, so a node without that part refuses the entry and all later ones.
 //!
 //! Three parts are default Cargo features. The others were unconditional in the first release, so
 //! they are left out by compiler flags such as `--cfg raft_core_no_events`. Only the final program
@@ -17,15 +17,17 @@
 /// ReadIndex and lease reads, for this node and on behalf of others.
 pub(crate) const READS: bool = cfg!(feature = "reads");
 /// Quiescence of an idle group.
-pub(crate) const QUIET: bool = cfg!(feature = "quiet");
+pub(crate) const QUIESCENCE: bool = cfg!(feature = "quiet");
 /// Being a witness, or having one in the group.
 pub(crate) const WITNESSES: bool = cfg!(feature = "witnesses");
-/// The fast path for steady-state replication (`node/fast_path.rs`). Its flag says "lanes".
+/// The fast path for steady-state replication (`node/fast_path.rs`). The compiler flag calls it
+/// "lanes".
 pub(crate) const FAST_PATH: bool = !cfg!(raft_core_no_lanes);
 /// Events. Without them `poll_event` returns `None`, so lost proposals are not reported.
 pub(crate) const EVENTS: bool = !cfg!(raft_core_no_events);
 /// Leadership transfer, as leader and as target. Without it a transfer fails at once.
 pub(crate) const TRANSFER: bool = !cfg!(raft_core_no_transfer);
-/// Catch-up from storage, and holding compaction. Without them both settings are ignored, and a
-/// lagging member gets the snapshot.
-pub(crate) const LENDING: bool = !cfg!(raft_core_no_lending);
+/// Two aids for a lagging member: serving it compacted entries from storage ("lending"), and
+/// delaying compaction while it catches up. Without them both settings are ignored, and a lagging
+/// member gets the snapshot.
+pub(crate) const CATCH_UP: bool = !cfg!(raft_core_no_lending);

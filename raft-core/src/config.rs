@@ -5,7 +5,8 @@
 //! members, so it is not a setting. It is taken from the bootstrap node's election timeout, and
 //! replicated in the group's configuration.
 //!
-//! The *window* is the fixed-size buffer that holds the uncompacted log.
+//! The *window* is the fixed-size buffer that holds the uncompacted log. A *frame* is one encoded
+//! message. The *driver* is the code that runs a node and does its I/O.
 
 use core::fmt;
 use core::num::NonZeroU8;
@@ -170,10 +171,12 @@ impl ConfigBuilder {
     /// If they are violated, a read can return stale data. Nothing else depends on them.
     pub const fn lease(mut self, drift_ppm: u32) -> Self {
         const MILLION: u64 = 1_000_000;
-        // A drift of 100% leaves a share of zero, which `build` refuses. Dividing here lets
-        // constant settings be folded at compile time, at no cost to firmware.
-        let slow = MILLION.saturating_sub(drift_ppm as u64) << 32;
-        self.config.lease_share = Some(slow / (MILLION + drift_ppm as u64));
+        // A drift of 100% leaves a share of zero, which `build` refuses. The division is done here
+        // so that the compiler can fold it for constant settings. The share is
+        // `(1 - drift) / (1 + drift)`: the leader's clock may run slow while a follower's runs
+        // fast.
+        let slowest_rate = MILLION.saturating_sub(drift_ppm as u64) << 32;
+        self.config.lease_share = Some(slowest_rate / (MILLION + drift_ppm as u64));
         self
     }
 
@@ -186,9 +189,9 @@ impl ConfigBuilder {
     ///
     /// An append is in flight until it is acknowledged, it or an earlier one is rejected, or the
     /// driver reports the member as [unreachable](crate::Raft::handle_unreachable). The count is
-    /// conservative: `messages` is never exceeded, but up to half of it may be freed one round trip
-    /// late. Empty heartbeats and commit updates are not limited. Neither is the one entry per
-    /// heartbeat that the leader sends to probe a follower that is short of space.
+    /// conservative: the limit is never exceeded, but up to half of the appends may stay counted
+    /// for one more round trip. Empty heartbeats and commit updates are not limited. Neither is the
+    /// one entry per heartbeat that the leader sends to probe a follower that is short of space.
     #[doc(alias("max_inflight_msgs", "backpressure"))]
     pub const fn in_flight(mut self, messages: u16, bytes: u32) -> Self {
         self.config.in_flight = InFlight { messages, bytes };
@@ -208,8 +211,8 @@ impl ConfigBuilder {
         self
     }
 
-    /// Lets a leader serve old entries from storage. The driver keeps entries that have left the
-    /// log window, and answers every [`poll_fetch`](crate::Raft::poll_fetch) with
+    /// Lets a leader serve ("lend") old entries from storage. The driver keeps entries that have
+    /// left the log window, and answers every [`poll_fetch`](crate::Raft::poll_fetch) with
     /// [`lend`](crate::Raft::lend) or [`decline`](crate::Raft::decline). Members that lag then
     /// catch up from entries, and from the snapshot only when the driver declines. A driver that
     /// does not answer leaves them behind.
@@ -223,8 +226,8 @@ impl ConfigBuilder {
     /// it catches up from the current snapshot.
     ///
     /// The hold lasts at most `longest` from when the first chunk of that snapshot was sent to any
-    /// member, and only while less than `percent` (0 to 100) of the log window is used. Each new
-    /// snapshot gets the same time.
+    /// member, and only while less than `percent` (0 to 100) of the log window is used. The time
+    /// starts again for each new snapshot.
     ///
     /// Set `longest` to twice the snapshot's transfer time over the slowest link. Proposals need
     /// room in the window, so 50 is a good `percent`. Holding is off by default, because a driver
@@ -308,57 +311,57 @@ impl ConfigBuilder {
     ///
     /// A [`ConfigError`] that names the invalid setting.
     pub fn build(mut self) -> Result<Config, ConfigError> {
-        let c = &self.config;
-        if c.heartbeat_interval == Duration::ZERO {
+        let config = &self.config;
+        if config.heartbeat_interval == Duration::ZERO {
             return Err(ConfigError::HeartbeatIntervalZero);
         }
-        if c.heartbeat_interval.saturating_mul(2) > c.election_timeout_min {
+        if config.heartbeat_interval.saturating_mul(2) > config.election_timeout_min {
             return Err(ConfigError::HeartbeatTooSlow);
         }
         // Nodes with equal timeouts split the vote repeatedly, so the range must be wide enough to
         // separate them even with a coarse clock.
-        let range = c
+        let range = config
             .election_timeout_max
-            .saturating_sub(c.election_timeout_min);
-        if range.saturating_mul(8) < c.election_timeout_min || range == Duration::ZERO {
+            .saturating_sub(config.election_timeout_min);
+        if range.saturating_mul(8) < config.election_timeout_min || range == Duration::ZERO {
             return Err(ConfigError::ElectionRangeTooNarrow);
         }
-        if c.election_timeout_max.as_micros() > u64::MAX / 16 {
+        if config.election_timeout_max.as_micros() > u64::MAX / 16 {
             return Err(ConfigError::ElectionTimeoutTooLong);
         }
-        if c.persist_timeout == Duration::ZERO {
+        if config.persist_timeout == Duration::ZERO {
             return Err(ConfigError::PersistTimeoutZero);
         }
-        if c.frame_bytes_max < wire::FRAME_BYTES_MIN {
+        if config.frame_bytes_max < wire::FRAME_BYTES_MIN {
             return Err(ConfigError::FrameTooSmall {
                 needed: wire::FRAME_BYTES_MIN,
             });
         }
-        if c.lease_share == Some(0) {
+        if config.lease_share == Some(0) {
             return Err(ConfigError::DriftTooLarge);
         }
-        if !compiled::QUIET && self.quiet_after.is_some() {
+        if !compiled::QUIESCENCE && self.quiet_after.is_some() {
             return Err(ConfigError::QuietLeftOut);
         }
         if self
             .quiet_after
-            .is_some_and(|idle| idle < c.election_timeout_max)
+            .is_some_and(|idle| idle < config.election_timeout_max)
         {
             return Err(ConfigError::QuietTooSoon);
         }
-        if c.priority > PRIORITY_MAX {
+        if config.priority > PRIORITY_MAX {
             return Err(ConfigError::PriorityTooHigh);
         }
-        let needed = u32::try_from(c.frame_bytes_max).unwrap_or(u32::MAX);
-        if c.in_flight.messages == 0 || c.in_flight.bytes < needed {
+        let needed = u32::try_from(config.frame_bytes_max).unwrap_or(u32::MAX);
+        if config.in_flight.messages == 0 || config.in_flight.bytes < needed {
             return Err(ConfigError::InFlightTooSmall { needed });
         }
-        if c.hold_percent > 100 {
+        if config.hold_percent > 100 {
             return Err(ConfigError::HoldPercentTooLarge);
         }
         if let Some(idle) = self.quiet_after {
-            let beats = heartbeats(idle, self.config.heartbeat_interval);
-            self.config.quiet_after = Some(beats.ok_or(ConfigError::QuietTooLate)?);
+            let count = heartbeats(idle, self.config.heartbeat_interval);
+            self.config.quiet_after = Some(count.ok_or(ConfigError::QuietTooLate)?);
         }
         Ok(self.config)
     }
@@ -366,8 +369,8 @@ impl ConfigBuilder {
 
 /// `time` in heartbeat intervals, rounded up. `None` unless the result is 1 to 255.
 fn heartbeats(time: Duration, interval: Duration) -> Option<NonZeroU8> {
-    let beats = time.as_micros().div_ceil(interval.as_micros().max(1));
-    NonZeroU8::new(u8::try_from(beats).ok()?)
+    let count = time.as_micros().div_ceil(interval.as_micros().max(1));
+    NonZeroU8::new(u8::try_from(count).ok()?)
 }
 
 /// Why a [`Config`] is invalid.
@@ -399,7 +402,7 @@ pub enum ConfigError {
         /// The smallest valid byte limit: one full frame. The message limit must be at least 1.
         needed: u32,
     },
-    /// The percentage for holding compaction is above 100.
+    /// The percentage in [`ConfigBuilder::hold_compaction`] is above 100.
     HoldPercentTooLarge,
     /// The idle time before quiescence is below the longest election timeout, so the leader would
     /// not yet know which members are reachable.

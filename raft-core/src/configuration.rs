@@ -1,8 +1,9 @@
 //! The replicated group configuration, and its encoding.
 //!
-//! A configuration lists each member's [`Identity`] and role ([`Standing`]). While voters change,
-//! both the old and the new majority must agree (joint consensus, `[Ongaro14 §4.3]`). One list
-//! holds both sets: a voter may be in the incoming set, the outgoing set, or both.
+//! A configuration has one [`Seat`] per member, with its [`Identity`] and its role ([`Standing`]).
+//! While voters change, both the old and the new majority must agree (joint consensus,
+//! `[Ongaro14 §4.3]`). One list holds both sets: a voter may be in the incoming set, the outgoing
+//! set, or both.
 //!
 //! Some voters may be witnesses, which store no payloads. A configuration is invalid if witnesses
 //! alone are a majority of either set, because a command could then commit without any copy.
@@ -17,6 +18,8 @@
 //! version u8 (1) | stickiness in µs, varint | member count, varint | members, ascending by node id
 //! member: node id varint | incarnation varint | role (`Standing`) u8
 //! ```
+//!
+//! A node gets a new *incarnation* whenever it starts with empty storage.
 
 use clocks::Duration;
 use quorum::NodeId;
@@ -28,12 +31,13 @@ use crate::varint::{VarintReader, VarintWriter};
 
 const VERSION: u8 = 1;
 /// Version, stickiness and count.
-const PROLOGUE_BYTES_MAX: usize = 1 + 10 + 2;
+const HEADER_BYTES_MAX: usize = 1 + 10 + 2;
+/// Node id, incarnation and role.
 const MEMBER_BYTES_MAX: usize = 10 + 5 + 1;
 
 /// The longest encoding of a configuration of `members` members.
 pub(crate) const fn configuration_bytes_max(members: usize) -> usize {
-    PROLOGUE_BYTES_MAX + members * MEMBER_BYTES_MAX
+    HEADER_BYTES_MAX + members * MEMBER_BYTES_MAX
 }
 
 /// A member's role in the configuration: whether it votes, and whether it stores payloads.
@@ -61,7 +65,7 @@ pub enum Standing {
 
 impl Standing {
     /// The encoded value.
-    const fn number(self) -> u8 {
+    const fn code(self) -> u8 {
         match self {
             Standing::Learner => 0,
             Standing::Voter => 1,
@@ -74,8 +78,8 @@ impl Standing {
         }
     }
 
-    const fn from_number(number: u8) -> Option<Self> {
-        match number {
+    const fn from_code(code: u8) -> Option<Self> {
+        match code {
             0 => Some(Standing::Learner),
             1 => Some(Standing::Voter),
             2 => Some(Standing::Incoming),
@@ -129,7 +133,7 @@ impl Standing {
     }
 
     /// The role after joint consensus ends. `None` if the member is removed.
-    pub(crate) const fn settled(self) -> Option<Standing> {
+    pub(crate) const fn after_joint(self) -> Option<Standing> {
         match self {
             Standing::Learner | Standing::Demoted => Some(Standing::Learner),
             Standing::Voter | Standing::Incoming => Some(Standing::Voter),
@@ -193,54 +197,57 @@ impl Change {
     }
 }
 
-/// Encodes a configuration of `count` members into `bytes`, as far as it fits.
+/// Encodes a configuration of `count` members into `bytes`. If they are too short, the returned
+/// writer still reports the length needed.
 pub(crate) fn encode<'a>(
     bytes: &'a mut [u8],
     stickiness: Duration,
     count: usize,
-    seats: impl Iterator<Item = Seat>,
+    members: impl Iterator<Item = Seat>,
 ) -> VarintWriter<'a> {
     let mut writer = VarintWriter::new(bytes);
     writer.byte(VERSION);
     writer.number(stickiness.as_micros());
     // A group has at most 64 members, so the count always fits in a `u16`.
     writer.number(u64::from(u16::try_from(count).unwrap_or(u16::MAX)));
-    for seat in seats {
+    for seat in members {
         writer.identity(seat.identity);
-        writer.byte(seat.standing.number());
+        writer.byte(seat.standing.code());
     }
     writer
 }
 
 /// Whether witnesses alone are a majority of the voters that `is_in` selects.
 pub(crate) fn is_witness_quorum(
-    seats: impl Iterator<Item = Seat>,
+    members: impl Iterator<Item = Seat>,
     is_in: fn(Standing) -> bool,
 ) -> bool {
     if !compiled::WITNESSES {
         return false;
     }
     let (mut voters, mut witnesses) = (0_usize, 0_usize);
-    for seat in seats.filter(|seat| is_in(seat.standing)) {
+    for seat in members.filter(|seat| is_in(seat.standing)) {
         voters = voters.saturating_add(1);
         witnesses = witnesses.saturating_add(usize::from(seat.standing.is_witness()));
     }
     witnesses.saturating_mul(2) > voters
 }
 
-/// A validated, encoded configuration. Its members decode, are strictly ordered and fit the table.
-/// There is a voter, and witnesses alone are not a majority of either set.
+/// A validated, encoded configuration. Its members decode, are strictly ordered, and are within
+/// this node's member limit. There is a voter, and witnesses alone are not a majority of either
+/// set.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Encoded<'a> {
     pub(crate) stickiness: Duration,
     pub(crate) count: usize,
-    seats: &'a [u8],
+    members: &'a [u8],
 }
 
 /// Why an encoded configuration is refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Refused {
     Malformed,
+    /// It has more members than this node can hold.
     TooLarge,
     /// It has witnesses, and [`compiled::WITNESSES`] is off.
     Witnesses,
@@ -248,36 +255,36 @@ pub(crate) enum Refused {
 
 impl<'a> Encoded<'a> {
     /// Validates `bytes`. Empty input is the empty configuration of a node that has not joined yet.
-    pub(crate) fn decode(bytes: &'a [u8], capacity: usize) -> Result<Self, Refused> {
+    pub(crate) fn decode(bytes: &'a [u8], members_max: usize) -> Result<Self, Refused> {
         if bytes.is_empty() {
             return Ok(Encoded {
                 stickiness: Duration::ZERO,
                 count: 0,
-                seats: &[],
+                members: &[],
             });
         }
         let mut reader = VarintReader(bytes);
-        let prologue = (reader.byte(), reader.number(), reader.u32());
-        let (Some(version), Some(stickiness), Some(count)) = prologue else {
+        let header = (reader.byte(), reader.number(), reader.u32());
+        let (Some(version), Some(stickiness), Some(count)) = header else {
             return Err(Refused::Malformed);
         };
         let count = count as usize;
         let encoded = Encoded {
             stickiness: Duration::from_micros(stickiness),
             count,
-            seats: reader.0,
+            members: reader.0,
         };
         if version != VERSION {
             return Err(Refused::Malformed);
         }
-        if count > capacity {
+        if count > members_max {
             return Err(Refused::TooLarge);
         }
         // Overlong varints could make it too large for its buffer.
         if bytes.len() > configuration_bytes_max(count) {
             return Err(Refused::Malformed);
         }
-        let (mut previous, mut votes) = (None, false);
+        let (mut previous, mut has_voter) = (None, false);
         for _ in 0..count {
             let seat = read_member(&mut reader).ok_or(Refused::Malformed)?;
             if previous.is_some_and(|node| node >= seat.identity.node) {
@@ -287,10 +294,10 @@ impl<'a> Encoded<'a> {
             if !compiled::WITNESSES && seat.standing.is_witness() {
                 return Err(Refused::Witnesses);
             }
-            votes |= seat.standing.is_in_incoming();
+            has_voter |= seat.standing.is_in_incoming();
         }
-        let has_witness_majority = |is_in| is_witness_quorum(encoded.seats(), is_in);
-        if votes
+        let has_witness_majority = |is_in| is_witness_quorum(encoded.members(), is_in);
+        if has_voter
             && reader.0.is_empty()
             && !has_witness_majority(Standing::is_in_incoming)
             && !has_witness_majority(Standing::is_in_outgoing)
@@ -301,8 +308,8 @@ impl<'a> Encoded<'a> {
         }
     }
 
-    pub(crate) fn seats(&self) -> impl Iterator<Item = Seat> + 'a {
-        let mut reader = VarintReader(self.seats);
+    pub(crate) fn members(&self) -> impl Iterator<Item = Seat> + 'a {
+        let mut reader = VarintReader(self.members);
         (0..self.count).map_while(move |_| read_member(&mut reader))
     }
 }
@@ -310,7 +317,7 @@ impl<'a> Encoded<'a> {
 fn read_member(reader: &mut VarintReader<'_>) -> Option<Seat> {
     Some(Seat {
         identity: reader.identity()?,
-        standing: Standing::from_number(reader.byte()?)?,
+        standing: Standing::from_code(reader.byte()?)?,
     })
 }
 
@@ -323,7 +330,7 @@ mod tests {
 
     #[test]
     fn configuration_encoding_matches_postcard() {
-        let jitter = &mut Jitter::new(7);
+        let rng = &mut Jitter::new(7);
         let standings = [
             Standing::Learner,
             Standing::Voter,
@@ -334,25 +341,31 @@ mod tests {
             Standing::IncomingWitness,
             Standing::OutgoingWitness,
         ];
-        for round in 0..10_000 {
-            let node = NodeId::new(jitter.next_u64() >> jitter.below(64));
-            let incarnation = u32::try_from(jitter.next_u64() >> 32).unwrap_or(0);
-            let incarnation = Incarnation::new(incarnation >> jitter.below(32));
+        for case in 0..10_000 {
+            let node = NodeId::new(rng.next_u64() >> rng.below(64));
+            let incarnation = u32::try_from(rng.next_u64() >> 32).unwrap_or(0);
+            let incarnation = Incarnation::new(incarnation >> rng.below(32));
             let seat = Seat {
                 identity: Identity::new(node, incarnation),
-                standing: standings[round % standings.len()],
+                standing: standings[case % standings.len()],
             };
-            let stickiness = Duration::from_micros(jitter.next_u64() >> jitter.below(64));
+            let stickiness = Duration::from_micros(rng.next_u64() >> rng.below(64));
             let mut scratch = [[0; configuration_bytes_max(1)]; 2];
-            let [one, other] = &mut scratch;
-            let encoded = encode(one, stickiness, round, [seat].into_iter());
+            let [ours, postcards] = &mut scratch;
+            let encoded = encode(ours, stickiness, case, [seat].into_iter());
             let len = encoded.into_bytes().unwrap().len();
-            let count = u16::try_from(round).unwrap();
-            let all = (VERSION, stickiness.as_micros(), count, seat);
-            assert_eq!(postcard::to_slice(&all, other).as_deref(), Ok(&one[..len]));
-            let mut reader = VarintReader(&one[..len]);
-            let prologue = (reader.byte(), reader.number(), reader.u32());
-            assert_eq!(prologue, (Some(all.0), Some(all.1), Some(u32::from(all.2))));
+            let count = u16::try_from(case).unwrap();
+            let fields = (VERSION, stickiness.as_micros(), count, seat);
+            assert_eq!(
+                postcard::to_slice(&fields, postcards).as_deref(),
+                Ok(&ours[..len])
+            );
+            let mut reader = VarintReader(&ours[..len]);
+            let header = (reader.byte(), reader.number(), reader.u32());
+            assert_eq!(
+                header,
+                (Some(fields.0), Some(fields.1), Some(u32::from(fields.2)))
+            );
             assert_eq!(read_member(&mut reader), Some(seat));
             assert_eq!(reader.0, b"");
         }

@@ -5,14 +5,17 @@
 //! module creates one, when the driver returns the [`Ticket`] of a write.
 //!
 //! One write is in flight at a time, and changes made meanwhile go into the next, which gives group
-//! commit. As a consequence, a driver with two disks cannot write to both at once. A truncation
-//! lowers the index that the write in flight can confirm, because its entries may since have been
-//! replaced, even by ones with the same index and term (the ABA problem).
+//! commit. As a consequence, a driver with two disks cannot write to both at once. If the log is
+//! truncated during a write, that write confirms only the entries before the truncation point.
+//! Later ones may have been replaced meanwhile, even by entries with the same index and term (the
+//! ABA problem).
 //!
 //! There is no storage trait. The node owns the log window and hands out borrowed records, which
 //! the driver replays at the next start.
 //!
-//! The *window* is the fixed-size buffer that holds the uncompacted log.
+//! The *window* is the fixed-size buffer that holds the uncompacted log. The *driver* is the code
+//! that runs a node and does its I/O. A node gets a new *incarnation* whenever it starts with empty
+//! storage.
 
 mod canonical;
 mod header;
@@ -64,7 +67,9 @@ impl Durable<LogIndex> {
 pub struct Ticket {
     pub(crate) node: NodeId,
     pub(crate) group: GroupId,
+    /// A random value that differs at each start of the node.
     pub(crate) nonce: u64,
+    /// The write's sequence number since that start.
     pub(crate) version: u64,
 }
 
@@ -85,10 +90,13 @@ impl core::error::Error for ForeignTicket {}
 
 /// What becomes durable when the write in flight completes.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-struct Outstanding {
+struct WriteInFlight {
     hard: HardState,
+    /// The last index that the write makes durable.
     log: LogIndex,
+    /// The log has not been truncated since the write began.
     covers_truncation: bool,
+    /// No full record has been requested since the write began.
     covers_full_record: bool,
 }
 
@@ -111,7 +119,7 @@ pub(crate) struct StorageState {
     /// The next write must be a full record, one that replaces all earlier records. For example,
     /// the snapshot's metadata and configuration are not durable yet.
     full_record: bool,
-    outstanding: Option<Outstanding>,
+    in_flight: Option<WriteInFlight>,
 }
 
 impl StorageState {
@@ -142,7 +150,7 @@ impl StorageState {
             log_durable: Durable(LogIndex::ZERO),
             truncated: false,
             full_record: false,
-            outstanding: None,
+            in_flight: None,
         }
     }
 
@@ -206,7 +214,7 @@ impl StorageState {
 
     /// Whether storage matches memory exactly: the hard state, and a log that ends at `last`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
-    pub(crate) fn is_settled(&self, last: LogIndex) -> bool {
+    pub(crate) fn is_all_durable(&self, last: LogIndex) -> bool {
         self.log_durable.0 == last && !(self.hard_changed | self.truncated | self.full_record)
     }
 
@@ -230,34 +238,34 @@ impl StorageState {
     pub(crate) fn truncate(&mut self, last: LogIndex) {
         self.log_durable = self.log_durable.at_most(last);
         self.truncated = true;
-        if let Some(outstanding) = &mut self.outstanding {
-            outstanding.log = outstanding.log.min(last);
-            outstanding.covers_truncation = false;
+        if let Some(in_flight) = &mut self.in_flight {
+            in_flight.log = in_flight.log.min(last);
+            in_flight.covers_truncation = false;
         }
     }
 
     /// Makes the next write a full record, for example after a compaction.
     pub(crate) fn require_full_record(&mut self) {
         self.full_record = true;
-        if let Some(outstanding) = &mut self.outstanding {
-            outstanding.covers_full_record = false;
+        if let Some(in_flight) = &mut self.in_flight {
+            in_flight.covers_full_record = false;
         }
     }
 
     /// Records that a snapshot replaced the log. Only the stored entries up to `kept` agree with
-    /// it.
+    /// the snapshot.
     pub(crate) fn replace(&mut self, kept: LogIndex) {
         self.truncate(kept);
         self.require_full_record();
     }
 
-    pub(crate) const fn has_outstanding(&self) -> bool {
-        self.outstanding.is_some()
+    pub(crate) const fn has_write_in_flight(&self) -> bool {
+        self.in_flight.is_some()
     }
 
     /// Whether anything is not durable yet, including a write in flight.
     pub(crate) fn is_dirty(&self, last: LogIndex) -> bool {
-        !self.is_settled(last)
+        !self.is_all_durable(last)
     }
 
     /// Whether the next write must be a full record.
@@ -266,9 +274,9 @@ impl StorageState {
     }
 
     /// Marks a write of the log up to `last` as in flight, and returns its ticket.
-    fn take(&mut self, last: LogIndex) -> Ticket {
+    fn begin_write(&mut self, last: LogIndex) -> Ticket {
         self.version = self.version.wrapping_add(1);
-        self.outstanding = Some(Outstanding {
+        self.in_flight = Some(WriteInFlight {
             hard: self.hard,
             log: last,
             covers_truncation: true,
@@ -283,12 +291,12 @@ impl StorageState {
     }
 
     /// Whether the ticket is that of the latest write, and not of an older one.
-    fn is_outstanding(&self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
-        let own = ticket.node == self.identity.node
+    fn is_latest_write(&self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
+        let is_ours = ticket.node == self.identity.node
             && ticket.group == self.group
             && ticket.nonce == self.nonce
             && ticket.version <= self.version;
-        if !own {
+        if !is_ours {
             return Err(ForeignTicket);
         }
         Ok(ticket.version == self.version)
@@ -297,33 +305,33 @@ impl StorageState {
     /// Records that a write is durable. Returns `false` for a stale or repeated ticket.
     #[inline]
     pub(crate) fn persisted(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
-        if !self.is_outstanding(ticket)? {
+        if !self.is_latest_write(ticket)? {
             return Ok(false);
         }
-        let Some(done) = &self.outstanding else {
+        let Some(write) = &self.in_flight else {
             return Ok(false);
         };
         if self.hard_changed {
-            self.hard_durable = Durable(done.hard);
-            self.hard_changed = self.hard != done.hard;
+            self.hard_durable = Durable(write.hard);
+            self.hard_changed = self.hard != write.hard;
         }
-        self.log_durable = Durable(self.log_durable.0.max(done.log));
-        self.truncated &= !done.covers_truncation;
-        self.full_record &= !done.covers_full_record;
-        self.outstanding = None;
+        self.log_durable = Durable(self.log_durable.0.max(write.log));
+        self.truncated &= !write.covers_truncation;
+        self.full_record &= !write.covers_full_record;
+        self.in_flight = None;
         Ok(true)
     }
 
     /// Records that a write failed, so everything since the last success must be written again.
     /// Returns `false` for a stale or repeated ticket.
     pub(crate) fn persist_failed(&mut self, ticket: &Ticket) -> Result<bool, ForeignTicket> {
-        Ok(self.is_outstanding(ticket)? && self.outstanding.take().is_some())
+        Ok(self.is_latest_write(ticket)? && self.in_flight.take().is_some())
     }
 
     /// Gives up on the write in flight. Any part of it may be in storage, so the next write is a
     /// full record.
     pub(crate) fn abandon(&mut self) {
-        self.full_record |= self.outstanding.take().is_some();
+        self.full_record |= self.in_flight.take().is_some();
     }
 }
 
@@ -415,7 +423,7 @@ impl<'a> Write<'a> {
 
     /// Marks the write as in flight. The driver must report its result with the ticket.
     pub fn into_ticket(self) -> Ticket {
-        self.storage.take(self.last)
+        self.storage.begin_write(self.last)
     }
 }
 

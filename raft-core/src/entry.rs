@@ -29,7 +29,8 @@ pub enum EntryKind {
     NoOp,
     /// A configuration; takes effect when it is appended, `[Ongaro14 §4.1]`.
     Configuration,
-    /// An entry without its payload. A witness stores commands and no-ops in this form.
+    /// An entry without its payload. A witness, which only votes, stores commands and no-ops in
+    /// this form.
     #[doc(alias = "without_payload")]
     Hollow,
 }
@@ -77,31 +78,35 @@ pub(crate) struct Header {
 }
 
 impl Header {
+    /// The encoded size of the whole entry.
     pub(crate) const fn size(self) -> usize {
         ENTRY_HEADER_BYTES + self.payload_len
     }
 
-    /// `payload_len` is at most [`PAYLOAD_BYTES_MAX`]; the window checks it first.
+    /// Encodes the header. The caller has checked that `payload_len` is at most
+    /// [`PAYLOAD_BYTES_MAX`].
     pub(crate) fn encode(self) -> [u8; ENTRY_HEADER_BYTES] {
-        let word = (low_half(self.payload_len as u64) & LENGTH_MASK) | (self.kind.code() << 28);
-        let both = u64::from(self.term.value()) | (u64::from(word) << 32);
-        both.to_le_bytes()
+        let kind_and_len =
+            (low_half(self.payload_len as u64) & LENGTH_MASK) | (self.kind.code() << 28);
+        let header_bits = u64::from(self.term.value()) | (u64::from(kind_and_len) << 32);
+        header_bits.to_le_bytes()
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let both = u64::from_le_bytes(*bytes.first_chunk::<ENTRY_HEADER_BYTES>()?);
-        let word = low_half(both >> 32);
+        let header_bits = u64::from_le_bytes(*bytes.first_chunk::<ENTRY_HEADER_BYTES>()?);
+        let kind_and_len = low_half(header_bits >> 32);
         Some(Header {
-            term: Term::new(low_half(both)),
-            kind: EntryKind::from_code(word >> 28)?,
-            payload_len: (word & LENGTH_MASK) as usize,
+            term: Term::new(low_half(header_bits)),
+            kind: EntryKind::from_code(kind_and_len >> 28)?,
+            payload_len: (kind_and_len & LENGTH_MASK) as usize,
         })
     }
 }
 
 /// Consecutive encoded entries, borrowed from a log window or a frame.
 ///
-/// They take at most two slices, because no entry wraps around the end of the window.
+/// The log window is the ring buffer that holds the uncompacted log, so the entries take at most
+/// two slices. No entry is split between them.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Entries<'a> {
@@ -154,6 +159,7 @@ impl<'a> Entries<'a> {
         }
     }
 
+    /// Splits off the first entry, like [`split_entry`].
     pub(crate) fn split_first(self) -> Option<(Header, &'a [u8], Entries<'a>)> {
         let (head, tail) = if self.head.is_empty() {
             (self.tail, self.head)
@@ -168,10 +174,11 @@ impl<'a> Entries<'a> {
 /// The term and encoded size of a command or no-op. `None` for other kinds of entry, which the
 /// replication fast path does not handle.
 pub(crate) fn fast_entry_header(head: [u8; ENTRY_HEADER_BYTES]) -> Option<(Term, u32)> {
-    let both = u64::from_le_bytes(head);
-    let word = low_half(both >> 32);
-    let size = (word & LENGTH_MASK) + low_half(ENTRY_HEADER_BYTES as u64);
-    (word >> 28 <= EntryKind::NoOp.code()).then_some((Term::new(low_half(both)), size))
+    let header_bits = u64::from_le_bytes(head);
+    let kind_and_len = low_half(header_bits >> 32);
+    let size = (kind_and_len & LENGTH_MASK) + low_half(ENTRY_HEADER_BYTES as u64);
+    (kind_and_len >> 28 <= EntryKind::NoOp.code())
+        .then_some((Term::new(low_half(header_bits)), size))
 }
 
 /// Splits off the first entry. Returns its header, its encoded bytes and the rest.

@@ -1,4 +1,12 @@
 //! Error types. An error says why a call was refused, and means that nothing changed.
+//!
+//! Vocabulary:
+//!
+//! - The *log window* is the fixed-size buffer that holds the uncompacted log.
+//! - A *witness* is a voter that stores no payloads.
+//! - A *ticket* identifies a write to storage.
+//! - The *driver* is the code that runs a node and does its I/O.
+//! - A node gets a new *incarnation* whenever it starts with empty storage.
 
 mod change;
 mod lend;
@@ -247,7 +255,7 @@ pub enum TransferError {
     NotAVoter(NodeId),
     /// The target is a witness, which cannot lead.
     Witness(NodeId),
-    /// A transfer to this target is already in progress. Wait for it to end.
+    /// A transfer to the same target is already in progress. Wait for it to end.
     UnderWay {
         /// The target of the transfer.
         to: NodeId,
@@ -315,8 +323,8 @@ pub enum ReconfigureError {
     Witness(NodeId),
     /// No voter would be left.
     NoVoters,
-    /// Witnesses alone would be a majority, and could commit an entry that no member stores. At
-    /// most half of the voters can be witnesses.
+    /// Witnesses alone would be a majority, and could commit an entry whose payload no member
+    /// stores. At most half of the voters can be witnesses.
     WitnessQuorum,
     /// This build, or a voter's, lacks the feature `witnesses`.
     WitnessesLeftOut,
@@ -399,7 +407,7 @@ impl core::error::Error for ReconfigureError {}
 pub enum CompactError {
     /// The snapshot would cover entries that `poll_committed` has not returned yet.
     NotDelivered {
-        /// The last delivered index.
+        /// The last index that `poll_committed` has returned.
         delivered: LogIndex,
     },
     /// A member is still catching up from the current snapshot, and would have to start over. Wait,

@@ -4,7 +4,9 @@
 //! them. A new event is merged with an unfetched one of the same kind: the newest values win,
 //! counts add up, and the lowest lost index is kept.
 //!
-//! The *window* is the fixed-size buffer that holds the uncompacted log.
+//! The *window* is the fixed-size buffer that holds the uncompacted log. A *witness* is a voter
+//! that stores no payloads, and a *full member* stores them. A node gets a new *incarnation*
+//! whenever it starts with empty storage.
 
 use quorum::NodeId;
 
@@ -39,14 +41,15 @@ pub enum Event {
     },
     /// The outcome of some proposals can no longer be learned from this node.
     ///
-    /// Its entries were replaced by another leader's or by a snapshot, or it left the group before
-    /// they committed. This affects proposals at index `from` or later, made in terms before
-    /// `below`. They may still commit if a later leader has them. A proposal has failed only once
-    /// another entry is committed at its index.
+    /// This node's entries were replaced by another leader's or by a snapshot, or the node left the
+    /// group before they committed. This affects proposals at index `from` or later, made in terms
+    /// before `below`. They may still commit if a later leader has them. A proposal has failed only
+    /// once another entry is committed at its index.
     Lost {
         /// The first lost entry.
         from: LogIndex,
-        /// The term of the leader that replaced them; if this node left, the term after its own.
+        /// Only proposals from earlier terms are affected. It is the term of the leader that
+        /// replaced the entries or, if this node left the group, the term after its own.
         below: Term,
     },
     /// Messages were dropped.
@@ -145,12 +148,12 @@ enum Kind {
 
 /// The unfetched events, at most one per kind.
 ///
-/// Their fields are stored flat, because a list of `Event` would spend the largest variant's size
-/// on each. Unused fields hold their default.
+/// The events' fields are stored side by side, because every element of a list of `Event` would be
+/// as large as the largest variant. Unused fields hold their default.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Events {
     /// The pending kinds, oldest first.
-    waiting: heapless::Vec<Kind, KINDS, u8>,
+    pending: heapless::Vec<Kind, KINDS, u8>,
     role: Option<RoleName>,
     role_term: Term,
     leader: Option<NodeId>,
@@ -171,9 +174,9 @@ impl Events {
             return;
         }
         let kind = self.merge(event);
-        if !self.waiting.contains(&kind) {
+        if !self.pending.contains(&kind) {
             // Cannot fail: the list has room for every kind.
-            let _ = self.waiting.push(kind);
+            let _ = self.pending.push(kind);
         }
     }
 
@@ -230,7 +233,7 @@ impl Events {
 
     #[inline]
     pub(crate) fn pop(&mut self) -> Option<Event> {
-        if !compiled::EVENTS || self.waiting.is_empty() {
+        if !compiled::EVENTS || self.pending.is_empty() {
             return None;
         }
         self.pop_oldest()
@@ -239,8 +242,8 @@ impl Events {
     #[inline(never)]
     fn pop_oldest(&mut self) -> Option<Event> {
         use core::mem::take;
-        move_to_end(&mut self.waiting, 0);
-        match self.waiting.pop()? {
+        move_to_end(&mut self.pending, 0);
+        match self.pending.pop()? {
             Kind::RoleChanged => Some(Event::RoleChanged {
                 role: self.role.take()?,
                 term: take(&mut self.role_term),

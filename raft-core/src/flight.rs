@@ -6,13 +6,13 @@
 //! The byte count is exact. An exact count of appends would need the last index of each, so they
 //! are counted in two groups instead: up to a mark, and after it. An acknowledgement that reaches
 //! the mark frees the first group, and the second takes its place. The limit is never exceeded, but
-//! up to half of it may be freed one round trip late.
+//! up to half of the appends may stay counted for one more round trip.
 //!
 //! A rejection or an unreachable report resets the counts, because everything after a lost append
-//! is useless. Empty heartbeats are not counted and are always sent. They are rejected if an
-//! earlier append was lost, so nothing stays counted forever.
+//! is useless. Empty heartbeats are not counted and are always sent. If an append is lost, the
+//! follower rejects the next heartbeat, which resets the counts.
 //!
-//! The state takes 16 bytes per member, shared with the other replication states.
+//! The counts take 16 bytes per member, and exist only while the leader pipelines to that member.
 
 use crate::types::LogIndex;
 
@@ -29,7 +29,7 @@ pub struct InFlight {
 
 /// Counts the appends in flight to one member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Flight {
+pub(crate) struct Inflights {
     /// The last index of the older group.
     mark: LogIndex,
     bytes: u32,
@@ -39,15 +39,15 @@ pub(crate) struct Flight {
     newer: u16,
 }
 
-impl Flight {
-    pub(crate) const NONE: Flight = Flight {
+impl Inflights {
+    pub(crate) const NONE: Inflights = Inflights {
         mark: LogIndex::ZERO,
         bytes: 0,
         older: 0,
         newer: 0,
     };
 
-    pub(crate) const fn sum(&self) -> InFlight {
+    pub(crate) const fn total(&self) -> InFlight {
         InFlight {
             messages: self.older.saturating_add(self.newer),
             bytes: self.bytes,
@@ -55,8 +55,8 @@ impl Flight {
     }
 
     /// How many bytes of entries the next append may carry.
-    pub(crate) fn left(&self, limit: InFlight) -> u32 {
-        if self.sum().messages < limit.messages {
+    pub(crate) fn send_budget(&self, limit: InFlight) -> u32 {
+        if self.total().messages < limit.messages {
             limit.bytes.saturating_sub(self.bytes)
         } else {
             0
@@ -77,7 +77,7 @@ impl Flight {
     /// size of the entries in between, if it is still known.
     pub(crate) fn on_acked(&mut self, matched: LogIndex, sent: LogIndex, bytes: Option<u32>) {
         if matched >= sent {
-            *self = Flight::NONE;
+            *self = Inflights::NONE;
             return;
         }
         self.bytes = bytes.unwrap_or(self.bytes);
@@ -86,8 +86,9 @@ impl Flight {
         }
     }
 
-    /// The fields that go into the canonical form.
-    pub(crate) const fn parts(&self) -> (LogIndex, u16, u16) {
+    /// The mark, and the number of appends in the older and the newer group. A model checker
+    /// compares states by them.
+    pub(crate) const fn groups(&self) -> (LogIndex, u16, u16) {
         (self.mark, self.older, self.newer)
     }
 }
@@ -106,10 +107,10 @@ mod tests {
     }
 
     /// Sends the entries up to `last`, one per append, with 100 bytes each.
-    fn sent(last: u64) -> Flight {
-        let mut flight = Flight::NONE;
+    fn sent(last: u64) -> Inflights {
+        let mut flight = Inflights::NONE;
         for end in 1..=last {
-            assert!(flight.left(LIMIT) > 0);
+            assert!(flight.send_budget(LIMIT) > 0);
             flight.on_sent(index(end), 100);
         }
         flight
@@ -117,28 +118,28 @@ mod tests {
 
     #[test]
     fn number_of_appends_is_bounded() {
-        assert_eq!(sent(3).left(LIMIT), 700);
-        assert_eq!(sent(4).left(LIMIT), 0);
+        assert_eq!(sent(3).send_budget(LIMIT), 700);
+        assert_eq!(sent(4).send_budget(LIMIT), 0);
     }
 
     #[test]
     fn bytes_are_bounded() {
-        let mut flight = Flight::NONE;
+        let mut flight = Inflights::NONE;
         flight.on_sent(index(1), 1000);
-        assert_eq!(flight.left(LIMIT), 0);
+        assert_eq!(flight.send_budget(LIMIT), 0);
     }
 
     /// An acknowledgement never frees more than it covers.
     #[test]
     fn count_is_never_below_the_appends_in_flight() {
-        for acked in 0..=4 {
-            for then in acked..=4 {
+        for first_ack in 0..=4 {
+            for second_ack in first_ack..=4 {
                 let mut flight = sent(4);
-                for matched in [acked, then] {
+                for matched in [first_ack, second_ack] {
                     let rest = u16::try_from(4 - matched).unwrap();
                     flight.on_acked(index(matched), index(4), Some(u32::from(rest) * 100));
-                    assert!(flight.sum().messages >= rest, "{acked} {then}");
-                    assert_eq!(flight.sum().bytes, u32::from(rest) * 100);
+                    assert!(flight.total().messages >= rest, "{first_ack} {second_ack}");
+                    assert_eq!(flight.total().bytes, u32::from(rest) * 100);
                 }
             }
         }
@@ -148,25 +149,29 @@ mod tests {
     fn everything_acknowledged_leaves_nothing() {
         let mut flight = sent(4);
         flight.on_acked(index(4), index(4), Some(0));
-        assert_eq!(flight, Flight::NONE);
+        assert_eq!(flight, Inflights::NONE);
     }
 
     #[test]
     fn reaching_the_mark_frees_the_older_group() {
         let mut flight = sent(4);
         flight.on_acked(index(1), index(4), Some(300));
-        assert_eq!(flight.sum().messages, 3, "the first was a part by itself");
+        assert_eq!(
+            flight.total().messages,
+            3,
+            "the older group was only the first append"
+        );
         flight.on_acked(index(3), index(4), Some(100));
-        assert_eq!(flight.sum().messages, 3, "the mark is the fourth");
+        assert_eq!(flight.total().messages, 3, "the mark is the fourth");
         flight.on_sent(index(5), 100);
         flight.on_acked(index(4), index(5), Some(100));
-        assert_eq!(flight.sum().messages, 1);
+        assert_eq!(flight.total().messages, 1);
     }
 
     #[test]
     fn bytes_that_are_not_known_stay_counted() {
         let mut flight = sent(2);
         flight.on_acked(index(1), index(2), None);
-        assert_eq!(flight.sum().bytes, 200);
+        assert_eq!(flight.total().bytes, 200);
     }
 }

@@ -1,4 +1,5 @@
-//! The encoding of entries for witnesses: indexes and terms without payloads ("hollow" entries).
+//! The encoding of *hollow* entries: indexes and terms without payloads. They are sent to
+//! witnesses, which vote but store no payloads.
 //!
 //! Sending each entry's header would cost eight bytes per entry. But indexes are consecutive and
 //! terms rarely change, so the entries of one term are run-length encoded in eight bytes.
@@ -11,7 +12,7 @@
 //! 8..    payload of a configuration
 //! ```
 //!
-//! The sender borrows full entries from its window and reads them as runs, without copying.
+//! The sender borrows full entries from its log and reads them as runs, without copying.
 
 use core::hash::{Hash, Hasher};
 
@@ -70,6 +71,7 @@ impl HollowRun<'_> {
         }
     }
 
+    /// The run's encoded header. For a run of entries, `payload_len` holds their count.
     pub(crate) fn header(&self) -> Header {
         match self {
             HollowRun::Entries { term, count } => Header {
@@ -90,15 +92,15 @@ impl HollowRun<'_> {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Source<'a> {
-    /// Whole entries of a sender's window, to be read as runs.
+    /// Whole entries, borrowed from the sender's log and read as runs.
     #[cfg_attr(feature = "serde", serde(borrow))]
     Lent(Entries<'a>),
     /// Encoded runs of a frame.
     Runs(&'a [u8]),
 }
 
-/// A series of entries without their payloads. Two with the same contents are equal, whether
-/// borrowed from the log or received.
+/// A series of entries without their payloads. Equality compares the runs, whether they are
+/// borrowed from the log or were received.
 #[doc(alias = "without_payload")]
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -194,26 +196,27 @@ impl<'a> Iterator for HollowIter<'a> {
 
     fn next(&mut self) -> Option<HollowRun<'a>> {
         match &mut self.rest {
-            Source::Lent(entries) => next_of_entries(entries),
-            Source::Runs(bytes) => next_of_runs(bytes),
+            Source::Lent(entries) => take_run(entries),
+            Source::Runs(bytes) => decode_run(bytes),
         }
     }
 }
 
-fn next_of_runs<'a>(bytes: &mut &'a [u8]) -> Option<HollowRun<'a>> {
+/// Decodes the next run of a frame, and advances `bytes` past it.
+fn decode_run<'a>(bytes: &mut &'a [u8]) -> Option<HollowRun<'a>> {
     let header = Header::decode(bytes)?;
-    let (_, behind) = bytes.split_at_checked(ENTRY_HEADER_BYTES)?;
+    let (_, after_header) = bytes.split_at_checked(ENTRY_HEADER_BYTES)?;
     let (run, rest) = match header.kind {
         EntryKind::Hollow => {
             let count = u32::try_from(header.payload_len).ok()?;
             let term = header.term;
             (
                 (count > 0).then_some(HollowRun::Entries { term, count })?,
-                behind,
+                after_header,
             )
         }
         EntryKind::Configuration => {
-            let (payload, rest) = behind.split_at_checked(header.payload_len)?;
+            let (payload, rest) = after_header.split_at_checked(header.payload_len)?;
             let term = header.term;
             (HollowRun::Configuration { term, payload }, rest)
         }
@@ -224,7 +227,7 @@ fn next_of_runs<'a>(bytes: &mut &'a [u8]) -> Option<HollowRun<'a>> {
 }
 
 /// Takes the next configuration, or the longest run of other entries with the same term.
-fn next_of_entries<'a>(entries: &mut Entries<'a>) -> Option<HollowRun<'a>> {
+fn take_run<'a>(entries: &mut Entries<'a>) -> Option<HollowRun<'a>> {
     let (first, bytes, rest) = entries.split_first()?;
     *entries = rest;
     let term = first.term;

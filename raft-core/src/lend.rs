@@ -1,4 +1,6 @@
-//! The request for compacted entries from the driver's storage.
+//! The leader's request for compacted entries. The driver (the code that does a node's I/O) reads
+//! them from its storage and *lends* them: it passes them to the leader, which sends them on
+//! without keeping them.
 
 use quorum::NodeId;
 

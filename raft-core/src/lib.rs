@@ -50,7 +50,7 @@
 //!         raft.handle_persisted(now, ticket)?;
 //!     }
 //!     while let Some(_draft) = raft.poll_draft(now, Ready::All, &mut buffer)? {
-//!         // Send it. A cluster of one has no messages.
+//!         // Send the encoded message. A cluster of one has no messages.
 //!     }
 //!     while let Some(Committed::Command(entry)) = raft.poll_committed() {
 //!         applied.push(entry.payload.to_vec());
@@ -60,9 +60,10 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! A vote or an acknowledgement cannot be built until the [`Ticket`] of the write that it rests on
-//! is returned, so no order of calls sends it too early. Before you write an event loop, read "The
-//! driver's contract" in the README. The README also has a complete loop with snapshots.
+//! Each write has a [`Ticket`], which you return once the write is durable. A vote or an
+//! acknowledgement that depends on the write cannot be built before then, so no order of calls
+//! sends it too early. Before you write an event loop, read "The driver's contract" in the README.
+//! The README also has a complete loop with snapshots.
 //!
 //! # Main types
 //!

@@ -6,8 +6,13 @@
 //! Messages do not name the receiver's incarnation. A request meant for an earlier incarnation is
 //! harmless: the reply carries the new one, and counts only if the configuration lists it.
 //!
-//! A *round* is a numbered heartbeat, whose number followers echo. The *window* is the fixed-size
-//! buffer that holds the uncompacted log.
+//! Vocabulary:
+//!
+//! - A *round* is a numbered heartbeat, whose number followers echo.
+//! - The *window* is the fixed-size buffer that holds the uncompacted log.
+//! - A *witness* is a voter that stores no payloads, and *hollow* means without them.
+//! - To *quiesce* is to stop the heartbeats of an idle group.
+//! - A node gets a new *incarnation* whenever it starts with empty storage.
 
 use crate::durable::Durable;
 use crate::entry::Entries;
@@ -61,7 +66,7 @@ impl Sender {
     }
 
     /// A placeholder message, whose body the caller replaces.
-    pub(crate) const fn blank<'a>(self) -> Message<'a> {
+    pub(crate) const fn placeholder<'a>(self) -> Message<'a> {
         self.with_body(Body::TimeoutNow)
     }
 }
@@ -123,8 +128,8 @@ pub struct PreVoteReply {
     pub attempt: u32,
     /// Whether the sender would grant its vote.
     pub is_granted: bool,
-    /// Only in a refusal: the log is committed up to this entry, and the requester is not a member
-    /// there. A requester that lacks the entry has been removed.
+    /// Only in a refusal: the log is committed up to this entry, and the configuration at that
+    /// entry does not list the requester. If the requester's log is older, it has been removed.
     pub removed_at: Option<EntryId>,
 }
 
@@ -186,8 +191,8 @@ pub struct Hollow<'a> {
     pub entries: HollowEntries<'a>,
 }
 
-/// The response to AppendEntries. It carries both progress and a rejection, so that neither can
-/// displace the other.
+/// The response to AppendEntries. One message can report both progress and a rejection, so a
+/// follower needs only one pending response.
 #[doc(alias = "AppendEntriesResponse")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -227,7 +232,7 @@ pub struct ChunkAck {
     pub stored: u64,
 }
 
-/// The InstallSnapshot message: one chunk of a snapshot. The state machine never holds its bytes:
+/// The InstallSnapshot message: one chunk of a snapshot. A node never holds the snapshot's bytes:
 /// the sender's driver supplies them when it encodes the message, and the receiver's driver stores
 /// them.
 #[doc(alias = "InstallSnapshot")]
@@ -296,17 +301,18 @@ pub struct ReadReply {
 pub struct Quiet {
     /// The leader's commit index, which is also its last index.
     pub commit: LogIndex,
-    /// Identifies the attempt. No append uses this round until the group wakes.
+    /// Identifies the attempt. No append carries this round number until the group wakes.
     pub round: Round,
 }
 
-/// Answers a request for quiescence, a [`Quiet`]. It promises nothing and acknowledges no round.
+/// Answers a request for quiescence, a [`Quiet`]. Unlike an [`Ack`], it does not count towards
+/// leases, reads or check-quorum.
 #[doc(alias = "quiescence")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct QuietReply {
-    /// The attempt; zero from a node that has not been asked.
+    /// The round of the request that this answers. Zero if the sender has received none.
     pub round: Round,
     /// Whether the sender is quiescent. `false` asks the leader to wake too.
     pub is_quiet: bool,

@@ -6,12 +6,12 @@
 //!   [`read`] and [`transfer`].
 //! - Sending: [`pending`], [`outbox`], [`flow`], and the steady-state [`fast_path`].
 //! - Extensions: [`broadcast`], [`capabilities`], [`change`], [`clock_correction`],
-//!   [`compaction_hold`], [`lend`], [`quiescence`] and [`witness`].
+//!   [`compaction_hold`], [`lend`] (catch-up from storage), [`quiescence`] and [`witness`].
 //!
 //! A *round* is a counter that the leader increments for each heartbeat or batch of reads.
 //! Followers echo it, which tells the leader how recent a response is.
 //!
-//! The member table is the last field of [`Node`] and is unsized behind a reference, so the code is
+//! The member table is the last field of [`Node`]. Methods see it as an unsized type, so they are
 //! compiled once for all group sizes.
 //!
 //! The *window* is the fixed-size buffer that holds the uncompacted log. A *slot* is a member's row
@@ -63,8 +63,8 @@ use crate::types::{LogIndex, RoleName, Snapshot, Term};
 use crate::window::Window;
 pub(crate) use state::*;
 
-/// The fields that most calls touch come first, where a microcontroller reaches them with short
-/// instructions.
+/// The state of one node. The fields that most calls touch come first, where a microcontroller
+/// reaches them with short instructions.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[repr(C)]
 pub(crate) struct Node<S: ?Sized = Slots> {
@@ -87,12 +87,15 @@ pub(crate) struct Node<S: ?Sized = Slots> {
     pub(crate) timers: TimerTable<Timer, TIMERS>,
     pub(crate) leader: Option<NodeId>,
     pub(crate) election: Election,
-    /// Since when there is unpersisted state. No write is offered while this is `None`.
+    /// When the oldest change that is not durable yet was made. `poll_persist` returns nothing
+    /// while this is `None`.
     pub(crate) dirty_since: Option<Instant>,
     /// A reading far before `now`, which suggests that the clock was set back. It is kept until
     /// [`clock_correction`] confirms it, and ignored once `now` advances.
     pub(crate) clock_check: Latest,
-    pub(crate) incoming: Option<Incoming>,
+    /// The snapshot that is being received.
+    pub(crate) incoming: Option<IncomingSnapshot>,
+    /// Replies that are pending for nodes outside the configuration.
     pub(crate) non_members: NonMembers,
     pub(crate) config: Config,
     /// The snapshot that precedes the log window.
@@ -130,17 +133,17 @@ impl Node {
     /// Whether this node may campaign.
     ///
     /// It must be a voter in the latest configuration or, while that is uncommitted here, in the
-    /// previous one. Otherwise a leader that appended its own removal and then stepped down could
-    /// have the only log that can win, and never campaign. A node that was told of its removal
-    /// cannot win, and stays passive until it receives a new configuration.
+    /// previous one. Otherwise a leader that appended its own removal and then stepped down would
+    /// never campaign again, although its log may be the only one that can win. A node that was
+    /// told of its removal cannot win, and stays passive until it receives a new configuration.
     pub(crate) fn is_electable(&self) -> bool {
-        let votes =
+        let is_or_was_voter =
             self.is_voter() || (self.membership.was_voter && self.membership.index > self.commit);
         let is_removed = !self
             .window
             .last()
             .is_up_to_date_with(self.membership.removal_entry);
-        votes && !is_removed && !self.is_witness()
+        is_or_was_voter && !is_removed && !self.is_witness()
     }
 
     /// Every member but this node.
@@ -166,18 +169,18 @@ impl Node {
         self.commit.min(self.storage.log_durable().get())
     }
 
-    /// `observe` for hot paths. Drivers pass one clock reading to several calls, so it often
-    /// repeats.
+    /// Like `observe_time`, but skips the call if the time has not changed. Drivers often pass one
+    /// clock reading to several calls.
     #[inline(always)]
-    fn observe_again(&mut self, now: Instant) {
+    fn observe_if_new(&mut self, now: Instant) {
         if now != self.now || self.write.awaits_clock_reading {
-            self.observe(now);
+            self.observe_time(now);
         }
     }
 
     /// Records the time of the current call.
     #[inline(never)]
-    fn observe(&mut self, now: Instant) {
+    fn observe_time(&mut self, now: Instant) {
         // A clock that goes back is treated as stopped.
         if now < self.now {
             self.on_earlier_time(now);
@@ -185,18 +188,18 @@ impl Node {
             self.now = now;
         }
         if self.write.awaits_clock_reading {
-            self.finish_untimed_call();
+            self.finish_call_without_now();
         }
     }
 
     /// Completes a call that had no `now` argument: starts the timeout of its write, and resumes
     /// leadership if the call woke a quiescent leader.
-    fn finish_untimed_call(&mut self) {
+    fn finish_call_without_now(&mut self) {
         self.write.awaits_clock_reading = false;
         if let Some(since) = &mut self.dirty_since {
             *since = self.now;
         }
-        // A leader that was not quiescent already has this timer.
+        // The check-quorum timer is unset on a leader only if it was quiescent.
         if !self.timers.is_set(Timer::Quorum) {
             self.wake_up(quiescence::WakeReason::Time);
         }
@@ -232,7 +235,7 @@ impl Node {
     }
 
     /// Fails if the node has stopped after a fault.
-    pub(crate) fn live(&self) -> Result<(), Fault> {
+    pub(crate) fn check_alive(&self) -> Result<(), Fault> {
         match self.fault {
             None => Ok(()),
             Some(fault) => Err(fault),
@@ -246,21 +249,21 @@ impl Node {
         if self.dirty_since.is_none() {
             self.dirty_since = Some(self.now);
             if !self.is_quiet() && !self.timers.is_set(Timer::Disk) {
-                self.arm_disk();
+                self.arm_disk_timer();
             }
         }
     }
 
     /// `mark_dirty` for calls without a `now` argument. `self.now` may be old and would make the
     /// write look late, so the timeout starts at the next call with a time.
-    pub(crate) fn mark_dirty_untimed(&mut self) {
+    pub(crate) fn mark_dirty_without_now(&mut self) {
         if self.dirty_since.is_none() {
             self.mark_dirty();
             self.write.awaits_clock_reading = true;
         }
     }
 
-    fn arm_disk(&mut self) {
+    fn arm_disk_timer(&mut self) {
         if let Some(since) = self.dirty_since {
             self.timers.set(
                 Timer::Disk,

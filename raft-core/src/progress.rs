@@ -13,7 +13,7 @@ pub struct MemberProgress {
     pub matched: LogIndex,
     /// The next index to send (`nextIndex`).
     pub next: LogIndex,
-    /// The bytes of entries that may be sent before the member reports more free space.
+    /// The free space in the member's in-memory log, in bytes, less the entries in flight.
     pub room: u32,
     /// Its replication state.
     pub catching_up: CatchingUp,
@@ -33,7 +33,8 @@ pub enum CatchingUp {
     Probing,
     /// Entries are pipelined as they are proposed.
     Replicating,
-    /// The member needs compacted entries, which the driver serves from storage.
+    /// The member needs compacted entries, which the driver reads from storage and "lends" to the
+    /// leader to send.
     Lending,
     /// The member needs compacted entries, and is being sent the snapshot.
     Snapshot {

@@ -7,9 +7,11 @@
 //! A queue with one item per read could overflow. Instead, reads that wait for the same
 //! confirmation share a [`Batch`]: a range of ticket numbers and a stage. The last batch collects
 //! new reads until its request is sent, and then a new batch starts. So [`BATCHES`] batches serve
-//! any number of reads. `Full` occurs only if outcomes are not fetched, or the state machine lags.
+//! any number of reads. A read is refused as `Full` only if outcomes are not fetched, or the state
+//! machine lags.
 //!
-//! A *round* is a numbered heartbeat, whose number followers echo.
+//! A *round* is a numbered heartbeat, whose number followers echo. An entry is *delivered* once it
+//! has been handed to the application.
 
 mod outcome;
 
@@ -36,10 +38,11 @@ pub(crate) enum Stage {
     /// before that round was sent.
     Round { round: Round, index: LogIndex },
     /// On a follower: waiting for the leader's ReadIndex reply.
-    Asked,
+    Requested,
     /// Waiting for `index` to be delivered.
     Confirmed {
         index: LogIndex,
+        /// For a lease read, when the lease expires.
         valid_until: Option<Instant>,
     },
     /// Waiting for the driver to fetch the failure.
@@ -49,6 +52,7 @@ pub(crate) enum Stage {
 /// Reads with consecutive ticket numbers that are in the same stage.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Batch {
+    /// The first ticket number.
     pub(crate) first: u64,
     pub(crate) count: u32,
     /// When the reads time out.
@@ -60,7 +64,7 @@ pub(crate) struct Batch {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Reads {
     batches: Vec<Batch, BATCHES, u8>,
-    next: u64,
+    next_number: u64,
     /// On a leader: a local read or a member's request is waiting for a round.
     pub(crate) is_waiting: bool,
     /// On a follower: a ReadIndex request has to be sent.
@@ -76,9 +80,9 @@ impl Batch {
     }
 
     /// Whether the batch has no outcome yet.
-    fn is_open(&self, delivered: LogIndex) -> bool {
+    fn is_pending(&self, delivered: LogIndex) -> bool {
         match self.stage {
-            Stage::Gathering | Stage::Round { .. } | Stage::Asked => true,
+            Stage::Gathering | Stage::Round { .. } | Stage::Requested => true,
             Stage::Confirmed { index, .. } => delivered < index,
             Stage::Failed(_) => false,
         }
@@ -86,7 +90,7 @@ impl Batch {
 
     /// Merges the following batch into this one, if both are confirmed or both failed in the same
     /// way. The earlier deadline applies.
-    fn absorb(&mut self, later: &Batch) -> bool {
+    fn merge(&mut self, later: &Batch) -> bool {
         let is_next = self.end() == later.first;
         let (true, Some(count)) = (is_next, self.count.checked_add(later.count)) else {
             return false;
@@ -116,7 +120,7 @@ impl Reads {
     pub(crate) const fn new() -> Self {
         Reads {
             batches: Vec::new(),
-            next: 0,
+            next_number: 0,
             is_waiting: false,
             request_due: false,
             lease_after: Instant::ZERO,
@@ -156,7 +160,7 @@ impl Reads {
                 .checked_sub(1)
                 .and_then(|at| self.batches.get_mut(at));
             if let (Some(earlier), Some(later)) = (earlier, later)
-                && earlier.absorb(&later)
+                && earlier.merge(&later)
             {
                 self.drop_batch(position);
                 return true;
@@ -166,23 +170,23 @@ impl Reads {
     }
 
     fn is_gathering(&self) -> bool {
-        self.last_waits_for(Stage::Gathering)
+        self.can_join_last(Stage::Gathering)
     }
 
     /// Whether the next ticket can join the last batch: it is in `stage`, and the numbers are
     /// consecutive. They are not if a later batch has already completed.
-    fn last_waits_for(&self, stage: Stage) -> bool {
+    fn can_join_last(&self, stage: Stage) -> bool {
         self.batches.last().is_some_and(|last| {
-            last.stage == stage && last.end() == self.next && last.count < u32::MAX
+            last.stage == stage && last.end() == self.next_number && last.count < u32::MAX
         })
     }
 
     /// Reopens the last batch for new reads, if its round has not been sent yet.
-    pub(crate) fn regather(&mut self, unsent: Round) {
+    pub(crate) fn reopen_batch(&mut self, unsent: Round) {
         if let Some(last) = self.batches.last_mut()
             && let Stage::Round { round, .. } = last.stage
             && round == unsent
-            && last.end() == self.next
+            && last.end() == self.next_number
         {
             last.stage = Stage::Gathering;
         }
@@ -195,8 +199,8 @@ impl Reads {
         stage: Stage,
         deadline: Instant,
     ) -> Option<ReadTicket> {
-        let number = self.next;
-        let can_join = self.last_waits_for(stage);
+        let number = self.next_number;
+        let can_join = self.can_join_last(stage);
         match self.batches.last_mut() {
             Some(last) if can_join => {
                 last.count = last.count.saturating_add(1);
@@ -213,7 +217,7 @@ impl Reads {
                 self.batches.push(batch).ok()?;
             }
         }
-        self.next = number.saturating_add(1);
+        self.next_number = number.saturating_add(1);
         Some(ReadTicket { nonce, number })
     }
 
@@ -224,14 +228,18 @@ impl Reads {
     /// Whether there is room for another batch, or will be once outcomes are fetched. If not, the
     /// last batch stays open, so that new reads always have one to join.
     pub(crate) fn has_batch_room(&self, delivered: LogIndex) -> bool {
-        !self.is_full() || self.batches().iter().any(|batch| !batch.is_open(delivered))
+        !self.is_full()
+            || self
+                .batches()
+                .iter()
+                .any(|batch| !batch.is_pending(delivered))
     }
 
     /// Fails all reads that the leader has not confirmed yet.
     pub(crate) fn fail_unconfirmed(&mut self, reason: ReadFailure) {
         for batch in self.batches_mut() {
             match batch.stage {
-                Stage::Gathering | Stage::Round { .. } | Stage::Asked => {
+                Stage::Gathering | Stage::Round { .. } | Stage::Requested => {
                     batch.stage = Stage::Failed(reason);
                 }
                 Stage::Confirmed { .. } | Stage::Failed(_) => {}
@@ -252,7 +260,7 @@ impl Reads {
     /// Fails the reads that have timed out.
     pub(crate) fn expire(&mut self, now: Instant, delivered: LogIndex) {
         for batch in self.batches_mut() {
-            if batch.is_open(delivered) && batch.deadline <= now {
+            if batch.is_pending(delivered) && batch.deadline <= now {
                 batch.stage = Stage::Failed(ReadFailure::TimedOut);
             }
         }
@@ -263,14 +271,14 @@ impl Reads {
         let open = self
             .batches()
             .iter()
-            .filter(|batch| batch.is_open(delivered));
+            .filter(|batch| batch.is_pending(delivered));
         open.map(|batch| batch.deadline).min()
     }
 
-    /// The next outcome.
+    /// Takes the outcome of one completed read.
     pub(crate) fn pop(&mut self, nonce: u64, delivered: LogIndex) -> Option<ReadOutcome> {
-        let is_over = |batch: &Batch| !batch.is_open(delivered);
-        let position = self.batches().iter().position(is_over)?;
+        let is_complete = |batch: &Batch| !batch.is_pending(delivered);
+        let position = self.batches().iter().position(is_complete)?;
         let batch = self.batches.get_mut(position)?;
         let number = batch.first;
         let ticket = ReadTicket { nonce, number };
@@ -281,7 +289,7 @@ impl Reads {
                 valid_until,
             },
             Stage::Failed(reason) => ReadOutcome::Failed { ticket, reason },
-            Stage::Gathering | Stage::Round { .. } | Stage::Asked => return None,
+            Stage::Gathering | Stage::Round { .. } | Stage::Requested => return None,
         };
         batch.first = number.saturating_add(1);
         batch.count = batch.count.saturating_sub(1);
@@ -298,7 +306,7 @@ impl Reads {
 
     /// The number of tickets issued.
     pub(crate) const fn issued(&self) -> u64 {
-        self.next
+        self.next_number
     }
 
     /// The number of reads that are pending, or whose outcome has not been fetched.
@@ -307,12 +315,13 @@ impl Reads {
         counts.fold(0, u64::saturating_add)
     }
 
-    /// Writes the canonical form. Ticket numbers are omitted, except for whether they are
-    /// consecutive and what replies are compared with. Deadlines are durations only if `is_timed`.
+    /// Writes the canonical form, by which a model checker compares states. It records whether
+    /// ticket numbers are consecutive. It includes the numbers themselves only where they identify
+    /// a ReadIndex request (a "question"). Deadlines are durations only if `is_timed`.
     pub(crate) fn canonical(&self, now: Instant, nonce: u64, is_timed: bool, form: &mut Form<'_>) {
         form.flag(self.is_waiting);
         form.flag(self.request_due);
-        form.own_question(nonce, self.next);
+        form.own_question(nonce, self.next_number);
         let mut end = None;
         for batch in &self.batches {
             form.put(u64::from(batch.count));
@@ -323,7 +332,7 @@ impl Reads {
             } else {
                 form.flag(batch.deadline <= now);
             }
-            if matches!(batch.stage, Stage::Gathering | Stage::Asked) {
+            if matches!(batch.stage, Stage::Gathering | Stage::Requested) {
                 form.own_question(nonce, batch.first);
             }
             match batch.stage {
@@ -333,7 +342,7 @@ impl Reads {
                     form.round(round);
                     form.index(index);
                 }
-                Stage::Asked => form.put(2),
+                Stage::Requested => form.put(2),
                 Stage::Confirmed { index, valid_until } => {
                     form.put(3);
                     form.index(index);
@@ -352,7 +361,8 @@ impl Reads {
                 }
             }
         }
-        form.flag(end == Some(self.next));
+        form.flag(end == Some(self.next_number));
+        // The top bit marks the end of the list.
         form.put(self.batches.len() as u64 | 1 << 63);
     }
 }
@@ -362,7 +372,7 @@ impl Reads {
 mod tests {
     use super::*;
 
-    const NONE: LogIndex = LogIndex::ZERO;
+    const NOTHING_DELIVERED: LogIndex = LogIndex::ZERO;
 
     fn confirmed(index: u64) -> Stage {
         Stage::Confirmed {
@@ -377,11 +387,11 @@ mod tests {
         let ticket = |number| ReadTicket { nonce: 7, number };
         for number in 0..1000 {
             assert!(reads.reserve());
-            let made = reads.add(7, Stage::Gathering, Instant::MAX);
-            assert_eq!(made, Some(ticket(number)));
+            let issued = reads.add(7, Stage::Gathering, Instant::MAX);
+            assert_eq!(issued, Some(ticket(number)));
         }
         assert_eq!((reads.batches().len(), reads.count()), (1, 1000));
-        assert_eq!(reads.pop(7, NONE), None);
+        assert_eq!(reads.pop(7, NOTHING_DELIVERED), None);
         reads.batches_mut()[0].stage = confirmed(3);
         assert_eq!(reads.pop(7, LogIndex::new(2)), None, "not delivered yet");
         for number in 0..1000 {
@@ -398,13 +408,16 @@ mod tests {
         for deadline in [900, 50] {
             let _ = reads.add(7, Stage::Gathering, Instant::from_micros(deadline));
         }
-        assert_eq!(reads.next_deadline(NONE), Some(Instant::from_micros(50)));
-        reads.expire(Instant::from_micros(50), NONE);
+        assert_eq!(
+            reads.next_deadline(NOTHING_DELIVERED),
+            Some(Instant::from_micros(50))
+        );
+        reads.expire(Instant::from_micros(50), NOTHING_DELIVERED);
         for _ in 0..2 {
             let reason = ReadFailure::TimedOut;
             let is_failed =
                 |outcome| matches!(outcome, ReadOutcome::Failed { reason: it, .. } if it == reason);
-            assert!(reads.pop(7, NONE).is_some_and(is_failed));
+            assert!(reads.pop(7, NOTHING_DELIVERED).is_some_and(is_failed));
         }
     }
 
@@ -415,15 +428,15 @@ mod tests {
         let mut reads = Reads::new();
         let _ = reads.add(7, Stage::Gathering, Instant::MAX);
         let _ = reads.add(7, confirmed(1), Instant::MAX);
-        let ended = reads.pop(7, LogIndex::new(1)).expect("by lease");
-        assert_eq!(ended.ticket().number, 1);
+        let completed = reads.pop(7, LogIndex::new(1)).expect("by lease");
+        assert_eq!(completed.ticket().number, 1);
         let ticket = reads.add(7, Stage::Gathering, Instant::MAX);
         assert_eq!(ticket.map(|ticket| ticket.number), Some(2));
         for batch in reads.batches_mut() {
             batch.stage = confirmed(1);
         }
-        let ended = [(); 2].map(|()| reads.pop(7, LogIndex::new(1)));
-        let numbers = ended.map(|outcome| outcome.map(|outcome| outcome.ticket().number));
+        let completed = [(); 2].map(|()| reads.pop(7, LogIndex::new(1)));
+        let numbers = completed.map(|outcome| outcome.map(|outcome| outcome.ticket().number));
         assert_eq!(numbers, [Some(0), Some(2)]);
     }
 

@@ -11,11 +11,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::{Config, ConfigBuilder, Entries, InFlight};
 
 /// The largest `lease_share`: the whole period in which followers refuse to vote, in units of
-/// 2^-32. It corresponds to zero drift in [`ConfigBuilder::lease`]. A longer lease would outlast
-/// that period.
+/// 2^-32. It corresponds to zero drift in [`ConfigBuilder::lease`]. With a larger share, another
+/// leader could be elected during a lease.
 const LEASE_SHARE_MAX: u64 = 1 << 32;
 
-/// Reads the fields of a [`Config`], in the order in which its derive writes them.
+/// Deserializes a [`Config`] without validating it. The fields are in the same order as in
+/// `Config`, which documents them.
 #[derive(Deserialize)]
 #[serde(remote = "Config", rename = "Config")]
 struct Unchecked {

@@ -165,8 +165,8 @@ use client::Session;
 
 /// A session's id: the log index of the entry that registered it.
 ///
-/// It is unique only within one group. Together with the nonce, as in a [`Request`], it is also
-/// safe against another group or a recreated one.
+/// It is unique only within one group. A [`Request`] also carries the nonce, which tells the
+/// session from one with the same id in another group, or in a recreated one.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
 )]
@@ -259,9 +259,9 @@ pub struct Registered {
 ///
 /// The state machine applied entries out of order or twice, or registered twice in one entry.
 ///
-/// Only that case is detected. A registration that is applied again goes unnoticed while its
-/// session is in the table, or after the newest sessions were closed. So does any other command
-/// that is applied again or out of order.
+/// Not every such mistake is detected. A registration that is applied again goes unnoticed while
+/// its session is in the table, or after the newest sessions were closed. Other commands are never
+/// checked for their order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -318,7 +318,11 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
     ///
     /// [`OutOfOrder`] unless `index` is above every session id in the table; nothing changed.
     pub fn register(&mut self, index: LogIndex, nonce: u64) -> Result<Registered, OutOfOrder> {
-        if let Some(found) = self.sessions.iter_mut().find(|held| held.nonce == nonce) {
+        if let Some(found) = self
+            .sessions
+            .iter_mut()
+            .find(|existing| existing.nonce == nonce)
+        {
             found.mark_used(index);
             return Ok(Registered {
                 session: found.id,
@@ -327,7 +331,7 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
             });
         }
         let session = SessionId::new(index.value());
-        if let Some(newest) = self.sessions.last().map(|held| held.id)
+        if let Some(newest) = self.sessions.last().map(|existing| existing.id)
             && newest >= session
         {
             return Err(OutOfOrder { newest });
@@ -345,11 +349,11 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
     /// Closes a session, for a committed command from its client. Returns `false` if no session has
     /// that id and nonce.
     pub fn unregister(&mut self, session: SessionId, nonce: u64) -> bool {
-        let is_here = self.find(session, nonce).is_some();
-        if is_here {
-            self.sessions.retain(|held| held.id != session);
+        let exists = self.find(session, nonce).is_some();
+        if exists {
+            self.sessions.retain(|other| other.id != session);
         }
-        is_here
+        exists
     }
 
     /// Decides whether to execute the command committed at `index`, and marks its session as used.
@@ -381,7 +385,9 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
     }
 
     fn position(&self, session: SessionId) -> Option<usize> {
-        let found = self.sessions.binary_search_by_key(&session, |held| held.id);
+        let found = self
+            .sessions
+            .binary_search_by_key(&session, |other| other.id);
         found.ok()
     }
 
@@ -391,15 +397,17 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         nonce: u64,
     ) -> Option<&mut Session<OUTSTANDING, ANSWER_BYTES>> {
         let position = self.position(session)?;
-        let held = self.sessions.get_mut(position)?;
-        (held.nonce == nonce).then_some(held)
+        let found = self.sessions.get_mut(position)?;
+        (found.nonce == nonce).then_some(found)
     }
 
     /// Removes the least recently used session, by log index.
     fn evict(&mut self) -> Option<SessionId> {
         let oldest = self.sessions.iter();
-        let oldest = oldest.min_by_key(|held| (held.used, held.id))?.id;
-        self.sessions.retain(|held| held.id != oldest);
+        let oldest = oldest
+            .min_by_key(|session| (session.last_used, session.id))?
+            .id;
+        self.sessions.retain(|session| session.id != oldest);
         Some(oldest)
     }
 }

@@ -2,7 +2,12 @@
 //!
 //! There are at most 64 members, so that a set of them fits in a `u64`.
 //!
-//! A *round* is a numbered heartbeat, whose number followers echo.
+//! Vocabulary:
+//!
+//! - A *round* is a numbered heartbeat, whose number followers echo.
+//! - A member's `Standing` is its role, such as voter or learner.
+//! - A member's `Capacity` is its capabilities: its versions and size limits.
+//! - To *quiesce* ("quiet") is to stop the heartbeats of an idle group.
 
 use core::num::NonZeroU32;
 
@@ -12,7 +17,7 @@ use quorum::{Member, NodeId};
 use crate::capacity::Capacity;
 use crate::compiled;
 use crate::configuration::Standing;
-use crate::flight::Flight;
+use crate::flight::Inflights;
 use crate::types::{Identity, LogIndex, Round, low_half};
 
 /// The replies pending for one node.
@@ -60,6 +65,7 @@ impl Replies {
         quiet: None,
     };
 
+    /// Whether a vote or pre-vote reply is pending.
     pub(crate) const fn is_pending(&self) -> bool {
         self.vote || self.pre_vote.is_some()
     }
@@ -81,18 +87,23 @@ impl Replies {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Flow {
     /// Looking for the index where the logs match, one append at a time, without advancing `next`.
+    /// `sent` says that an append is in flight.
     Probe { sent: bool },
     /// Pipelining: `next` runs ahead of the acknowledgements.
-    Replicate(Flight),
+    Replicate(Inflights),
     /// The driver serves compacted entries from storage, one append at a time.
-    Lend {
-        asked: bool,
+    Fetch {
+        /// The driver has been asked for the next entries.
+        is_requested: bool,
         overdue: Option<NonZeroU32>,
     },
     /// The follower needs compacted entries, and gets the snapshot one chunk at a time.
     Snapshot {
+        /// The last index that the snapshot covers.
         index: LogIndex,
+        /// The number of bytes that the follower has stored.
         offset: u64,
+        /// A chunk is in flight.
         sent: bool,
         overdue: Option<NonZeroU32>,
     },
@@ -100,8 +111,8 @@ pub(crate) enum Flow {
 
 impl Flow {
     /// Entries have yet to be requested from the driver.
-    pub(crate) const LEND: Flow = Flow::Lend {
-        asked: false,
+    pub(crate) const FETCH_DUE: Flow = Flow::Fetch {
+        is_requested: false,
         overdue: None,
     };
 }
@@ -128,7 +139,7 @@ impl ForwardedReadSlot {
     }
 
     pub(crate) fn stage(&self) -> Option<ForwardedStage> {
-        self.get().map(|asked| asked.stage)
+        self.get().map(|request| request.stage)
     }
 }
 
@@ -159,15 +170,16 @@ pub(crate) struct Progress {
     pub(crate) round_sent: Round,
     pub(crate) round_acked: Round,
     /// The start time of the latest acknowledged round.
-    pub(crate) contact: Instant,
+    pub(crate) heard_at: Instant,
     /// The member's latest ReadIndex request.
     pub(crate) forwarded_read: ForwardedReadSlot,
-    /// It was sent chunks of the current snapshot. Tracked only if compaction can be held.
+    /// The member was sent chunks of the current snapshot. Tracked only if the settings let it
+    /// delay compaction.
     pub(crate) got_chunks: bool,
-    /// It has acknowledged a new round since the last heartbeat.
-    pub(crate) has_answered: bool,
+    /// The member has acknowledged a new round since the last heartbeat.
+    pub(crate) has_acked: bool,
     /// Counts acknowledged heartbeats, to schedule capability handshakes.
-    pub(crate) beats: u8,
+    pub(crate) acked_heartbeats: u8,
 }
 
 impl Progress {
@@ -181,27 +193,29 @@ impl Progress {
             commit_sent: LogIndex::ZERO,
             round_sent: Round::ZERO,
             round_acked: Round::ZERO,
-            contact: now,
+            heard_at: now,
             forwarded_read: ForwardedReadSlot::default(),
             got_chunks: false,
-            has_answered: false,
-            beats: 0,
+            has_acked: false,
+            acked_heartbeats: 0,
         }
     }
 }
 
 impl Progress {
-    /// Switches to catch-up from storage or a snapshot, if the next entry is compacted.
+    /// Starts catch-up if the next entry is compacted, that is, at or before `base`. The member
+    /// gets entries from storage if `can_fetch`, and otherwise the snapshot.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
-    pub(crate) fn fall_behind(&mut self, base: LogIndex, lends: bool) {
-        if self.next > base || matches!(self.flow, Flow::Lend { .. } | Flow::Snapshot { .. }) {
+    pub(crate) fn maybe_catch_up(&mut self, base: LogIndex, can_fetch: bool) {
+        if self.next > base || matches!(self.flow, Flow::Fetch { .. } | Flow::Snapshot { .. }) {
             return;
         }
-        // A member with no room may be down, so wait for it to answer the latest heartbeat.
+        // `room` is set to zero for a member that has stopped responding. Treat its first chunk as
+        // sent, so that it gets none until it answers the latest heartbeat.
         let is_silent = self.room == 0;
         let latest = NonZeroU32::new(low_half(self.round_sent.value()));
-        self.flow = if lends {
-            Flow::LEND
+        self.flow = if can_fetch {
+            Flow::FETCH_DUE
         } else {
             Flow::Snapshot {
                 index: base,

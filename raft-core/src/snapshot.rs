@@ -1,4 +1,5 @@
-//! Received snapshot chunks, and the receipts for storing them.
+//! Received snapshot chunks ([`Piece`]), and the receipts with which the driver, the code that does
+//! a node's I/O, reports that it has stored them.
 
 use core::fmt;
 

@@ -106,9 +106,14 @@ impl StatusCell {
         (StatusWriter { cell, published }, StatusReader { cell })
     }
 
-    fn copy(&self, number: u32) -> &[AtomicU32; WORDS] {
+    /// The copy that the publication with this sequence number writes.
+    fn copy_for(&self, sequence: u32) -> &[AtomicU32; WORDS] {
         let [even, odd] = &self.copies;
-        if number.is_multiple_of(2) { even } else { odd }
+        if sequence.is_multiple_of(2) {
+            even
+        } else {
+            odd
+        }
     }
 }
 
@@ -134,12 +139,17 @@ impl StatusWriter<'_> {
         // A reader that sees any word stored below also sees the previous counter value, and so
         // detects that the copy it is reading is no longer current.
         fence(Ordering::Release);
-        for (atomic, word) in self.cell.copy(self.published).iter().zip(to_words(status)) {
+        for (atomic, word) in self
+            .cell
+            .copy_for(self.published)
+            .iter()
+            .zip(to_words(status))
+        {
             atomic.store(word, Ordering::Relaxed);
         }
         // A reader that sees this counter value also sees all words of its copy.
-        let number = self.published;
-        self.cell.published.store(number, Ordering::Release);
+        let sequence = self.published;
+        self.cell.published.store(sequence, Ordering::Release);
     }
 }
 
@@ -156,22 +166,23 @@ impl StatusReader<'_> {
     /// Returns `None` if a new status was published during each of the [`ATTEMPTS`] attempts; keep
     /// the previous value then. That cannot happen in an interrupt handler on the writer's core.
     pub fn read(&self) -> Option<Status> {
-        (0..ATTEMPTS).find_map(|_| self.attempt())
+        (0..ATTEMPTS).find_map(|_| self.try_read())
     }
 
-    fn attempt(&self) -> Option<Status> {
-        let number = self.cell.published.load(Ordering::Acquire);
+    fn try_read(&self) -> Option<Status> {
+        let sequence = self.cell.published.load(Ordering::Acquire);
         let mut words: Words = [0; WORDS];
-        for (word, atomic) in words.iter_mut().zip(self.cell.copy(number)) {
+        for (word, atomic) in words.iter_mut().zip(self.cell.copy_for(sequence)) {
             *word = atomic.load(Ordering::Relaxed);
         }
         // Pairs with the writer's fence: if any word is from a later write, so is the counter.
         fence(Ordering::Acquire);
-        let is_current = self.cell.published.load(Ordering::Relaxed) == number;
+        let is_current = self.cell.published.load(Ordering::Relaxed) == sequence;
         is_current.then(|| from_words(words))
     }
 }
 
+// The bits of the first word.
 const ROLE_MASK: u32 = 3;
 const HAS_LEADER: u32 = 4;
 const IS_QUIET: u32 = 8;
@@ -189,8 +200,8 @@ fn to_words(status: &Status) -> Words {
         0
     };
     let is_quiet = if status.is_quiet { IS_QUIET } else { 0 };
-    let [leader_low, leader_high] = halves(status.leader.map_or(0, NodeId::value));
-    let [commit_low, commit_high] = halves(status.commit.value());
+    let [leader_low, leader_high] = split_u64(status.leader.map_or(0, NodeId::value));
+    let [commit_low, commit_high] = split_u64(status.commit.value());
     let term = status.term.value();
     [
         role | has_leader | is_quiet,
@@ -217,17 +228,17 @@ fn from_words(words: Words) -> Status {
         2 => RoleName::Candidate,
         _ => RoleName::Leader,
     };
-    let leader = NodeId::new(joined(leader_low, leader_high));
+    let leader = NodeId::new(join_u64(leader_low, leader_high));
     Status {
         role,
         term: Term::new(term),
         leader: (flags & HAS_LEADER != 0).then_some(leader),
-        commit: LogIndex::new(joined(commit_low, commit_high)),
+        commit: LogIndex::new(join_u64(commit_low, commit_high)),
         is_quiet: flags & IS_QUIET != 0,
     }
 }
 
-fn halves(value: u64) -> [u32; 2] {
+fn split_u64(value: u64) -> [u32; 2] {
     let [a, b, c, d, e, f, g, h] = value.to_le_bytes();
     [
         u32::from_le_bytes([a, b, c, d]),
@@ -235,7 +246,7 @@ fn halves(value: u64) -> [u32; 2] {
     ]
 }
 
-fn joined(low: u32, high: u32) -> u64 {
+fn join_u64(low: u32, high: u32) -> u64 {
     u64::from(low) | (u64::from(high) << 32)
 }
 

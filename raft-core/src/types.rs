@@ -1,12 +1,12 @@
 //! Newtypes for the protocol's numbers: indexes, terms, incarnations and rounds.
 //!
 //! Terms have 32 bits, which lasts 136 years at one election per second. Compared with 64 bits,
-//! that saves 4 bytes per entry and 8 more per append, so the smallest frame carries 24 bytes of
-//! payload instead of 12. A group that runs out of terms keeps its leader, elects no other, and
-//! emits an event.
+//! that saves 4 bytes per entry and 8 more per append, so the smallest allowed message size leaves
+//! 24 bytes for a payload instead of 12. A group that runs out of terms keeps its leader, elects no
+//! other, and emits an event.
 //!
-//! Indexes have 64 bits. 32-bit indexes and rounds would save 3 KB of flash and 264 bytes of RAM,
-//! but a busy server would exhaust them in half a day.
+//! Indexes have 64 bits. Using 32 bits for indexes and rounds would save 3 KB of flash and 264
+//! bytes of RAM, but a busy server would exhaust them in half a day.
 
 use core::fmt;
 
@@ -188,8 +188,8 @@ impl fmt::Display for GroupId {
     }
 }
 
-/// Tells the incarnations of one node apart. A node that lost its storage picks a new random one,
-/// and is a non-member until the configuration lists it again.
+/// A random number that a node picks when it starts with empty storage. So a node that lost its
+/// storage gets a new one, and is a non-member until the configuration lists it again.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
 )]
@@ -301,6 +301,7 @@ pub struct Snapshot {
     pub last: EntryId,
     /// Its length in bytes.
     pub size: u64,
-    /// A checksum of the data, chosen by the driver. It tells two snapshots apart.
+    /// A checksum of the data, chosen by the driver. It distinguishes snapshots that end at the
+    /// same entry.
     pub checksum: u32,
 }

@@ -60,7 +60,7 @@ impl<'s> VarintWriter<'s> {
         self.number(u64::from(identity.incarnation.value()));
     }
 
-    pub(crate) fn entry(&mut self, id: EntryId) {
+    pub(crate) fn entry_id(&mut self, id: EntryId) {
         self.number(id.index.value());
         self.number(u64::from(id.term.value()));
     }
@@ -89,12 +89,13 @@ impl<'s> VarintReader<'s> {
         let (mut number, mut shift) = (0, 0);
         loop {
             let byte = self.byte()?;
-            let group = u64::from(byte & 0x7f);
-            let placed = group.checked_shl(shift)?;
-            if placed >> shift != group {
+            let low_bits = u64::from(byte & 0x7f);
+            let shifted = low_bits.checked_shl(shift)?;
+            // Bits were shifted out, so the value does not fit in a `u64`.
+            if shifted >> shift != low_bits {
                 return None;
             }
-            number |= placed;
+            number |= shifted;
             if byte < 0x80 {
                 return Some(number);
             }

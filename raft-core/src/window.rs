@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! | offsets, u32 each | entries ...             | base configuration | staged configuration |
-//!              data: [head, tail) or [head, high) and [0, tail)
+//!              data: [head, tail) or [head, wrap_end) and [0, tail)
 //! ```
 //!
 //! The offsets are a second ring, indexed by the low bits of the log index, so that lookup, append
@@ -23,7 +23,7 @@
 //! could then neither commit nor compact, ever. This limits an entry to half a window, and assumes
 //! that all windows have the same size. A follower that runs out of room emits an event.
 //!
-//! Methods take the buffer as an argument, because [`Raft`](crate::Raft) owns it.
+//! Methods take the buffer as the argument `memory`, because [`Raft`](crate::Raft) owns it.
 
 mod configuration;
 mod run;
@@ -54,7 +54,7 @@ pub(crate) struct Window {
     /// Where the next entry may start.
     tail: u32,
     /// Once the ring has wrapped, the end of the entries after `head`. Otherwise zero.
-    high: u32,
+    wrap_end: u32,
     /// The largest entry since the window was last empty.
     largest: u32,
     /// The length of the configuration that is active at `base`.
@@ -62,17 +62,18 @@ pub(crate) struct Window {
     staged_configuration_len: u16,
     /// The space for each of the two configurations.
     configuration_bytes: u32,
-    /// The number of offsets, a power of two. `data_len` is the space for entries in bytes.
-    offsets: u32,
+    /// The number of offsets, a power of two.
+    offset_count: u32,
+    /// The space for entries in bytes.
     data_len: u32,
     /// The bytes that proposals must leave free.
     reserve: u32,
     /// The longest reserved entry, which may also leave a gap at the end of the ring.
-    gap_min: u32,
+    reserved_entry_max: u32,
 }
 
 /// Compares only the base and the last entry, not positions in the ring. The owner compares the
-/// entries themselves, see [`Window::logical`].
+/// entries themselves, see [`Window::contents`].
 impl PartialEq for Window {
     fn eq(&self, other: &Self) -> bool {
         (self.base, self.last) == (other.base, other.last)
@@ -92,11 +93,12 @@ impl core::hash::Hash for Window {
 pub(crate) struct NoRoom;
 
 impl Window {
-    /// The smallest buffer for a node with up to `members` members. It holds twice the reserve.
+    /// The smallest buffer for a node with up to `members` members. It holds twice the *reserve*,
+    /// the space that proposals must leave free.
     pub(crate) const fn bytes_min(members: usize) -> usize {
         let fixed = 2 * configuration_bytes_max(members);
         let data = 2 * Self::reserve_bytes(members);
-        // The offset ring takes at most an eighth, plus what rounding costs.
+        // The smallest offset ring: the 18 reserved entries, rounded up to 32 offsets of 4 bytes.
         fixed + data + (RESERVED_ENTRIES + RESERVED_CONFIGURATIONS + 14) * 4
     }
 
@@ -111,15 +113,15 @@ impl Window {
         last: EntryId::ZERO,
         head: 0,
         tail: 0,
-        high: 0,
+        wrap_end: 0,
         largest: 0,
         base_configuration_len: 0,
         staged_configuration_len: 0,
         configuration_bytes: 0,
-        offsets: 0,
+        offset_count: 0,
         data_len: 0,
         reserve: 0,
-        gap_min: 0,
+        reserved_entry_max: 0,
     };
 
     /// An empty window over a buffer of this length. The error is the minimum length.
@@ -139,13 +141,13 @@ impl Window {
             offsets /= 2;
         }
         let data_len = memory_len.saturating_sub(configurations + offsets * 4);
-        let narrow = |bytes: usize| u32::try_from(bytes).map_err(|_| needed);
+        let to_u32 = |bytes: usize| u32::try_from(bytes).map_err(|_| needed);
         Ok(Window {
-            configuration_bytes: narrow(configuration_bytes_max(members))?,
-            offsets: narrow(offsets)?,
-            data_len: narrow(data_len)?,
-            reserve: narrow(Self::reserve_bytes(members))?,
-            gap_min: narrow(ENTRY_HEADER_BYTES + configuration_bytes_max(members))?,
+            configuration_bytes: to_u32(configuration_bytes_max(members))?,
+            offset_count: to_u32(offsets)?,
+            data_len: to_u32(data_len)?,
+            reserve: to_u32(Self::reserve_bytes(members))?,
+            reserved_entry_max: to_u32(ENTRY_HEADER_BYTES + configuration_bytes_max(members))?,
             ..Window::NONE
         })
     }
@@ -160,7 +162,7 @@ impl Window {
 
     /// The number of entries in the window.
     pub(crate) const fn len(&self) -> u32 {
-        // The count is at most `offsets`, so 32-bit arithmetic is enough.
+        // The count is at most `offset_count`, so 32-bit arithmetic is enough.
         low_half(self.last.index.value()).wrapping_sub(low_half(self.base.index.value()))
     }
 
@@ -168,10 +170,10 @@ impl Window {
     #[cfg_attr(not(target_pointer_width = "32"), inline)]
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn room(&self) -> u32 {
-        if self.len() >= self.offsets {
+        if self.len() >= self.offset_count {
             return 0;
         }
-        if self.high != 0 {
+        if self.wrap_end != 0 {
             self.head.saturating_sub(self.tail)
         } else {
             self.data_len.saturating_sub(self.tail).max(self.head)
@@ -181,14 +183,14 @@ impl Window {
     /// The largest proposal, header included, that an empty window accepts.
     pub(crate) fn entry_bytes_max(&self) -> usize {
         // Half, because the gap at the end of the ring can be as large. The smallest window holds
-        // twice the reserve, so this is never below `gap_min`.
+        // twice the reserve, so this is never below `reserved_entry_max`.
         (self.data_len.saturating_sub(self.reserve) / 2) as usize
     }
 
     /// The size of the entries in bytes.
     pub(crate) const fn used(&self) -> u32 {
-        if self.high != 0 {
-            self.high
+        if self.wrap_end != 0 {
+            self.wrap_end
                 .saturating_sub(self.head)
                 .saturating_add(self.tail)
         } else {
@@ -198,7 +200,7 @@ impl Window {
 
     /// The maximum number of entries.
     pub(crate) const fn entries_max(&self) -> u32 {
-        self.offsets
+        self.offset_count
     }
 
     /// The space for entries in bytes.
@@ -209,32 +211,32 @@ impl Window {
     /// Whether an entry of `size` bytes fits and leaves the reserve, in any window of this size. It
     /// assumes the largest possible gap, because followers' rings are at other positions.
     pub(crate) fn has_room_for_proposal(&self, size: usize) -> bool {
-        let free_offsets = self.offsets.saturating_sub(self.len());
+        let free_offsets = self.offset_count.saturating_sub(self.len());
         if free_offsets as usize <= RESERVED_ENTRIES + RESERVED_CONFIGURATIONS {
             return false;
         }
         let Ok(size) = u32::try_from(size) else {
             return false;
         };
-        let gap = self.largest.max(size).max(self.gap_min);
+        let gap = self.largest.max(size).max(self.reserved_entry_max);
         let needed = u64::from(self.used()) + u64::from(size) + u64::from(gap);
         needed + u64::from(self.reserve) <= u64::from(self.data_len)
     }
 
-    /// Whether at least `percent` of the bytes or offsets are used, or the longest entry would not
-    /// fit again.
+    /// Whether at least `percent` of the bytes or offsets are used, or another entry as long as the
+    /// longest would not fit.
     pub(crate) fn is_filled(&self, percent: u8) -> bool {
         let reaches = |used: u64, all: u32| {
             used.saturating_mul(100) >= u64::from(all).saturating_mul(u64::from(percent))
         };
         reaches(u64::from(self.used()), self.data_len)
-            || reaches(u64::from(self.len()), self.offsets)
+            || reaches(u64::from(self.len()), self.offset_count)
             || !self.has_room_for_proposal(self.largest as usize)
     }
 
     /// The start and end of a new entry of `size` bytes, and whether the ring has wrapped by then.
     fn next_position(&self, size: u32) -> Option<(u32, u32, bool)> {
-        if self.high != 0 {
+        if self.wrap_end != 0 {
             let free = self.head.checked_sub(self.tail)?;
             return (size <= free).then(|| (self.tail, self.tail + size, true));
         }
@@ -248,23 +250,24 @@ impl Window {
     }
 
     /// Converts an offset in the entry ring to an offset in the buffer.
-    fn data_at(&self, offset: usize) -> usize {
-        self.offsets as usize * 4 + offset
+    fn buffer_offset(&self, offset: usize) -> usize {
+        self.offset_count as usize * 4 + offset
     }
 
     /// Where in the buffer the offset of the entry at `index` is stored.
     fn offset_slot(&self, index: LogIndex) -> usize {
-        let slot = low_half(index.value()) & self.offsets.wrapping_sub(1);
+        let slot = low_half(index.value()) & self.offset_count.wrapping_sub(1);
         slot as usize * 4
     }
 
+    /// Where in the ring the entry at `index` starts.
     fn offset(&self, memory: &[u8], index: LogIndex) -> Option<usize> {
         let slot = self.offset_slot(index);
         let bytes = memory.get(slot..slot + 4)?.first_chunk()?;
         Some(u32::from_le_bytes(*bytes) as usize)
     }
 
-    fn holds(&self, index: LogIndex) -> bool {
+    fn contains(&self, index: LogIndex) -> bool {
         index > self.base.index && index <= self.last.index
     }
 
@@ -277,7 +280,7 @@ impl Window {
         size: usize,
         term: Term,
     ) -> Result<&'m mut [u8], NoRoom> {
-        if self.len() >= self.offsets {
+        if self.len() >= self.offset_count {
             return Err(NoRoom);
         }
         let size = u32::try_from(size).map_err(|_| NoRoom)?;
@@ -288,10 +291,10 @@ impl Window {
             .get_mut(slot..slot + 4)
             .and_then(|m| m.first_chunk_mut())
             .ok_or(NoRoom)? = start.to_le_bytes();
-        let at = self.data_at(start as usize);
+        let at = self.buffer_offset(start as usize);
         let dest = memory.get_mut(at..at + size as usize).ok_or(NoRoom)?;
-        if wrapped && self.high == 0 {
-            self.high = self.tail;
+        if wrapped && self.wrap_end == 0 {
+            self.wrap_end = self.tail;
         }
         self.tail = end;
         self.largest = self.largest.max(size);
@@ -339,7 +342,7 @@ impl Window {
     }
 
     /// Appends an encoded entry. The caller has checked that it is complete and has this term.
-    pub(crate) fn append_one(
+    pub(crate) fn append_encoded(
         &mut self,
         memory: &mut [u8],
         term: Term,
@@ -350,7 +353,7 @@ impl Window {
 
     /// Whether a new leader could append its first entry and end a joint configuration.
     pub(crate) fn has_room_to_lead(&self) -> bool {
-        self.len() + 2 <= self.offsets
+        self.len() + 2 <= self.offset_count
             && self.room() as usize >= 2 * ENTRY_HEADER_BYTES + self.configuration_bytes as usize
     }
 
@@ -362,11 +365,11 @@ impl Window {
         let term = self.term(memory, index)?;
         let start = u32::try_from(self.offset(memory, index.next())?).ok()?;
         if index == self.base.index {
-            self.empty();
+            self.clear_ring();
         } else {
             // Truncating back across the end of the ring undoes the wrap.
-            if self.high != 0 && start >= self.head {
-                self.high = 0;
+            if self.wrap_end != 0 && start >= self.head {
+                self.wrap_end = 0;
             }
             self.tail = start;
         }
@@ -381,11 +384,11 @@ impl Window {
         }
         let term = self.term(memory, index)?;
         if index == self.last.index {
-            self.empty();
+            self.clear_ring();
         } else {
             let start = u32::try_from(self.offset(memory, index.next())?).ok()?;
-            if self.high != 0 && start < self.head {
-                self.high = 0;
+            if self.wrap_end != 0 && start < self.head {
+                self.wrap_end = 0;
             }
             self.head = start;
         }
@@ -393,14 +396,14 @@ impl Window {
         Some(())
     }
 
-    fn empty(&mut self) {
-        (self.head, self.tail, self.high, self.largest) = (0, 0, 0, 0);
+    fn clear_ring(&mut self) {
+        (self.head, self.tail, self.wrap_end, self.largest) = (0, 0, 0, 0);
     }
 
     /// Drops all entries, and restarts the log after `base`.
     pub(crate) fn reset(&mut self, base: EntryId) {
         (self.base, self.last) = (base, base);
-        self.empty();
+        self.clear_ring();
     }
 
     /// The term of the entry at `index`, `base` included.
@@ -414,11 +417,12 @@ impl Window {
         Some(self.header(memory, index)?.1.term)
     }
 
+    /// The buffer from the start of the entry at `index` on, and that entry's header.
     fn header<'m>(&self, memory: &'m [u8], index: LogIndex) -> Option<(&'m [u8], Header)> {
-        if !self.holds(index) {
+        if !self.contains(index) {
             return None;
         }
-        let bytes = memory.get(self.data_at(self.offset(memory, index)?)..)?;
+        let bytes = memory.get(self.buffer_offset(self.offset(memory, index)?)..)?;
         Some((bytes, Header::decode(bytes)?))
     }
 
@@ -443,20 +447,21 @@ impl Window {
         if after >= last {
             return Some(Entries::EMPTY);
         }
-        if !self.holds(after.next()) || !self.holds(last) {
+        if !self.contains(after.next()) || !self.contains(last) {
             return None;
         }
-        let start = self.data_at(self.offset(memory, after.next())?);
-        let end = self.data_at(self.end_of(memory, last)?);
+        let start = self.buffer_offset(self.offset(memory, after.next())?);
+        let end = self.buffer_offset(self.end_of(memory, last)?);
         if start < end {
             Some(Entries::from_bytes(memory.get(start..end)?))
         } else {
-            let head = memory.get(start..self.data_at(self.high as usize))?;
-            let tail = memory.get(self.data_at(0)..end)?;
+            let head = memory.get(start..self.buffer_offset(self.wrap_end as usize))?;
+            let tail = memory.get(self.buffer_offset(0)..end)?;
             Some(Entries::from_slices(head, tail))
         }
     }
 
+    /// Where in the ring the entry at `index` ends.
     fn end_of(&self, memory: &[u8], index: LogIndex) -> Option<usize> {
         if index == self.last.index {
             return Some(self.tail as usize);

@@ -1,13 +1,13 @@
 //! The wire format of AppendEntries, RequestVote, InstallSnapshot and the other messages: a fixed
 //! little-endian layout, specified in `docs/WIRE.md`.
 //!
-//! The codec is written by hand, because a general one costs ten times as much. An append header
-//! takes 40 bytes, and a plain acknowledgement 36. Entries follow in their stored encoding.
+//! The codec is written by hand, because a general-purpose one costs ten times as much. An append
+//! header takes 40 bytes, and a plain acknowledgement 36. Entries follow in their stored encoding.
 //! Decoding borrows and never copies, and any input either decodes or gives a [`DecodeError`].
 //!
-//! An append encodes its commit index as a four-byte distance from `prev`. A larger distance is
-//! omitted, which is safe. There is no entry count: entries carry their own lengths, so a frame cut
-//! at an entry boundary is a valid, shorter append.
+//! An append encodes its commit index as a four-byte distance from `prev`. If the distance does not
+//! fit, the commit index is omitted, which is safe. There is no entry count: entries carry their
+//! own lengths, so a frame cut at an entry boundary is a valid, shorter append.
 //!
 //! ```text
 //! 0      version (high 4 bits: 1) and kind (low 4 bits)
@@ -19,7 +19,12 @@
 //! 20..   body
 //! ```
 //!
-//! A *round* is a numbered heartbeat, whose number followers echo.
+//! Vocabulary:
+//!
+//! - A *round* is a numbered heartbeat, whose number followers echo.
+//! - A *frame* is one encoded message.
+//! - *Hollow* means without payloads, as sent to a witness (a voter that stores none).
+//! - *Quiet* messages ask an idle group to stop its heartbeats, or answer that request.
 
 mod broadcast;
 mod capabilities;
@@ -39,7 +44,8 @@ pub(crate) use fields::{decode_into, encode_without_chunk_data};
 
 /// The format version in the first byte of a frame.
 pub const VERSION: u8 = 1;
-/// The latest [`version`] that this build reads. Only capability handshakes use it.
+/// The latest [`version`] that this build reads. Only the handshakes in which members exchange
+/// their capabilities have that version.
 pub const VERSION_MAX: u8 = crate::capacity::VERSION_LATEST;
 /// The size of the header common to all frames.
 pub const HEADER_BYTES: usize = 20;
@@ -92,6 +98,7 @@ pub fn version(frame: &[u8]) -> Option<u8> {
 #[must_use]
 #[inline]
 pub fn may_overtake(frame: &[u8]) -> bool {
+    // The XOR clears the version bits only for this version, so no other version matches a kind.
     let kind = frame.first().map(|first| first ^ (VERSION << 4));
     matches!(
         kind,
@@ -100,7 +107,7 @@ pub fn may_overtake(frame: &[u8]) -> bool {
 }
 
 /// Whether a frame's header marks it as the rejection of an append.
-pub(crate) const fn is_refusal(frame: &[u8]) -> bool {
+pub(crate) const fn is_rejection(frame: &[u8]) -> bool {
     matches!(frame, [first, flags, ..] if *first == (VERSION << 4) | KIND_ACK && *flags & FLAG_REJECT != 0)
 }
 

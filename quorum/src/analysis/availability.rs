@@ -13,9 +13,9 @@ use super::{BILLION, MEMBERS_MAX, TooManyMembers};
 pub(super) use crate::set::next_subset;
 use crate::{MemberSet, System};
 
-/// Entry `k` marks the bits of a [`System::quorums_among`] result in which `k` of the six varying
-/// members agree.
-const SETS_OF: [u64; 7] = [
+/// [`System::quorums_among`] checks all 64 subsets of six *varying* members at once, and returns
+/// one bit per subset. Entry `k` masks the bits of the subsets with `k` members.
+const SETS_OF_SIZE: [u64; 7] = [
     0x0000_0000_0000_0001,
     0x0000_0001_0001_0116,
     0x0001_0116_0116_1668,
@@ -60,14 +60,15 @@ impl Availability {
         let members = system.members();
         TooManyMembers::check(members)?;
         let mut sets = [0; MEMBERS_MAX + 1];
-        let varying: MemberSet = members.iter().take(SETS_OF.len() - 1).collect();
+        let varying: MemberSet = members.iter().take(SETS_OF_SIZE.len() - 1).collect();
         // With fewer than six varying members the bits repeat, so mask off the copies.
-        let distinct = u64::MAX >> (64 - (1u32 << varying.len()));
+        let distinct_mask = u64::MAX >> (64 - (1u32 << varying.len()));
+        // `up` runs through all subsets of the other members.
         let mut up = MemberSet::EMPTY;
         loop {
-            let quorums = system.quorums_among(up, varying) & distinct;
-            for (count, sets_of) in sets.iter_mut().skip(up.len()).zip(SETS_OF) {
-                *count += (quorums & sets_of).count_ones();
+            let quorums = system.quorums_among(up, varying) & distinct_mask;
+            for (count, sets_of_size) in sets.iter_mut().skip(up.len()).zip(SETS_OF_SIZE) {
+                *count += (quorums & sets_of_size).count_ones();
             }
             up = next_subset(up, members.difference(varying));
             if up.is_empty() {
@@ -95,19 +96,20 @@ impl Availability {
     /// member more than this.
     #[must_use]
     pub fn resilience(&self) -> Option<u32> {
-        let mut all = 1;
-        let mut survived = None;
+        // The number of all sets of `up` members. The failures are tolerated if each has a quorum.
+        let mut subsets = 1;
+        let mut tolerated = None;
         for failed in 0..=self.members {
             let up = self.members - failed;
-            if self.sets(up as usize) != all {
+            if self.sets(up as usize) != subsets {
                 break;
             }
-            survived = Some(failed);
+            tolerated = Some(failed);
             // Update the binomial coefficient from `up` to `up - 1` members. The product is below
             // 2^23.
-            all = all * up / failed.saturating_add(1);
+            subsets = subsets * up / failed.saturating_add(1);
         }
-        survived
+        tolerated
     }
 
     /// The probability that a quorum is up if each member is up independently with probability

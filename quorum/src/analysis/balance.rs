@@ -4,14 +4,14 @@
 //! program `[Naor98]` with one variable per quorum. There can be thousands, and a microcontroller
 //! has room for dozens, so the module `program` solves it by column generation.
 //!
-//! The solver need not be trusted. [`Balance`] reports the recomputed load of its strategy, and a
-//! lower bound for all strategies. The optimum lies between them.
+//! The result does not rely on the solver being correct. [`Balance`] reports the recomputed load of
+//! its strategy, and a lower bound for all strategies. The optimum lies between them.
 //!
 //! The solver takes 4.5 KiB of stack, or 32 KiB for several workloads, and twice that during a
 //! pivot. It scans the minimal quorums at most 1,000 times. The bounds normally differ only by
-//! rounding, for which the tests allow 20 parts per billion. Capacities or shares without common
-//! factors can overflow the arithmetic and end the search early. The bounds then show how far from
-//! optimal the result may be.
+//! rounding, for which the tests allow 20 parts per billion. If the members' capacities, or the
+//! shares of reads and writes, have no common factors, they can overflow the arithmetic and end the
+//! search early. The bounds then show how far from optimal the result may be.
 
 use core::iter;
 use core::num::NonZeroU8;
@@ -158,10 +158,10 @@ impl Balance {
         let (strategy, lower_ppb) = program.solve();
         // `Mix::new` reduces each workload's ratio of reads to writes to lowest terms, and scales
         // up its weight to compensate. Undo that scaling.
-        let mixed = mixes.fold(0, |sum, mix| sum + mix.weight.unsigned_abs());
+        let scaled_weight = mixes.fold(0, |sum, mix| sum + mix.weight.unsigned_abs());
         let weights = workloads.iter().map(|workload| u64::from(workload.weight));
         let lower_ppb = lower_ppb
-            .saturating_mul(mixed)
+            .saturating_mul(scaled_weight)
             .checked_div(100 * weights.sum::<u64>())?;
         Some(Self {
             strategy,

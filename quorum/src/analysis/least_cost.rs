@@ -1,11 +1,12 @@
-//! The cheapest strategy under a load limit.
+//! The cheapest access strategy under a load limit. A strategy gives each quorum a probability, and
+//! its load is the share of operations that reach the busiest member.
 //!
 //! The load-optimal strategy also uses distant members. Always using the nearest quorum is faster,
 //! but overloads it. `[Whittaker21]` trades the two off by minimising latency or messages subject
 //! to a load limit.
 //!
-//! This takes the same stack as a [`Balance`](super::Balance). It evaluates the cost of every
-//! minimal quorum in each of at most 1,000 steps.
+//! The solver needs as much stack as for a [`Balance`](super::Balance). It evaluates the cost of
+//! every minimal quorum in each of at most 1,000 steps.
 
 use super::program::{Mix, Program};
 use super::{BILLION, Capacity, MEMBERS_MAX, Quorums, Strategy, TooManyMembers};
@@ -48,8 +49,8 @@ impl LeastCost {
     /// latency. `capacity` is as for [`Balance::by_capacity`](super::Balance::by_capacity). The
     /// load is at most `load_max_ppb`, up to rounding.
     ///
-    /// Returns `None` if there are more than [`MEMBERS_MAX`] members, or if even a
-    /// [`Balance`](super::Balance) exceeds `load_max_ppb`.
+    /// Returns `None` if there are more than [`MEMBERS_MAX`] members, or if even the load-optimal
+    /// strategy exceeds `load_max_ppb`.
     #[must_use]
     pub fn of<C: Into<Capacity>>(
         [reads, writes]: [&Quorums<'_>; 2],

@@ -1,13 +1,13 @@
 //! The linear program for the optimal load, solved by the simplex method with column generation.
 //!
 //! There is one variable per quorum, but only those in the basis are stored. The dual assigns a
-//! weight (a price) to each member, and for any weights no strategy has a load below the weight of
-//! the lightest quorum. The solver starts with one read and one write quorum, prices the members,
-//! and finds the lightest quorum. If that is lighter than those in the basis, it enters and another
-//! variable leaves. Otherwise the prices prove optimality.
+//! weight (a price) to each member, and the weights sum to one. Whatever they are, no strategy has
+//! a load below the weight of the lightest quorum. The solver starts with one read and one write
+//! quorum, prices the members, and finds the lightest quorum. If that is lighter than those in the
+//! basis, it enters and another variable leaves. Otherwise the prices prove optimality.
 //!
-//! A *mix* is a ratio of reads to writes, and a *limit* is a member's capacity constraint. With
-//! several mixes there is one limit per member and mix, and one load variable per mix.
+//! A *mix* is a ratio of reads to writes, and a *side* is either the reads or the writes. There is
+//! one capacity constraint per member and mix, and one load variable per mix.
 //!
 //! The multiplicative weights method would be shorter, but needs thousands of rounds for three
 //! digits.
@@ -26,13 +26,13 @@ const SCALE: i64 = 1 << 16;
 
 /// A variable of the program.
 #[derive(Clone, Copy)]
-enum Entry {
+enum Variable {
     /// The load of the busiest member in a mix.
     Load(usize),
     /// The slack between the first mix's load and its upper bound.
-    Spare,
-    /// The slack of a limit: a member's unused capacity.
-    Idle(usize),
+    LoadSlack,
+    /// The slack of a constraint: a member's unused capacity.
+    Slack(usize),
     /// A quorum to read from.
     Read(MemberSet),
     /// A quorum to write to.
@@ -75,13 +75,14 @@ struct Side<'a, const ROWS: usize> {
     share: i64,
     /// The common factor that was divided out of `costs`.
     common: i64,
-    /// For each limit, the capacity that one operation uses.
+    /// For each constraint, the capacity that one operation uses.
     costs: Vector<ROWS>,
 }
 
 impl<'a, const ROWS: usize> Side<'a, ROWS> {
-    /// Divides out the common factor, because costs multiply in the basis. They all become 1 if
-    /// members have the same ratio of read to write capacity.
+    /// Divides the costs by their common factor, because the basis holds products of costs, which
+    /// could overflow. The costs all become 1 if members have the same ratio of read to write
+    /// capacity.
     fn new(quorums: &'a Quorums<'a>, share_ppb: u32, mut costs: Vector<ROWS>) -> Self {
         let common = costs.into_iter().fold(0, gcd).max(1);
         for cost in &mut costs {
@@ -95,9 +96,9 @@ impl<'a, const ROWS: usize> Side<'a, ROWS> {
         }
     }
 
-    /// The capacity that one operation uses in a limit.
-    fn cost(&self, limit: usize) -> i64 {
-        self.costs.get(limit).copied().unwrap_or(0)
+    /// The capacity that one operation uses in a constraint.
+    fn cost(&self, constraint: usize) -> i64 {
+        self.costs.get(constraint).copied().unwrap_or(0)
     }
 }
 
@@ -109,16 +110,16 @@ const fn gcd(mut a: i64, mut b: i64) -> i64 {
     a
 }
 
-/// Minimises the weighted sum of the loads, subject to `capacity * load = work + idle` for each
+/// Minimises the weighted sum of the loads, subject to `capacity * load = work + slack` for each
 /// member and mix.
 ///
-/// The rows are the limits, ordered by mix and then by member. The last two rows fix the totals of
-/// reads and writes.
+/// The rows are the capacity constraints, ordered by mix and then by member. The last two rows fix
+/// the totals of reads and writes.
 pub(super) struct Program<'a, const ROWS: usize> {
     members: MemberSet,
     /// Indexed by mix. Unused entries are 0.
     weights: Vector<ROWS>,
-    /// Indexed by limit. Unused entries are 0.
+    /// Indexed by constraint. Unused entries are 0.
     capacities: Vector<ROWS>,
     reads: Side<'a, ROWS>,
     writes: Side<'a, ROWS>,
@@ -140,14 +141,17 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         for (weight, mix) in weights.iter_mut().zip(mixes.clone()) {
             *weight = mix.weight;
         }
-        let limits = mixes.flat_map(|mix| members.iter().map(move |member| (mix, member)));
+        let constraints = mixes.flat_map(|mix| members.iter().map(move |member| (mix, member)));
         let slots = capacities.iter_mut().zip(&mut read_costs);
-        for (((all, read), write), (mix, member)) in slots.zip(&mut write_costs).zip(limits) {
+        for (((scaled_capacity, read), write), (mix, member)) in
+            slots.zip(&mut write_costs).zip(constraints)
+        {
             let capacity = capacity(member).into();
-            let [reads, writes] = [capacity.reads, capacity.writes].map(|of| i64::from(of.get()));
+            let [reads, writes] =
+                [capacity.reads, capacity.writes].map(|rate| i64::from(rate.get()));
             // Scale to the least common multiple, so that both costs are integers.
             let common = gcd(reads, writes).max(1);
-            *all = reads / common * writes;
+            *scaled_capacity = reads / common * writes;
             *read = writes / common * mix.reads;
             *write = reads / common * mix.writes;
         }
@@ -162,13 +166,14 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
 
     /// The best strategy, and a lower bound on the weighted mean load in parts per billion.
     pub(super) fn solve(&self) -> (Strategy, u64) {
-        let (basis, lower_ppb) = self.least_loads();
+        let (basis, lower_ppb) = self.minimise_load();
         (self.strategy(&basis), lower_ppb)
     }
 
-    fn least_loads(&self) -> (Basis<Entry, ROWS>, u64) {
+    /// Pivots until the load is minimal. Returns the basis, and the best lower bound found.
+    fn minimise_load(&self) -> (Basis<Variable, ROWS>, u64) {
         let mut lower_ppb = 0;
-        let mut basis = Basis::new(&self.right_side());
+        let mut basis = Basis::new(&self.right_hand_side());
         if self.start(&mut basis).is_some() {
             for _ in 0..PIVOTS_MAX {
                 if self.improve(&mut basis, &mut lower_ppb).is_none() {
@@ -179,15 +184,26 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         (basis, lower_ppb)
     }
 
-    fn strategy(&self, basis: &Basis<Entry, ROWS>) -> Strategy {
-        let reads = basis.solution().filter_map(|(entry, value)| match entry {
-            Entry::Read(quorum) => Some((quorum, value)),
-            Entry::Write(_) | Entry::Load(_) | Entry::Spare | Entry::Idle(_) => None,
-        });
-        let writes = basis.solution().filter_map(|(entry, value)| match entry {
-            Entry::Write(quorum) => Some((quorum, value)),
-            Entry::Read(_) | Entry::Load(_) | Entry::Spare | Entry::Idle(_) => None,
-        });
+    /// The strategy that the quorums in `basis` and their values describe.
+    fn strategy(&self, basis: &Basis<Variable, ROWS>) -> Strategy {
+        let reads = basis
+            .solution()
+            .filter_map(|(variable, value)| match variable {
+                Variable::Read(quorum) => Some((quorum, value)),
+                Variable::Write(_)
+                | Variable::Load(_)
+                | Variable::LoadSlack
+                | Variable::Slack(_) => None,
+            });
+        let writes = basis
+            .solution()
+            .filter_map(|(variable, value)| match variable {
+                Variable::Write(quorum) => Some((quorum, value)),
+                Variable::Read(_)
+                | Variable::Load(_)
+                | Variable::LoadSlack
+                | Variable::Slack(_) => None,
+            });
         // A side with a share of zero has no weights, so give it the smallest quorum.
         let smallest = |side: &Side<'_, ROWS>| Distribution::always(side.quorums.lightest(|_| 1).0);
         Strategy {
@@ -196,14 +212,16 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         }
     }
 
-    /// The right-hand side: the shares of reads and writes, and a small perturbation of each limit.
+    /// The right-hand side: the shares of reads and writes, and a small perturbation of each
+    /// constraint.
     ///
-    /// The perturbations are far below a billionth and all different, so that no two limits become
-    /// tight at once. Without them many pivots would be degenerate, and could cycle.
-    fn right_side(&self) -> Vector<ROWS> {
+    /// The perturbations are far below a billionth and all different, so that no two constraints
+    /// become tight at once. Without them many pivots would be degenerate, and could cycle.
+    fn right_hand_side(&self) -> Vector<ROWS> {
         let mut right = [0; ROWS];
         let mut perturbation = 1;
-        for (slot, _) in right.iter_mut().zip(self.limits()) {
+        for (slot, _) in right.iter_mut().zip(self.capacities()) {
+            // A small multiplicative generator, whose values do not repeat within `ROWS` steps.
             perturbation = perturbation * 37 % 1009;
             *slot = perturbation;
         }
@@ -214,37 +232,40 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         right
     }
 
-    /// The capacity of each limit.
-    fn limits(&self) -> impl Iterator<Item = i64> {
+    /// The capacity in each constraint.
+    fn capacities(&self) -> impl Iterator<Item = i64> {
         let capacities = self.capacities.iter().copied();
         capacities.take_while(|capacity| *capacity > 0)
     }
 
     /// Builds a feasible basis with a single read quorum and a single write quorum.
-    fn start(&self, basis: &mut Basis<Entry, ROWS>) -> Option<()> {
+    fn start(&self, basis: &mut Basis<Variable, ROWS>) -> Option<()> {
         let (read, _) = self.reads.quorums.lightest(|_| 1);
         let (write, _) = self.writes.quorums.lightest(|_| 1);
-        let enter = |basis: &mut Basis<Entry, ROWS>, entry, row| {
-            basis.exchange(entry, &self.column(entry), row)
+        let enter = |basis: &mut Basis<Variable, ROWS>, variable, row| {
+            basis.exchange(variable, &self.column(variable), row)
         };
-        enter(basis, Entry::Read(read), Self::READS)?;
-        enter(basis, Entry::Write(write), Self::WRITES)?;
-        // Each limit's row now holds its work. The load of a mix is that of its busiest member.
+        enter(basis, Variable::Read(read), Self::READS)?;
+        enter(basis, Variable::Write(write), Self::WRITES)?;
+        // Each constraint's row now holds its work. The load of a mix is that of its busiest
+        // member.
         let mut first = 0;
-        for mix in 0..self.limits().count() / self.width() {
+        for mix in 0..self.capacities().count() / self.constraints_per_mix() {
             let mut busiest = (first, 0, 1);
-            let limits = basis.rows().iter().zip(self.limits()).enumerate();
-            for (limit, (row, capacity)) in limits.skip(first).take(self.width()) {
-                let (_, work, by) = busiest;
+            let constraints = basis.rows().iter().zip(self.capacities()).enumerate();
+            for (constraint, (row, capacity)) in
+                constraints.skip(first).take(self.constraints_per_mix())
+            {
+                let (_, busiest_work, busiest_capacity) = busiest;
                 let capacity = i128::from(capacity);
-                if row.value.saturating_mul(by) > work * capacity {
-                    busiest = (limit, row.value, capacity);
+                if row.value.saturating_mul(busiest_capacity) > busiest_work * capacity {
+                    busiest = (constraint, row.value, capacity);
                 }
             }
-            let end = first + self.width();
-            enter(basis, Entry::Load(mix), busiest.0)?;
-            for limit in (first..end).filter(|limit| *limit != busiest.0) {
-                enter(basis, Entry::Idle(limit), limit)?;
+            let end = first + self.constraints_per_mix();
+            enter(basis, Variable::Load(mix), busiest.0)?;
+            for constraint in (first..end).filter(|constraint| *constraint != busiest.0) {
+                enter(basis, Variable::Slack(constraint), constraint)?;
             }
             first = end;
         }
@@ -252,46 +273,46 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
     }
 
     /// One pivot. Returns `None` at the optimum, or on overflow.
-    fn improve(&self, basis: &mut Basis<Entry, ROWS>, lower_ppb: &mut u64) -> Option<()> {
+    fn improve(&self, basis: &mut Basis<Variable, ROWS>, lower_ppb: &mut u64) -> Option<()> {
         let mut prices = [0i64; ROWS];
         for row in basis.rows() {
-            let Some(Entry::Load(mix)) = row.column else {
+            let Some(Variable::Load(mix)) = row.column else {
                 continue;
             };
             let weight = self.weights.get(mix)?;
-            for (price, part) in prices.iter_mut().zip(row.inverse) {
-                *price = price.checked_add(part.checked_mul(*weight)?)?;
+            for (price, coefficient) in prices.iter_mut().zip(row.inverse) {
+                *price = price.checked_add(coefficient.checked_mul(*weight)?)?;
             }
         }
-        let entry = self.entering(&prices, lower_ppb)?;
-        let column = self.column(entry);
+        let variable = self.entering(&prices, lower_ppb)?;
+        let column = self.column(variable);
         let leaving = basis.leaving(&column)?;
-        basis.exchange(entry, &column, leaving)
+        basis.exchange(variable, &column, leaving)
     }
 
     /// The variable that should enter the basis at these prices, or `None` if none reduces the
     /// load.
     ///
     /// If no price is negative, the prices prove a lower bound, and `lower_ppb` is raised to it.
-    fn entering(&self, prices: &Vector<ROWS>, lower_ppb: &mut u64) -> Option<Entry> {
-        if let Some(limit) = self.negative_price(prices) {
-            return Some(Entry::Idle(limit));
+    fn entering(&self, prices: &Vector<ROWS>, lower_ppb: &mut u64) -> Option<Variable> {
+        if let Some(constraint) = self.negative_price(prices) {
+            return Some(Variable::Slack(constraint));
         }
         let lightest = |side: &Side<'_, ROWS>| {
             side.quorums.lightest(|member| {
-                let of = |limit| prices.get(limit).copied().unwrap_or(0);
+                let price_of = |constraint| prices.get(constraint).copied().unwrap_or(0);
                 let costs = self
-                    .limits_of(member)
-                    .map(|limit| side.cost(limit).saturating_mul(of(limit)));
+                    .constraints_of(member)
+                    .map(|constraint| side.cost(constraint).saturating_mul(price_of(constraint)));
                 costs.fold(0, i64::saturating_add)
             })
         };
         let (read, read_price) = lightest(&self.reads);
         let (write, write_price) = lightest(&self.writes);
 
-        // Weak duality: the load is at least the price of the necessary work over that of all
-        // capacity.
-        let capacity: i128 = (prices.iter().zip(self.limits()))
+        // Weak duality: the load is at least the price of the necessary work, divided by the price
+        // of all capacity.
+        let capacity: i128 = (prices.iter().zip(self.capacities()))
             .map(|(price, capacity)| i128::from(*price) * i128::from(capacity))
             .sum();
         let work = i128::from(read_price) * i128::from(self.reads.share)
@@ -299,83 +320,91 @@ impl<'a, const ROWS: usize> Program<'a, ROWS> {
         let bound = work.checked_div(capacity)?;
         *lower_ppb = u64::try_from(bound).map_or(*lower_ppb, |bound| bound.max(*lower_ppb));
 
-        self.cheaper(prices, (read, read_price), (write, write_price))
+        self.improving_quorum(prices, (read, read_price), (write, write_price))
     }
 
-    /// A limit with a negative price, whose slack should enter the basis.
+    /// A constraint with a negative price, whose slack should enter the basis.
     fn negative_price(&self, prices: &Vector<ROWS>) -> Option<usize> {
-        let by_limit = prices.iter().zip(self.limits()).enumerate();
-        let (limit, (least, _)) = by_limit.min_by_key(|(_, (price, _))| **price)?;
-        (*least < 0).then_some(limit)
+        let by_constraint = prices.iter().zip(self.capacities()).enumerate();
+        let (constraint, (lowest, _)) = by_constraint.min_by_key(|(_, (price, _))| **price)?;
+        (*lowest < 0).then_some(constraint)
     }
 
     /// The read or write quorum that is cheaper than those in the basis, if either is.
-    fn cheaper(
+    fn improving_quorum(
         &self,
         prices: &Vector<ROWS>,
         (read, read_price): (MemberSet, i64),
         (write, write_price): (MemberSet, i64),
-    ) -> Option<Entry> {
+    ) -> Option<Variable> {
         // A side with a share of zero gains nothing.
-        let [reads_used, writes_used] = prices.last_chunk()?;
-        let gain = |share, used: i64, least| {
+        let [reads_basis_price, writes_basis_price] = prices.last_chunk()?;
+        let gain = |share, basis_price: i64, best_price| {
             if share == 0 {
                 0
             } else {
-                used.saturating_sub(least)
+                basis_price.saturating_sub(best_price)
             }
         };
-        let read_gain = gain(self.reads.share, *reads_used, read_price);
-        let write_gain = gain(self.writes.share, *writes_used, write_price);
+        let read_gain = gain(self.reads.share, *reads_basis_price, read_price);
+        let write_gain = gain(self.writes.share, *writes_basis_price, write_price);
         if read_gain.max(write_gain) <= 0 {
             None
         } else if read_gain >= write_gain {
-            Some(Entry::Read(read))
+            Some(Variable::Read(read))
         } else {
-            Some(Entry::Write(write))
+            Some(Variable::Write(write))
         }
     }
 
-    fn column(&self, entry: Entry) -> Vector<ROWS> {
+    /// The variable's column in the constraint matrix.
+    fn column(&self, variable: Variable) -> Vector<ROWS> {
         let mut column = [0; ROWS];
         let mut set = |row, value| {
             if let Some(slot) = column.get_mut(row) {
                 *slot = value;
             }
         };
-        let mut ask = |quorum: MemberSet, side: &Side<'_, ROWS>, row| {
-            for limit in quorum.iter().flat_map(|member| self.limits_of(member)) {
-                set(limit, -side.cost(limit));
+        let mut set_quorum = |quorum: MemberSet, side: &Side<'_, ROWS>, row| {
+            for constraint in quorum.iter().flat_map(|member| self.constraints_of(member)) {
+                set(constraint, -side.cost(constraint));
             }
             set(row, 1);
         };
-        match entry {
-            Entry::Load(mix) => {
-                let limits = self.limits().enumerate().skip(mix * self.width());
-                for (limit, capacity) in limits.take(self.width()) {
-                    set(limit, capacity);
+        match variable {
+            Variable::Load(mix) => {
+                let constraints = self
+                    .capacities()
+                    .enumerate()
+                    .skip(mix * self.constraints_per_mix());
+                for (constraint, capacity) in constraints.take(self.constraints_per_mix()) {
+                    set(constraint, capacity);
                 }
             }
-            Entry::Spare => {
-                for (limit, capacity) in self.limits().enumerate().take(self.width()) {
-                    set(limit, -capacity);
+            Variable::LoadSlack => {
+                for (constraint, capacity) in self
+                    .capacities()
+                    .enumerate()
+                    .take(self.constraints_per_mix())
+                {
+                    set(constraint, -capacity);
                 }
             }
-            Entry::Idle(limit) => set(limit, -1),
-            Entry::Read(quorum) => ask(quorum, &self.reads, Self::READS),
-            Entry::Write(quorum) => ask(quorum, &self.writes, Self::WRITES),
+            Variable::Slack(constraint) => set(constraint, -1),
+            Variable::Read(quorum) => set_quorum(quorum, &self.reads, Self::READS),
+            Variable::Write(quorum) => set_quorum(quorum, &self.writes, Self::WRITES),
         }
         column
     }
 
-    /// How many limits a mix has.
-    fn width(&self) -> usize {
+    /// One for each member.
+    fn constraints_per_mix(&self) -> usize {
         self.members.len().max(1)
     }
 
-    /// The limits of a member, one for each mix.
-    fn limits_of(&self, member: Member) -> impl Iterator<Item = usize> {
+    /// The constraints of a member, one for each mix.
+    fn constraints_of(&self, member: Member) -> impl Iterator<Item = usize> {
         let rank = (self.members & MemberSet::first(member.index())).len();
-        (rank..self.limits().count()).step_by(self.width())
+        (rank..self.capacities().count()).step_by(self.constraints_per_mix())
     }
 }

@@ -15,7 +15,8 @@ use super::availability::{Availability, next_subset};
 use super::{MEMBERS_MAX, TooManyMembers};
 use crate::{Member, MemberSet, System};
 
-/// One word holds all subsets of this many members.
+/// One word has a bit for each subset of the first six members. The word's index selects the other
+/// members.
 const MEMBERS_PER_WORD: usize = 6;
 
 /// For each of those members, the bits of the sets that do not contain it.
@@ -111,8 +112,8 @@ impl<'a> Quorums<'a> {
         };
         // This enumerates the sets an extra time, so that an error leaves `memory` unchanged.
         if failures > 0 {
-            let survived = Availability::of(system).map_err(QuorumsError::TooManyMembers)?;
-            if survived.resilience() < Some(failures) {
+            let availability = Availability::of(system).map_err(QuorumsError::TooManyMembers)?;
+            if availability.resilience() < Some(failures) {
                 return Err(QuorumsError::TooManyFailures);
             }
         }
@@ -141,7 +142,7 @@ impl<'a> Quorums<'a> {
         words.flat_map(move |(index, word)| {
             // Here `MemberSet` only iterates over the set bits, each of which represents a quorum.
             let sets = MemberSet::from_bits(*word).iter();
-            sets.map(move |set| spread(index, set, members))
+            sets.map(move |set| set_at(index, set, members))
         })
     }
 
@@ -159,6 +160,8 @@ impl<'a> Quorums<'a> {
             let chosen = chosen.map(|member| weights.get(member.index()).copied().unwrap_or(0));
             chosen.fold(0, i64::saturating_add)
         };
+        // A set's weight is the sum of two parts: one for its bit within a word, and one for the
+        // word's index. The first is tabulated.
         let (low, high) = weights.split_at(MEMBERS_PER_WORD);
         let low: [i64; 64] = core::array::from_fn(|chosen| sum(low, chosen));
 
@@ -167,19 +170,19 @@ impl<'a> Quorums<'a> {
             if *word == 0 {
                 continue;
             }
-            let base = sum(high, index);
-            if base >= lightest.2 {
+            let high_weight = sum(high, index);
+            if high_weight >= lightest.2 {
                 continue;
             }
             for set in MemberSet::from_bits(*word) {
-                let total = base.saturating_add(low.get(set.index()).copied().unwrap_or(0));
+                let total = high_weight.saturating_add(low.get(set.index()).copied().unwrap_or(0));
                 if total < lightest.2 {
                     lightest = (index, set, total);
                 }
             }
         }
         let (index, set, total) = lightest;
-        (spread(index, set, self.members), total)
+        (set_at(index, set, self.members), total)
     }
 }
 
@@ -200,18 +203,20 @@ fn tabulate<S: System + ?Sized>(system: &S, memory: &mut [u64]) {
 /// depends on earlier ones.
 fn keep_minimal(memory: &mut [u64]) {
     for index in (0..memory.len()).rev() {
-        let mut larger = without_one(memory, index).fold(0, |any, word| any | word);
+        let mut non_minimal = without_one(memory, index).fold(0, |any, word| any | word);
         if let Some(word) = memory.get_mut(index) {
             for (member, without) in WITHOUT.iter().enumerate() {
-                larger |= (*word & without) << (1 << member);
+                // Shifting by `1 << member` moves the bit of each set to that of the same set plus
+                // this member.
+                non_minimal |= (*word & without) << (1 << member);
             }
-            *word &= !larger;
+            *word &= !non_minimal;
         }
     }
 }
 
-/// Keeps only the sets that stay in the bitmap when any one member is removed. It also runs
-/// backwards.
+/// Keeps only the sets that stay in the bitmap when any one member is removed. Like `keep_minimal`,
+/// it runs backwards.
 fn keep_surviving(memory: &mut [u64]) {
     for index in (0..memory.len()).rev() {
         let mut surviving = without_one(memory, index).fold(u64::MAX, |all, word| all & word);
@@ -232,7 +237,7 @@ fn without_one(memory: &[u64], index: usize) -> impl Iterator<Item = u64> {
 }
 
 /// The subset of `members` that bit `bit` of word `index` represents. `bit` is only a bit position.
-fn spread(index: usize, bit: Member, members: MemberSet) -> MemberSet {
+fn set_at(index: usize, bit: Member, members: MemberSet) -> MemberSet {
     let number = index << MEMBERS_PER_WORD | bit.index();
     let positions = members.iter().enumerate();
     positions

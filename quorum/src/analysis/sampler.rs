@@ -47,9 +47,11 @@ impl Sampler {
             cut_ppb: BILLION,
         }; Distribution::QUORUMS_MAX];
         // The unassigned probability of each quorum, scaled so that the mean is one full column.
-        let mut left = [0; Distribution::QUORUMS_MAX];
-        for ((slot, column), (quorum, ppb)) in
-            left.iter_mut().zip(&mut columns).zip(distribution.iter())
+        let mut unassigned = [0; Distribution::QUORUMS_MAX];
+        for ((slot, column), (quorum, ppb)) in unassigned
+            .iter_mut()
+            .zip(&mut columns)
+            .zip(distribution.iter())
         {
             *slot = u64::from(ppb) * u64::from(len);
             *column = Column {
@@ -60,24 +62,26 @@ impl Sampler {
         }
         // Each round completes an underfull column from an overfull one.
         let full = u64::from(BILLION);
-        let mut open = MemberSet::first(len as usize);
+        let mut unfinished = MemberSet::first(len as usize);
         for _ in 0..len {
-            let has = |fits: fn(u64, u64) -> bool| {
-                let mut all = open.iter();
+            let find_column = |fits: fn(u64, u64) -> bool| {
+                let mut all = unfinished.iter();
                 all.find(|position| {
-                    left.get(position.index())
-                        .is_some_and(|left| fits(*left, full))
+                    unassigned
+                        .get(position.index())
+                        .is_some_and(|unassigned| fits(*unassigned, full))
                 })
             };
-            let (Some(underfull), Some(overfull)) =
-                (has(|left, full| left < full), has(|left, full| left > full))
-            else {
+            let (Some(underfull), Some(overfull)) = (
+                find_column(|unassigned, full| unassigned < full),
+                find_column(|unassigned, full| unassigned > full),
+            ) else {
                 break;
             };
-            open.remove(underfull);
-            let cut = left.get(underfull.index()).copied().unwrap_or(full);
-            if let Some(left) = left.get_mut(overfull.index()) {
-                *left -= full - cut;
+            unfinished.remove(underfull);
+            let cut = unassigned.get(underfull.index()).copied().unwrap_or(full);
+            if let Some(unassigned) = unassigned.get_mut(overfull.index()) {
+                *unassigned -= full - cut;
             }
             let upper = columns.get(overfull.index()).map(|column| column.lower);
             if let (Some(column), Some(upper)) = (columns.get_mut(underfull.index()), upper) {

@@ -82,7 +82,7 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
     pub(super) fn leaving(&self, column: &Vector<ROWS>) -> Option<usize> {
         let mut leaving: Option<(usize, i128, i128)> = None;
         for (index, row) in self.rows.iter().enumerate() {
-            let Some(slope) = product(&row.inverse, column).filter(|slope| *slope > 0) else {
+            let Some(slope) = dot_product(&row.inverse, column).filter(|slope| *slope > 0) else {
                 continue;
             };
             let (value, slope) = (row.value, i128::from(slope));
@@ -99,25 +99,25 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
     /// Pivots `column` into the row `leaving`. Returns `None` and changes nothing on overflow.
     pub(super) fn exchange(
         &mut self,
-        name: T,
+        variable: T,
         column: &Vector<ROWS>,
         leaving: usize,
     ) -> Option<()> {
         let pivot_row = *self.rows.get(leaving)?;
-        let pivot = product(&pivot_row.inverse, column).filter(|pivot| *pivot != 0)?;
+        let pivot = dot_product(&pivot_row.inverse, column).filter(|pivot| *pivot != 0)?;
         // Keeps the determinant positive, and with it the signs of all values.
         let sign = i128::from(pivot.signum());
         let divisor = i128::from(self.determinant) * sign;
         let mut rows = self.rows;
         for (index, row) in rows.iter_mut().enumerate() {
-            let slope = product(&row.inverse, column)?;
+            let slope = dot_product(&row.inverse, column)?;
             let eliminate = |old: i128, pivot_old: i128| {
                 if index == leaving {
                     return old.checked_mul(sign);
                 }
-                let kept = i128::from(pivot).checked_mul(old)?;
-                let taken = i128::from(slope).checked_mul(pivot_old)?;
-                kept.checked_sub(taken)?.checked_div(divisor)
+                let scaled = i128::from(pivot).checked_mul(old)?;
+                let subtracted = i128::from(slope).checked_mul(pivot_old)?;
+                scaled.checked_sub(subtracted)?.checked_div(divisor)
             };
             row.value = eliminate(row.value, pivot_row.value)?;
             for (old, pivot_old) in row.inverse.iter_mut().zip(pivot_row.inverse) {
@@ -125,7 +125,7 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
             }
         }
         if let Some(row) = rows.get_mut(leaving) {
-            row.column = Some(name);
+            row.column = Some(variable);
         }
         self.rows = rows;
         self.determinant = pivot.checked_abs()?;
@@ -134,7 +134,7 @@ impl<T: Copy, const ROWS: usize> Basis<T, ROWS> {
 }
 
 /// The inner product; `None` if it does not fit.
-fn product<const ROWS: usize>(row: &Vector<ROWS>, column: &Vector<ROWS>) -> Option<i64> {
+fn dot_product<const ROWS: usize>(row: &Vector<ROWS>, column: &Vector<ROWS>) -> Option<i64> {
     row.iter()
         .zip(column)
         .try_fold(0i64, |sum, (a, b)| sum.checked_add(a.checked_mul(*b)?))

@@ -5,8 +5,8 @@
 //! strategy gives each quorum a probability `[Naor98]`, separately for reads and writes
 //! `[Whittaker21]`.
 //!
-//! A [`Distribution`] takes 256 bytes. That is enough because an optimal strategy never needs more
-//! quorums than there are members, plus one under a load limit.
+//! A [`Distribution`] takes 256 bytes. It holds at most 21 quorums, which is enough because an
+//! optimal strategy never needs more quorums than there are members, plus one under a load limit.
 
 #[cfg(feature = "serde")]
 mod serde;
@@ -23,7 +23,7 @@ use crate::{Member, MemberSet};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub struct Distribution {
     quorums: [MemberSet; Distribution::QUORUMS_MAX],
-    /// They sum to a billion. Unused entries are 0.
+    /// The probabilities, in parts per billion. They sum to a billion. Unused entries are 0.
     ppb: [u32; Distribution::QUORUMS_MAX],
     len: u32,
 }
@@ -37,9 +37,9 @@ impl Distribution {
     pub const fn always(quorum: MemberSet) -> Self {
         let mut quorums = [MemberSet::EMPTY; Self::QUORUMS_MAX];
         let mut ppb = [0; Self::QUORUMS_MAX];
-        let ([first, ..], [certain, ..]) = (&mut quorums, &mut ppb);
+        let ([first, ..], [first_ppb, ..]) = (&mut quorums, &mut ppb);
         *first = quorum;
-        *certain = BILLION;
+        *first_ppb = BILLION;
         Self {
             quorums,
             ppb,
@@ -76,17 +76,17 @@ impl Distribution {
         };
         let mut slots = distribution.quorums.iter_mut().zip(&mut distribution.ppb);
         // Rounding the running sum, not each part, makes the parts add up.
-        let (mut sum, mut before) = (0, 0);
+        let (mut sum, mut previous) = (0, 0);
         for (quorum, weight) in given {
             sum += u128::from(weight);
-            let until = (sum * u128::from(BILLION) + total / 2) / total;
-            let until = u32::try_from(until).unwrap_or(BILLION);
-            if until > before {
+            let cumulative = (sum * u128::from(BILLION) + total / 2) / total;
+            let cumulative = u32::try_from(cumulative).unwrap_or(BILLION);
+            if cumulative > previous {
                 if let Some((slot, ppb)) = slots.next() {
-                    (*slot, *ppb) = (quorum, until - before);
+                    (*slot, *ppb) = (quorum, cumulative - previous);
                     distribution.len += 1;
                 }
-                before = until;
+                previous = cumulative;
             }
         }
         Ok(distribution)
@@ -139,7 +139,7 @@ impl Distribution {
 
 /// A member's relative throughput: with 2 it handles twice as many operations as with 1.
 ///
-/// It converts from a single number if reads and writes cost the same. Otherwise prefer small
+/// If reads and writes cost the same, convert it from a single number. Otherwise prefer small
 /// numbers, such as 10 and 1. With many members and large numbers without common factors, a
 /// [`Balance`](super::Balance) can be far from optimal, as its bounds then show.
 ///
@@ -272,12 +272,15 @@ impl Strategy {
         let operations = u128::from(reads) + u128::from(writes);
         let load = |member| {
             let capacity = capacity(member).into();
-            let by_read = u128::from(capacity.reads.get());
-            let by_write = u128::from(capacity.writes.get());
+            let read_capacity = u128::from(capacity.reads.get());
+            let write_capacity = u128::from(capacity.writes.get());
             let takes_part = |quorum: MemberSet| u64::from(quorum.contains(member));
             let read = u128::from(reads) * self.reads.expected(takes_part);
             let write = u128::from(writes) * self.writes.expected(takes_part);
-            (read * by_write + write * by_read).div_ceil((by_read * by_write * operations).max(1))
+            // `read / read_capacity + write / write_capacity`, per operation, over a common
+            // denominator.
+            (read * write_capacity + write * read_capacity)
+                .div_ceil((read_capacity * write_capacity * operations).max(1))
         };
         let busiest = members.iter().map(load).max().unwrap_or(0);
         u32::try_from(busiest).unwrap_or(BILLION)

@@ -1,4 +1,5 @@
-//! Evaluates an expression for 64 sets of members at once, bit-sliced.
+//! Evaluates an expression for 64 sets of members at once, with one bit of a word for each set.
+//! Each set consists of the `agreeing` members and one subset of six `varying` members.
 
 use super::{Expression, Step};
 use crate::MemberSet;
@@ -6,13 +7,13 @@ use crate::system::Tally;
 
 /// Weights up to this fit an 8-bit tally: six varying members of weight 32, plus one for each
 /// sub-expression, stay below 256.
-const LIGHT_MAX: u32 = 32;
+const SMALL_WEIGHT_MAX: u32 = 32;
 
 impl<const STEPS: usize> Expression<STEPS> {
     /// [`System::quorums_among`](crate::System::quorums_among) as a `const fn`.
     #[inline]
     pub(crate) const fn quorums_among(&self, agreeing: MemberSet, varying: MemberSet) -> u64 {
-        match self.tally::<8>(agreeing, varying, LIGHT_MAX) {
+        match self.tally::<8>(agreeing, varying, SMALL_WEIGHT_MAX) {
             Some(quorums) => quorums,
             None => match self.tally::<32>(agreeing, varying, u32::MAX) {
                 Some(quorums) => quorums,
@@ -21,7 +22,8 @@ impl<const STEPS: usize> Expression<STEPS> {
         }
     }
 
-    /// `None` if a member weighs more than `weight_max`.
+    /// Evaluates the expression with counters of `DIGITS` bits. Returns `None` if a member's weight
+    /// is above `weight_max`.
     #[inline]
     const fn tally<const DIGITS: usize>(
         &self,
@@ -51,17 +53,17 @@ impl<const STEPS: usize> Expression<STEPS> {
                 Step::Combine { groups, needed } => {
                     let (results, _) = split(&mut results, depth);
                     depth = depth.saturating_sub(groups as usize);
-                    let (_, mut last) = split(results, depth);
-                    while let [result, rest @ ..] = last {
+                    let (_, mut operands) = split(results, depth);
+                    while let [result, rest @ ..] = operands {
                         tally.add(*result, 1);
-                        last = rest;
+                        operands = rest;
                     }
                     needed
                 }
                 Step::End => break,
             };
-            if let (_, [free, ..]) = split(&mut results, depth) {
-                *free = tally.take_reached(needed);
+            if let (_, [top, ..]) = split(&mut results, depth) {
+                *top = tally.take_at_least(needed);
             }
             depth += 1;
         }

@@ -1,4 +1,5 @@
-//! Builds and validates expressions, in postfix order.
+//! Builds and validates expressions, in postfix order. A *gate* is a threshold: at least `k` of its
+//! inputs. Its inputs are members, or subexpressions, which are called *groups*.
 
 use super::{Expression, ExpressionError, Step};
 use crate::{Member, MemberSet, WideSet};
@@ -34,7 +35,7 @@ pub struct Builder<const STEPS: usize, const WORDS: usize = 1> {
     /// The number of groups on the stack.
     groups: u8,
     /// The members already added to the next gate. `weight` is their total weight.
-    weighed: WideSet<WORDS>,
+    pending: WideSet<WORDS>,
     weight: u32,
     error: Option<ExpressionError>,
 }
@@ -65,7 +66,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
             },
             steps: 0,
             groups: 0,
-            weighed: WideSet::EMPTY,
+            pending: WideSet::EMPTY,
             weight: 0,
             error: None,
         }
@@ -128,15 +129,15 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
     /// not matter.
     pub const fn weighted(mut self, needed: u32, weights: &[(Member, u32)]) -> Self {
         let mut listed = MemberSet::EMPTY;
-        let mut unread = weights;
-        while let [(member, weight), rest @ ..] = unread {
+        let mut remaining = weights;
+        while let [(member, weight), rest @ ..] = remaining {
             if *weight == 0 {
-                return self.refuse(ExpressionError::ZeroWeight(*member));
+                return self.fail(ExpressionError::ZeroWeight(*member));
             }
             if !listed.insert(*member) {
-                return self.refuse(ExpressionError::DuplicateMember(*member));
+                return self.fail(ExpressionError::DuplicateMember(*member));
             }
-            unread = rest;
+            remaining = rest;
         }
         // One step for each weight, ascending, so that equal rules are equal expressions.
         let mut last = 1;
@@ -158,9 +159,9 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         mut self,
         expression: &Expression<OTHER, WORDS>,
     ) -> Self {
-        if !self.weighed.is_empty() {
+        if !self.pending.is_empty() {
             // The pending weighted members would otherwise count in its first gate.
-            return self.refuse(ExpressionError::Empty);
+            return self.fail(ExpressionError::Empty);
         }
         let mut steps = expression.steps.as_slice();
         while let [step, rest @ ..] = steps {
@@ -178,7 +179,7 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
     pub const fn build(self) -> Result<Expression<STEPS, WORDS>, ExpressionError> {
         if let Some(error) = self.error {
             Err(error)
-        } else if self.groups == 0 || !self.weighed.is_empty() {
+        } else if self.groups == 0 || !self.pending.is_empty() {
             Err(ExpressionError::Empty)
         } else if self.groups > 1 {
             Err(ExpressionError::GroupsLeft(self.groups))
@@ -193,36 +194,38 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
     pub(super) const fn step(mut self, step: Step) -> Self {
         self = match step {
             Step::Weigh { members, .. } if members.is_empty() => {
-                return self.refuse(ExpressionError::Empty);
+                return self.fail(ExpressionError::Empty);
             }
             Step::Weigh {
                 members, weight: 0, ..
             } => {
-                return self.refuse(ExpressionError::ZeroWeight(Member::lowest(members.bits())));
+                return self.fail(ExpressionError::ZeroWeight(Member::lowest(members.bits())));
             }
             Step::Weigh {
                 word,
                 members,
                 weight,
-            } => self.weigh(word, members, weight),
-            Step::Choose { members, needed } => self.weigh(0, members, 1).decide(0, needed),
-            Step::Combine { groups: 0, .. } => return self.refuse(ExpressionError::Empty),
-            Step::Combine { groups, needed } => self.decide(groups, needed),
+            } => self.add_members(word, members, weight),
+            Step::Choose { members, needed } => {
+                self.add_members(0, members, 1).close_gate(0, needed)
+            }
+            Step::Combine { groups: 0, .. } => return self.fail(ExpressionError::Empty),
+            Step::Combine { groups, needed } => self.close_gate(groups, needed),
             Step::End => return self,
         };
-        if let Some((_, [free, ..])) = self.expression.steps.split_at_mut_checked(self.steps) {
-            *free = step;
+        if let Some((_, [slot, ..])) = self.expression.steps.split_at_mut_checked(self.steps) {
+            *slot = step;
         }
         self.steps = self.steps.saturating_add(1);
         self
     }
 
     /// Adds `members` to the next gate.
-    const fn weigh(mut self, word: u8, members: MemberSet, weight: u32) -> Self {
-        let twice = self.weighed.word(word as usize).intersection(members);
-        if !twice.is_empty() {
-            return self.refuse(ExpressionError::DuplicateMember(Member::lowest(
-                twice.bits(),
+    const fn add_members(mut self, word: u8, members: MemberSet, weight: u32) -> Self {
+        let duplicates = self.pending.word(word as usize).intersection(members);
+        if !duplicates.is_empty() {
+            return self.fail(ExpressionError::DuplicateMember(Member::lowest(
+                duplicates.bits(),
             )));
         }
         let sum = match members.bits().count_ones().checked_mul(weight) {
@@ -230,47 +233,48 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
             None => None,
         };
         let Some(sum) = sum else {
-            return self.refuse(ExpressionError::WeightOverflow);
+            return self.fail(ExpressionError::WeightOverflow);
         };
         self.weight = sum;
-        let (Some(weighed), Some(all)) = (
-            self.weighed.word_mut(word as usize),
+        let (Some(pending), Some(all)) = (
+            self.pending.word_mut(word as usize),
             self.expression.members.word_mut(word as usize),
         ) else {
-            return self.refuse(ExpressionError::TooWide);
+            return self.fail(ExpressionError::TooWide);
         };
-        *weighed = weighed.union(members);
+        *pending = pending.union(members);
         *all = all.union(members);
         self
     }
 
     /// Closes a gate, which replaces the last `groups` results with its own.
-    const fn decide(mut self, groups: u8, needed: u32) -> Self {
-        let Some(left) = self.groups.checked_sub(groups) else {
-            return self.refuse(ExpressionError::MissingGroups);
+    const fn close_gate(mut self, groups: u8, needed: u32) -> Self {
+        let Some(remaining_groups) = self.groups.checked_sub(groups) else {
+            return self.fail(ExpressionError::MissingGroups);
         };
         let Some(total) = self.weight.checked_add(groups as u32) else {
-            return self.refuse(ExpressionError::WeightOverflow);
+            return self.fail(ExpressionError::WeightOverflow);
         };
         if total == 0 {
-            return self.refuse(ExpressionError::Empty);
+            return self.fail(ExpressionError::Empty);
         }
         if needed == 0 {
-            return self.refuse(ExpressionError::NothingNeeded);
+            return self.fail(ExpressionError::NothingNeeded);
         }
         if needed > total {
-            return self.refuse(ExpressionError::TooMuchNeeded { needed, total });
+            return self.fail(ExpressionError::TooMuchNeeded { needed, total });
         }
-        if left == Self::GROUPS_MAX {
-            return self.refuse(ExpressionError::TooDeep);
+        if remaining_groups == Self::GROUPS_MAX {
+            return self.fail(ExpressionError::TooDeep);
         }
-        self.groups = left + 1;
-        self.weighed = WideSet::EMPTY;
+        self.groups = remaining_groups + 1;
+        self.pending = WideSet::EMPTY;
         self.weight = 0;
         self
     }
 
-    pub(super) const fn refuse(mut self, error: ExpressionError) -> Self {
+    /// Records the error, unless there is an earlier one.
+    pub(super) const fn fail(mut self, error: ExpressionError) -> Self {
         if self.error.is_none() {
             self.error = Some(error);
         }

@@ -1,7 +1,8 @@
 //! Formats expressions in infix notation: `2 of {0, 1, 2} and 2 of {3, 4}`.
 //!
-//! The steps are in postfix order, so the text before a group depends on later gates. They are
-//! searched again for each group, which is slow for hundreds of steps but needs no memory.
+//! A *gate* is a threshold over members or subexpressions (*groups*). Gates are stored in postfix
+//! order, so the text that opens a group depends on later steps. Those are searched again for each
+//! group, which is slow for hundreds of steps but needs no memory.
 
 use core::fmt::{self, Debug, Display, Formatter};
 
@@ -54,7 +55,9 @@ impl<const STEPS: usize, const WORDS: usize> Debug for Expression<STEPS, WORDS> 
 }
 
 impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
+    /// The gate that consumes the result of the step at `index`. `None` for the outermost gate.
     fn parent(&self, index: usize) -> Option<Parent> {
+        // The number of results above this one on the evaluation stack.
         let mut after = 0u8;
         for (index, step) in self.steps.iter().enumerate().skip(index.saturating_add(1)) {
             match *step {
@@ -81,7 +84,9 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
     /// no members.
     fn operator(&self, index: usize) -> Option<&'static str> {
         match self.steps.get(index) {
-            Some(Step::Combine { groups, needed }) if self.weighed(index).next().is_none() => {
+            Some(Step::Combine { groups, needed })
+                if self.weighted_members(index).next().is_none() =>
+            {
                 match *needed {
                     needed if needed == u32::from(*groups) => Some(" and "),
                     1 => Some(" or "),
@@ -93,7 +98,7 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
     }
 
     /// The weighted members of the gate at `index`, heaviest first.
-    fn weighed(&self, index: usize) -> impl Iterator<Item = (u8, MemberSet, u32)> {
+    fn weighted_members(&self, index: usize) -> impl Iterator<Item = (u8, MemberSet, u32)> {
         let before = self.steps.get(..index).unwrap_or_default();
         before.iter().rev().map_while(|step| match *step {
             Step::Weigh {
@@ -107,11 +112,11 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
 
     /// Writes the opening text of each gate whose first operand starts at `index`, outermost first.
     fn open_gates(&self, f: &mut Formatter<'_>, index: usize) -> fmt::Result {
-        let first_of = |index: &usize| {
+        let parent_if_first = |index: &usize| {
             let parent = self.parent(*index)?;
             (parent.before == 0).then_some(parent.index)
         };
-        let gates = || core::iter::successors(first_of(&index), first_of);
+        let gates = || core::iter::successors(parent_if_first(&index), parent_if_first);
         for inner in (0..gates().count()).rev() {
             let Some(gate) = gates().nth(inner) else {
                 continue;
@@ -132,10 +137,10 @@ impl<const STEPS: usize, const WORDS: usize> Expression<STEPS, WORDS> {
         &self,
         f: &mut Formatter<'_>,
         index: usize,
-        ones: MemberSet,
+        unweighted: MemberSet,
         mut separator: &'static str,
     ) -> fmt::Result {
-        for (word, members, weight) in self.weighed(index).chain([(0, ones, 1)]) {
+        for (word, members, weight) in self.weighted_members(index).chain([(0, unweighted, 1)]) {
             for member in members {
                 let index = usize::from(word) * Member::COUNT_MAX + member.index();
                 write!(f, "{separator}{index}")?;

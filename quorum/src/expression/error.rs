@@ -1,4 +1,5 @@
-//! The errors of building an expression.
+//! The errors of building an expression. A *gate* is a threshold: at least `k` of its inputs. Its
+//! inputs are members, or subexpressions, which are called *groups*.
 
 use core::fmt;
 
@@ -24,7 +25,8 @@ pub enum ExpressionError {
     ZeroWeight(Member),
     /// The weights of a gate overflow a `u32`. Divide them and the threshold by a common factor.
     WeightOverflow,
-    /// A gate lists a member twice. For a wide set, this is the member's index within its word.
+    /// A gate lists a member twice. With more than 64 members, this is the member's index modulo
+    /// 64.
     DuplicateMember(Member),
     /// A gate combines more groups than precede it.
     MissingGroups,
@@ -33,9 +35,9 @@ pub enum ExpressionError {
     /// More than [`Builder::GROUPS_MAX`](super::Builder::GROUPS_MAX) groups are uncombined at once.
     /// Combine them earlier.
     TooDeep,
-    /// There are members beyond the `64 * WORDS` that a set can hold.
+    /// A member's index is too high. An expression holds 64 members for each of its `WORDS`.
     TooWide,
-    /// The expression has more steps than `STEPS`.
+    /// The expression needs more steps (instructions) than its parameter `STEPS` allows.
     TooLarge {
         /// How many `STEPS` it takes.
         steps: usize,

@@ -1,4 +1,5 @@
-//! `serde` for [`Expression`], as a list of steps. Deserializing validates each with a `Builder`.
+//! `serde` for [`Expression`], as a list of steps. Deserializing validates each step with a
+//! `Builder`.
 
 use core::fmt;
 
@@ -19,13 +20,13 @@ impl<const STEPS: usize, const WORDS: usize> Serialize for Expression<STEPS, WOR
 
 impl<'de, const STEPS: usize, const WORDS: usize> Deserialize<'de> for Expression<STEPS, WORDS> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(Steps)
+        deserializer.deserialize_seq(StepsVisitor)
     }
 }
 
-struct Steps<const STEPS: usize, const WORDS: usize>;
+struct StepsVisitor<const STEPS: usize, const WORDS: usize>;
 
-impl<'de, const STEPS: usize, const WORDS: usize> Visitor<'de> for Steps<STEPS, WORDS> {
+impl<'de, const STEPS: usize, const WORDS: usize> Visitor<'de> for StepsVisitor<STEPS, WORDS> {
     type Value = Expression<STEPS, WORDS>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,4 +1,5 @@
-//! Expressions over more than 64 members.
+//! Expressions over more than 64 members. A [`WideSet`] holds them in *words* of 64. A *group* is a
+//! subexpression, and a *step* is one of an expression's at most `STEPS` instructions.
 
 use super::{Builder, Expression, Step};
 use crate::{Outcome, WideSet};
@@ -9,8 +10,8 @@ use crate::{Outcome, WideSet};
 /// use quorum::expression::{Builder, Expression};
 /// use quorum::WideSet;
 ///
-/// let everybody = WideSet::first(100);
-/// let majority: Expression<2, 2> = Builder::wide().choose_wide(51, &everybody).build().unwrap();
+/// let members = WideSet::first(100);
+/// let majority: Expression<2, 2> = Builder::wide().choose_wide(51, &members).build().unwrap();
 /// assert!(majority.is_quorum_wide(&WideSet::first(51)));
 /// assert!(!majority.is_quorum_wide(&WideSet::first(50)));
 /// ```
@@ -80,13 +81,14 @@ impl<const STEPS: usize, const WORDS: usize> Builder<STEPS, WORDS> {
         self
     }
 
+    /// Adds the members in one word of `members` to the next group.
     const fn weigh_word(self, word: usize, members: &WideSet<WORDS>, weight: u32) -> Self {
         let members = members.word(word);
         if members.is_empty() {
             return self;
         }
         if word > u8::MAX as usize {
-            return self.refuse(super::ExpressionError::TooWide);
+            return self.fail(super::ExpressionError::TooWide);
         }
         #[expect(clippy::cast_possible_truncation, reason = "checked above")]
         let word = word as u8;

@@ -26,17 +26,18 @@ pub(super) fn supersets(subset: u32) -> u64 {
         .fold(u64::MAX, |sets, (_, with)| sets & with)
 }
 
-/// A sum below `2^32` for each of the 64 sets. The part that varies must be below `2^DIGITS`. More
-/// digits take longer to clear.
+/// A vote count for each of the 64 sets. The `agreeing` members are in every set, and add the same
+/// amount to each count. The `varying` members' part must stay below `2^DIGITS`, and the total
+/// below `2^32`. A smaller `DIGITS` is faster to initialise.
 pub(crate) struct Tally<const DIGITS: usize> {
     agreeing: MemberSet,
     varying: MemberSet,
     /// The part that all sums have in common.
-    certain: u32,
+    common: u32,
     /// Word `i` holds bit `i` of the varying part of each sum.
     digits: [u64; DIGITS],
     /// An upper bound on the varying part.
-    digits_max: u32,
+    varying_max: u32,
 }
 
 impl<const DIGITS: usize> Tally<DIGITS> {
@@ -46,22 +47,22 @@ impl<const DIGITS: usize> Tally<DIGITS> {
         Self {
             agreeing: agreeing.difference(varying),
             varying,
-            certain: 0,
+            common: 0,
             digits: [0; DIGITS],
-            digits_max: 0,
+            varying_max: 0,
         }
     }
 
     /// Adds `weight` for each of `members` that is in a set.
     #[inline]
     pub(crate) const fn add_members(&mut self, members: MemberSet, weight: u32) {
-        let certain = self.agreeing.intersection(members).bits().count_ones();
-        self.certain = self.certain.wrapping_add(certain.wrapping_mul(weight));
-        let mut counted = self.varying.intersection(members);
+        let common = self.agreeing.intersection(members).bits().count_ones();
+        self.common = self.common.wrapping_add(common.wrapping_mul(weight));
+        let mut to_count = self.varying.intersection(members);
         let mut varying = self.varying;
         let mut sets_with = SETS_WITH.as_slice();
-        while let ([sets, rest @ ..], false) = (sets_with, counted.is_empty()) {
-            if counted.remove(Member::lowest(varying.bits())) {
+        while let ([sets, rest @ ..], false) = (sets_with, to_count.is_empty()) {
+            if to_count.remove(Member::lowest(varying.bits())) {
                 self.add(*sets, weight);
             }
             varying = varying.without_lowest();
@@ -69,33 +70,35 @@ impl<const DIGITS: usize> Tally<DIGITS> {
         }
     }
 
-    /// Adds `weight` to the sums of `sets`.
+    /// Adds `weight` to the sum of each set whose bit is set in `sets`.
     #[inline]
     pub(crate) const fn add(&mut self, sets: u64, mut weight: u32) {
-        self.digits_max = self.digits_max.wrapping_add(weight);
-        let mut max = self.digits_max;
+        self.varying_max = self.varying_max.wrapping_add(weight);
+        let mut remaining_max = self.varying_max;
         let mut carry = 0;
         let mut digits = self.digits.as_mut_slice();
-        while let ([digit, rest @ ..], 1..) = (digits, max) {
+        // A full adder per digit, for all 64 sums at once. It stops after the highest digit that a
+        // sum can have.
+        while let ([digit, rest @ ..], 1..) = (digits, remaining_max) {
             let added = if weight & 1 == 1 { sets } else { 0 };
-            let half = *digit ^ added;
-            let next = *digit & added | half & carry;
-            *digit = half ^ carry;
-            carry = next;
+            let partial_sum = *digit ^ added;
+            let next_carry = *digit & added | partial_sum & carry;
+            *digit = partial_sum ^ carry;
+            carry = next_carry;
             weight >>= 1;
-            max >>= 1;
+            remaining_max >>= 1;
             digits = rest;
         }
     }
 
     /// The sets whose sums are at least `needed`. All sums are 0 afterwards.
     #[inline]
-    pub(crate) const fn take_reached(&mut self, needed: u32) -> u64 {
-        let mut needed = needed.saturating_sub(self.certain);
+    pub(crate) const fn take_at_least(&mut self, needed: u32) -> u64 {
+        let mut needed = needed.saturating_sub(self.common);
         // Compare from the lowest digit up. A higher digit overrides the result unless it is equal.
         let mut reached = u64::MAX;
         let mut digits = self.digits.as_mut_slice();
-        while let ([digit, rest @ ..], 1..) = (digits, needed | self.digits_max) {
+        while let ([digit, rest @ ..], 1..) = (digits, needed | self.varying_max) {
             reached = if needed & 1 == 1 {
                 *digit & reached
             } else {
@@ -103,10 +106,10 @@ impl<const DIGITS: usize> Tally<DIGITS> {
             };
             *digit = 0;
             needed >>= 1;
-            self.digits_max >>= 1;
+            self.varying_max >>= 1;
             digits = rest;
         }
-        self.certain = 0;
+        self.common = 0;
         // If bits of `needed` remain, it exceeds every sum.
         if needed == 0 { reached } else { 0 }
     }

@@ -1,7 +1,7 @@
 //! Safe reconfiguration from one quorum system to another.
 //!
-//! Members learn of a new rule at different times, so for a while both rules are in use. If an old
-//! quorum and a new quorum can be disjoint, both can decide.
+//! A *rule* is a quorum system. Members learn of a new rule at different times, so for a while both
+//! rules are in use. If an old quorum and a new quorum can be disjoint, both can decide.
 //!
 //! If they always intersect, the change can be direct. That is why Raft may add or remove one voter
 //! at a time [Ongaro14 §4.1]. Otherwise the group goes through [`Both`], which needs a quorum of

@@ -34,7 +34,8 @@ pub struct Sizes {
 }
 
 impl Sizes {
-    /// The rules with these sizes, if `read + write` is above the number of members `[Gifford79]`.
+    /// The read and write quorums of `members` with these sizes. They intersect if `read + write`
+    /// is above the number of members `[Gifford79]`.
     ///
     /// # Errors
     ///
@@ -90,7 +91,8 @@ pub const fn flexible(
     read_write(members, promise_size, accept_size)
 }
 
-/// The two rules of Fast Paxos. Any two fast quorums and any classic one have a member in common.
+/// The two quorum systems of Fast Paxos. Any two fast quorums and any classic one have a member in
+/// common.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(::serde::Serialize, ::serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(try_from = "super::serde::UncheckedFast"))]
@@ -198,14 +200,14 @@ pub const fn masking(members: MemberSet, faulty: usize) -> Result<Threshold, Too
 }
 
 /// The smallest threshold whose quorums share more than `shared` members. With more than
-/// `times * faulty` members, a quorum remains after `faulty` failures.
+/// `members_per_fault * faulty` members, a quorum remains after `faulty` failures.
 const fn byzantine(
     members: MemberSet,
     faulty: usize,
-    times: usize,
+    members_per_fault: usize,
     shared: usize,
 ) -> Result<Threshold, TooFewMembers> {
-    let members_min = faulty.saturating_mul(times).saturating_add(1);
+    let members_min = faulty.saturating_mul(members_per_fault).saturating_add(1);
     if members.len() < members_min {
         return Err(TooFewMembers { members_min });
     }

@@ -3,8 +3,9 @@
 //! A majority of 49 members takes 25 messages per decision. Arranging the members in a structure
 //! gives much smaller quorums that still intersect.
 //!
-//! Each system is an [`Expression`], so it shares the evaluator for votes and commit indexes.
-//! `STEPS` sets its size, and each constructor says how many steps it needs.
+//! Each system is an [`Expression`], so it shares the evaluator for votes and commit indexes. An
+//! expression is a list of at most `STEPS` instructions (*steps*), and each constructor says how
+//! many it needs.
 
 use super::ReadWrite;
 use super::threshold::lowest;
@@ -39,11 +40,11 @@ pub const fn weighted_majority<const STEPS: usize>(
     votes: &[(Member, u32)],
 ) -> Result<Expression<STEPS>, ExpressionError> {
     let mut total = 0u32;
-    let mut unread = votes;
-    while let [(_, votes), rest @ ..] = unread {
+    let mut remaining = votes;
+    while let [(_, votes), rest @ ..] = remaining {
         // A sum that is too large is refused below.
         total = total.saturating_add(*votes);
-        unread = rest;
+        remaining = rest;
     }
     Builder::new().weighted(total / 2 + 1, votes).build()
 }
@@ -102,7 +103,7 @@ pub const fn hierarchical<const STEPS: usize>(
     levels: &[Level],
 ) -> Result<Expression<STEPS>, ExpressionError> {
     let mut builder = Builder::new();
-    let Some((machines, above)) = levels.split_last() else {
+    let Some((bottom, above)) = levels.split_last() else {
         return builder.build();
     };
     let mut ungrouped = members;
@@ -110,22 +111,22 @@ pub const fn hierarchical<const STEPS: usize>(
     // The levels that the last group did not complete.
     let mut incomplete = above;
     while !ungrouped.is_empty() {
-        let group = lowest(ungrouped, machines.of as usize);
+        let group = lowest(ungrouped, bottom.of as usize);
         if group.is_empty() {
             return Err(ExpressionError::Empty);
         }
         ungrouped = ungrouped.difference(group);
-        builder = builder.choose(machines.needed, group);
+        builder = builder.choose(bottom.needed, group);
         groups += 1;
         // Combine each level that this group completes, from the lowest up.
-        let mut complete = groups;
+        let mut completed_groups = groups;
         incomplete = above;
         while let Some((level, above)) = incomplete.split_last() {
-            if level.of == 0 || !complete.is_multiple_of(level.of as u32) {
+            if level.of == 0 || !completed_groups.is_multiple_of(level.of as u32) {
                 break;
             }
             builder = builder.choose_of(level.needed, level.of);
-            complete /= level.of as u32;
+            completed_groups /= level.of as u32;
             incomplete = above;
         }
     }
@@ -138,9 +139,9 @@ pub const fn hierarchical<const STEPS: usize>(
 /// Grid quorums `[Cheung92]`: a read needs one member of each row, and a write also needs one full
 /// row.
 ///
-/// Every read and write intersects a write in its full row. With `n` members in a square, a read
-/// needs `√n` and a write `2√n - 1`. The load is spread evenly, but the loss of one whole row
-/// blocks both.
+/// A write quorum contains a full row, and every other quorum has a member in that row, so they
+/// intersect. With `n` members in a square, a read needs `√n` and a write `2√n - 1`. The load is
+/// spread evenly, but the loss of one whole row blocks both.
 ///
 /// Takes `2 * rows + 3` steps.
 ///
@@ -163,23 +164,23 @@ pub const fn grid<const STEPS: usize>(
 ) -> Result<ReadWrite<Expression<STEPS>, Expression<STEPS>>, ExpressionError> {
     let (mut read, mut write) = (Builder::new(), Builder::new());
     let mut count = 0u8;
-    let mut seen = MemberSet::EMPTY;
-    let mut unread = rows;
-    while let [row, rest @ ..] = unread {
-        if let Err(error) = add_row(&mut seen, *row) {
+    let mut used = MemberSet::EMPTY;
+    let mut remaining = rows;
+    while let [row, rest @ ..] = remaining {
+        if let Err(error) = add_row(&mut used, *row) {
             return Err(error);
         }
         read = read.any(*row);
         write = write.any(*row);
         // No overflow: rows are disjoint and not empty, so there are at most 64.
         count += 1;
-        unread = rest;
+        remaining = rest;
     }
     write = write.all_of(count);
-    let mut unread = rows;
-    while let [row, rest @ ..] = unread {
+    let mut remaining = rows;
+    while let [row, rest @ ..] = remaining {
         write = write.all(*row);
-        unread = rest;
+        remaining = rest;
     }
     match (
         read.all_of(count).build(),
@@ -217,11 +218,11 @@ pub const fn wall<const STEPS: usize>(
     rows: &[MemberSet],
 ) -> Result<Expression<STEPS>, ExpressionError> {
     let mut builder = Builder::new();
-    let mut seen = MemberSet::EMPTY;
-    let mut unread = rows;
-    while let [row, rest @ ..] = unread {
-        let first = seen.is_empty();
-        if let Err(error) = add_row(&mut seen, *row) {
+    let mut used = MemberSet::EMPTY;
+    let mut remaining = rows;
+    while let [row, rest @ ..] = remaining {
+        let first = used.is_empty();
+        if let Err(error) = add_row(&mut used, *row) {
             return Err(error);
         }
         // Either a quorum of the rows above plus one member of this row, or this whole row.
@@ -230,21 +231,22 @@ pub const fn wall<const STEPS: usize>(
         } else {
             builder.any(*row).all_of(2).all(*row).any_of(2)
         };
-        unread = rest;
+        remaining = rest;
     }
     builder.build()
 }
 
-const fn add_row(seen: &mut MemberSet, row: MemberSet) -> Result<(), ExpressionError> {
-    let twice = seen.intersection(row);
+/// Adds `row` to the members `used` so far. Fails if it is empty or overlaps them.
+const fn add_row(used: &mut MemberSet, row: MemberSet) -> Result<(), ExpressionError> {
+    let duplicates = used.intersection(row);
     if row.is_empty() {
         Err(ExpressionError::Empty)
-    } else if !twice.is_empty() {
+    } else if !duplicates.is_empty() {
         Err(ExpressionError::DuplicateMember(Member::lowest(
-            twice.bits(),
+            duplicates.bits(),
         )))
     } else {
-        *seen = seen.union(row);
+        *used = used.union(row);
         Ok(())
     }
 }
@@ -280,31 +282,32 @@ pub const fn tree<const STEPS: usize>(
     if count < 2 {
         return Builder::new().all(members).build();
     }
-    // Each inner node is a gate that needs two of three: the member and its two subtrees. The inner
-    // nodes are `0..parents`, and are visited in postorder.
-    let parents = count / 2;
+    // Each inner node is a threshold that needs two of three: the member and its two subtrees. The
+    // inner nodes are `0..inner_nodes`, and are visited in postorder.
+    let inner_nodes = count / 2;
     let mut builder = Builder::new();
-    let mut parent = leftmost(0, parents);
+    let mut parent = leftmost(0, inner_nodes);
     loop {
         let (left, right) = (2 * parent + 1, 2 * parent + 2);
-        let mut family = nth(members, parent);
+        let mut inputs = nth(members, parent);
         let mut groups = 0;
-        if left < parents {
+        if left < inner_nodes {
             groups += 1;
         } else {
-            family = family.union(nth(members, left));
+            inputs = inputs.union(nth(members, left));
         }
-        if right < parents {
+        if right < inner_nodes {
             groups += 1;
         } else {
-            family = family.union(nth(members, right));
+            inputs = inputs.union(nth(members, right));
         }
-        builder = builder.choose_with(2, family, groups);
+        builder = builder.choose_with(2, inputs, groups);
         if parent == 0 {
             return builder.build();
         }
-        parent = if parent % 2 == 1 && parent + 1 < parents {
-            leftmost(parent + 1, parents)
+        // After a left child, visit its sibling's subtree if that has inner nodes. Otherwise go up.
+        parent = if parent % 2 == 1 && parent + 1 < inner_nodes {
+            leftmost(parent + 1, inner_nodes)
         } else {
             (parent - 1) / 2
         };
@@ -312,8 +315,8 @@ pub const fn tree<const STEPS: usize>(
 }
 
 /// The first inner node in postorder of the subtree at `parent`.
-const fn leftmost(mut parent: usize, parents: usize) -> usize {
-    while 2 * parent + 1 < parents {
+const fn leftmost(mut parent: usize, inner_nodes: usize) -> usize {
+    while 2 * parent + 1 < inner_nodes {
         parent = 2 * parent + 1;
     }
     parent

@@ -104,7 +104,7 @@ impl<const STEPS: usize> ReadWrite<Expression<STEPS>, Expression<STEPS>> {
     /// Pairs `read` with its [dual](Expression::dual), the smallest write quorums that intersect
     /// all reads.
     ///
-    /// Swap the two to get the smallest read quorums for a write rule.
+    /// To start from the write quorums, pass their dual: the dual of the dual is the original.
     #[must_use]
     pub const fn with_dual(read: Expression<STEPS>) -> Self {
         Self {

@@ -16,8 +16,8 @@ pub(super) struct UncheckedThreshold {
 impl TryFrom<UncheckedThreshold> for Threshold {
     type Error = ThresholdError;
 
-    fn try_from(read: UncheckedThreshold) -> Result<Self, ThresholdError> {
-        Self::new(read.members, read.size)
+    fn try_from(unchecked: UncheckedThreshold) -> Result<Self, ThresholdError> {
+        Self::new(unchecked.members, unchecked.size)
     }
 }
 
@@ -51,7 +51,7 @@ impl<E: System, C: System> TryFrom<UncheckedElectCommit<E, C>> for ElectCommit<E
     }
 }
 
-/// The fast rule follows from the classic one.
+/// Only the classic quorums are stored, because the fast ones are computed from them.
 #[derive(Deserialize)]
 #[serde(rename = "Fast")]
 pub(super) struct UncheckedFast {
@@ -61,7 +61,7 @@ pub(super) struct UncheckedFast {
 impl TryFrom<UncheckedFast> for Fast {
     type Error = IntersectionError;
 
-    fn try_from(read: UncheckedFast) -> Result<Self, IntersectionError> {
-        fast(read.classic.members(), read.classic.size())
+    fn try_from(unchecked: UncheckedFast) -> Result<Self, IntersectionError> {
+        fast(unchecked.classic.members(), unchecked.classic.size())
     }
 }

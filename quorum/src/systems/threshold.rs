@@ -1,8 +1,8 @@
 //! Threshold quorums: any `k` of `n` members.
 //!
 //! Any `a` and any `b` of `n` members share at least `a + b - n`, so every intersection condition
-//! is simple arithmetic. Two majorities need one shared member, and `f` Byzantine members require
-//! `f + 1` or more `[Malkhi98]`.
+//! is simple arithmetic. With crash faults, two quorums must share one member. With `f` Byzantine
+//! members, they must share `f + 1` or more `[Malkhi98]`.
 //!
 //! A threshold takes two words, and a quorum check takes constant time.
 
@@ -119,11 +119,11 @@ impl Threshold {
         // Build the two quorums with the least overlap. Each takes its exclusive members first.
         // Then one takes the lowest common members, and the other the highest.
         let common = self.members.intersection(other.members);
-        let own = lowest(self.members.difference(common), self.size);
-        let first = own.union(lowest(common, self.size - own.len()));
-        let own = lowest(other.members.difference(common), other.size);
-        let left = common.len().saturating_sub(other.size - own.len());
-        let second = own.union(common.difference(lowest(common, left)));
+        let exclusive = lowest(self.members.difference(common), self.size);
+        let first = exclusive.union(lowest(common, self.size - exclusive.len()));
+        let exclusive = lowest(other.members.difference(common), other.size);
+        let skipped = common.len().saturating_sub(other.size - exclusive.len());
+        let second = exclusive.union(common.difference(lowest(common, skipped)));
         if first.intersection(second).len() >= shared_min {
             Ok(())
         } else {
@@ -134,10 +134,10 @@ impl Threshold {
 
 /// The first `count` members of `set`, or all if there are fewer.
 pub(super) const fn lowest(set: MemberSet, count: usize) -> MemberSet {
-    let (mut rest, mut left) = (set, count);
-    while left > 0 {
+    let (mut rest, mut remaining) = (set, count);
+    while remaining > 0 {
         rest = rest.without_lowest();
-        left -= 1;
+        remaining -= 1;
     }
     set.difference(rest)
 }
@@ -160,9 +160,9 @@ impl System for Threshold {
 
     #[inline]
     fn quorums_among(&self, agreeing: MemberSet, varying: MemberSet) -> u64 {
-        // At most six members vary, so three bits are enough.
+        // The tally counts at most six varying members, so three bits are enough.
         let mut tally = Tally::<3>::new(agreeing, varying);
         tally.add_members(self.members, 1);
-        tally.take_reached(u32::try_from(self.size).unwrap_or(u32::MAX))
+        tally.take_at_least(u32::try_from(self.size).unwrap_or(u32::MAX))
     }
 }

@@ -21,13 +21,13 @@ impl<const WORDS: usize> Serialize for WideSet<WORDS> {
 
 impl<'de, const WORDS: usize> Deserialize<'de> for WideSet<WORDS> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_tuple(WORDS, Words)
+        deserializer.deserialize_tuple(WORDS, WordsVisitor)
     }
 }
 
-struct Words<const WORDS: usize>;
+struct WordsVisitor<const WORDS: usize>;
 
-impl<'de, const WORDS: usize> Visitor<'de> for Words<WORDS> {
+impl<'de, const WORDS: usize> Visitor<'de> for WordsVisitor<WORDS> {
     type Value = WideSet<WORDS>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -36,10 +36,10 @@ impl<'de, const WORDS: usize> Visitor<'de> for Words<WORDS> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut words: A) -> Result<Self::Value, A::Error> {
         let mut set = WideSet::EMPTY;
-        for (read, word) in set.0.iter_mut().enumerate() {
+        for (index, word) in set.0.iter_mut().enumerate() {
             *word = words
                 .next_element()?
-                .ok_or_else(|| A::Error::invalid_length(read, &self))?;
+                .ok_or_else(|| A::Error::invalid_length(index, &self))?;
         }
         Ok(set)
     }

@@ -3,10 +3,14 @@
 //! The format is postcard's: fields in order, integers as [varints](VarintWriter), and a presence
 //! byte before each option.
 //!
-//! A *full record* holds the snapshot's metadata, its configuration and all entries after it. The
-//! first write after a snapshot, bootstrap or join is one. This keeps a driver's journal simple:
-//! append records, delete those before a full record, and replay in order. The cost is that each
-//! compaction rewrites the remaining entries, at most one window.
+//! Vocabulary:
+//!
+//! - A *full record* holds the snapshot's metadata, its configuration and all entries after it.
+//! - The first write after a snapshot, bootstrap or join is one.
+//! - This keeps a driver's journal simple: append records, delete those before a full record, and
+//!   replay in order.
+//! - The cost is that each compaction rewrites the remaining entries, which take at most the size
+//!   of the in-memory log.
 
 use super::RECORD_HEADER_BYTES_MAX;
 use crate::types::{EntryId, GroupId, HardState, Identity, LogIndex, Snapshot};
@@ -36,67 +40,67 @@ pub(crate) struct FullRecord {
     pub(crate) snapshot: Snapshot,
     /// How many bytes of configuration follow the header.
     pub(crate) configuration_len: u16,
-    /// This incarnation is a witness.
+    /// The node is a witness: it votes, but stores no payloads.
     pub(crate) is_witness: bool,
 }
 
 impl RecordHeader {
     /// Encodes the header into `scratch`, which is always large enough.
     pub(crate) fn encode<'s>(&self, scratch: &'s mut [u8; RECORD_HEADER_BYTES_MAX]) -> &'s [u8] {
-        let mut head = VarintWriter::new(scratch);
-        head.byte(self.version);
-        head.number(self.group.value());
-        head.identity(self.identity);
-        head.number(u64::from(self.hard.term.value()));
-        head.byte(u8::from(self.hard.vote.is_some()));
+        let mut writer = VarintWriter::new(scratch);
+        writer.byte(self.version);
+        writer.number(self.group.value());
+        writer.identity(self.identity);
+        writer.number(u64::from(self.hard.term.value()));
+        writer.byte(u8::from(self.hard.vote.is_some()));
         if let Some(vote) = self.hard.vote {
-            head.identity(vote);
+            writer.identity(vote);
         }
-        head.number(self.commit.value());
-        head.byte(u8::from(self.full_record.is_some()));
+        writer.number(self.commit.value());
+        writer.byte(u8::from(self.full_record.is_some()));
         if let Some(full_record) = self.full_record {
-            head.entry(full_record.snapshot.last);
-            head.number(full_record.snapshot.size);
-            head.number(u64::from(full_record.snapshot.checksum));
-            head.number(u64::from(full_record.configuration_len));
-            head.byte(u8::from(full_record.is_witness));
+            writer.entry_id(full_record.snapshot.last);
+            writer.number(full_record.snapshot.size);
+            writer.number(u64::from(full_record.snapshot.checksum));
+            writer.number(u64::from(full_record.configuration_len));
+            writer.byte(u8::from(full_record.is_witness));
         }
-        head.number(self.after.value());
-        head.number(u64::from(self.entries_len));
-        head.into_bytes().unwrap_or_default()
+        writer.number(self.after.value());
+        writer.number(u64::from(self.entries_len));
+        writer.into_bytes().unwrap_or_default()
     }
 
     /// Decodes the header at the start of a record, and returns it with the remaining bytes.
     pub(crate) fn decode(record: &[u8]) -> Option<(Self, &[u8])> {
-        let mut head = VarintReader(record);
+        let mut reader = VarintReader(record);
         let header = RecordHeader {
-            version: head.byte()?,
-            group: GroupId::new(head.number()?),
-            identity: head.identity()?,
+            version: reader.byte()?,
+            group: GroupId::new(reader.number()?),
+            identity: reader.identity()?,
             hard: HardState {
-                term: head.term()?,
-                vote: match head.flag()? {
-                    true => Some(head.identity()?),
+                term: reader.term()?,
+                vote: match reader.flag()? {
+                    true => Some(reader.identity()?),
                     false => None,
                 },
             },
-            commit: head.index()?,
-            full_record: match head.flag()? {
+            commit: reader.index()?,
+            full_record: match reader.flag()? {
                 true => Some(FullRecord {
                     snapshot: Snapshot {
-                        last: EntryId::new(head.index()?, head.term()?),
-                        size: head.number()?,
-                        checksum: head.u32()?,
+                        last: EntryId::new(reader.index()?, reader.term()?),
+                        size: reader.number()?,
+                        checksum: reader.u32()?,
                     },
-                    configuration_len: u16::try_from(head.number()?).ok()?,
-                    is_witness: head.flag()?,
+                    configuration_len: u16::try_from(reader.number()?).ok()?,
+                    is_witness: reader.flag()?,
                 }),
                 false => None,
             },
-            after: head.index()?,
-            entries_len: head.u32()?,
+            after: reader.index()?,
+            entries_len: reader.u32()?,
         };
-        Some((header, head.0))
+        Some((header, reader.0))
     }
 }
 
@@ -110,51 +114,54 @@ mod tests {
     use crate::types::{EntryId, GroupId, Incarnation, LogIndex, Term};
 
     /// A random number, with all bit lengths equally likely.
-    fn long(jitter: &mut Jitter) -> u64 {
-        jitter.next_u64() >> jitter.below(64)
+    fn random_u64(rng: &mut Jitter) -> u64 {
+        rng.next_u64() >> rng.below(64)
     }
 
-    fn short(jitter: &mut Jitter) -> u32 {
-        u32::try_from(long(jitter) >> 32).unwrap_or(0) >> jitter.below(32)
+    fn random_u32(rng: &mut Jitter) -> u32 {
+        u32::try_from(random_u64(rng) >> 32).unwrap_or(0) >> rng.below(32)
     }
 
     #[test]
     fn header_encoding_matches_postcard() {
-        let jitter = &mut Jitter::new(7);
-        for round in 0..10_000 {
-            let incarnation = Incarnation::new(short(jitter));
-            let identity = Identity::new(NodeId::new(long(jitter)), incarnation);
-            let term = Term::new(short(jitter));
+        let rng = &mut Jitter::new(7);
+        for case in 0..10_000 {
+            let incarnation = Incarnation::new(random_u32(rng));
+            let identity = Identity::new(NodeId::new(random_u64(rng)), incarnation);
+            let term = Term::new(random_u32(rng));
             let snapshot = Snapshot {
-                last: EntryId::new(LogIndex::new(long(jitter)), term),
-                size: long(jitter),
-                checksum: short(jitter),
+                last: EntryId::new(LogIndex::new(random_u64(rng)), term),
+                size: random_u64(rng),
+                checksum: random_u32(rng),
             };
-            let configuration_len = u16::try_from(short(jitter) >> 16).unwrap_or(0);
+            let configuration_len = u16::try_from(random_u32(rng) >> 16).unwrap_or(0);
             let header = RecordHeader {
                 version: RECORD_VERSION,
-                group: GroupId::new(long(jitter)),
+                group: GroupId::new(random_u64(rng)),
                 identity,
                 hard: HardState {
                     term,
-                    vote: (round % 2 == 0).then_some(identity),
+                    vote: (case % 2 == 0).then_some(identity),
                 },
-                commit: LogIndex::new(long(jitter)),
-                full_record: (round % 3 == 0).then_some(FullRecord {
+                commit: LogIndex::new(random_u64(rng)),
+                full_record: (case % 3 == 0).then_some(FullRecord {
                     snapshot,
                     configuration_len,
-                    is_witness: round % 2 == 0,
+                    is_witness: case % 2 == 0,
                 }),
-                after: LogIndex::new(long(jitter)),
-                entries_len: short(jitter),
+                after: LogIndex::new(random_u64(rng)),
+                entries_len: random_u32(rng),
             };
             let mut scratch = [[0; RECORD_HEADER_BYTES_MAX]; 2];
-            let [one, other] = &mut scratch;
-            let made = header.encode(one);
-            assert_eq!(postcard::to_slice(&header, other).as_deref(), Ok(made));
-            let len = made.len();
-            assert_eq!(RecordHeader::decode(one), Some((header, &one[len..])));
-            assert_eq!(RecordHeader::decode(&one[..len - 1]), None);
+            let [ours, postcards] = &mut scratch;
+            let encoded = header.encode(ours);
+            assert_eq!(
+                postcard::to_slice(&header, postcards).as_deref(),
+                Ok(encoded)
+            );
+            let len = encoded.len();
+            assert_eq!(RecordHeader::decode(ours), Some((header, &ours[len..])));
+            assert_eq!(RecordHeader::decode(&ours[..len - 1]), None);
         }
     }
 }

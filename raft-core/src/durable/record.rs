@@ -1,6 +1,8 @@
 //! A stored record, read back without replaying it.
 //!
-//! The *window* is the fixed-size buffer that holds the uncompacted log.
+//! The *window* is the fixed-size buffer that holds the uncompacted log. A *full record* also holds
+//! a snapshot's metadata and configuration, and replaces all earlier records. A driver *lends*
+//! stored entries or snapshot chunks to a leader, which sends them to a lagging member.
 
 use core::fmt;
 
@@ -71,8 +73,9 @@ impl<'a> Record<'a> {
     /// Re-encodes a full record, as three slices to be concatenated. `scratch` receives the header.
     ///
     /// If `snapshot` is `Some`, it replaces the record's snapshot, and must end at the same entry.
-    /// Otherwise replay refuses the result as damaged. With `None` it becomes an ordinary record,
-    /// which needs the records before it. An ordinary record is unchanged.
+    /// If it ends elsewhere, replay refuses the result as damaged. If `snapshot` is `None`, the
+    /// result is an ordinary record, which needs the records before it. A record that is already
+    /// ordinary is encoded unchanged.
     pub fn with_snapshot<'s>(
         &self,
         snapshot: Option<Snapshot>,

@@ -15,7 +15,8 @@ use super::ReconfigureError;
 pub enum ChangeError {
     /// The change is invalid, or cannot be made now.
     Refused(ReconfigureError),
-    /// Too few of the resulting voters have responded recently, so the group could lose its quorum.
+    /// Too few of the nodes that would be voters after the change have responded recently, so the
+    /// group could lose its quorum.
     ///
     /// Bring a voter back, remove a dead one instead, or add a learner and promote it once it
     /// responds. [`force_change`](crate::Raft::force_change) skips this check.
@@ -25,12 +26,13 @@ pub enum ChangeError {
         /// The size of a majority.
         needed: usize,
     },
-    /// A resulting voter has not responded to this leader yet, or has not reported its
-    /// capabilities.
+    /// This leader knows too little about a node that would be a voter after the change. The node
+    /// has not responded yet, or has not reported its capabilities (versions and size limits).
     ///
     /// Add a new node as a learner first, and promote it shortly after. If the node is already a
-    /// voter, its member limit is unknown, so the group cannot grow until it is back or removed.
-    /// [`force_change`](crate::Raft::force_change) skips this check.
+    /// voter, the leader does not know how many members it can hold. The group then cannot grow
+    /// until that voter is back or removed. [`force_change`](crate::Raft::force_change) skips this
+    /// check.
     Stranger(NodeId),
     /// A member's frames are too small for a snapshot chunk with this configuration. Raise its
     /// frame size.

@@ -1,4 +1,5 @@
-//! The error for entries served from storage.
+//! The error for *lending*: the driver reads compacted entries from its storage and passes them to
+//! the leader, which sends them to a lagging member.
 
 use core::fmt;
 
@@ -16,8 +17,8 @@ pub enum LendError {
     /// The member no longer needs these entries, or this node no longer leads. This is normal: drop
     /// the fetch.
     NotWanted,
-    /// `prev` is not at the index that the fetch asked for, or has an impossible term. This is a
-    /// bug in the driver.
+    /// The entry that the driver named as preceding its entries (`prev`) is not at the index that
+    /// the fetch asked for, or has an impossible term. This is a bug in the driver.
     WrongPlace {
         /// The index that was asked for.
         after: LogIndex,

@@ -17,7 +17,7 @@ pub enum RestoreError {
         /// The size needed in bytes, as far as it is known so far.
         needed: usize,
     },
-    /// `N` is zero or above 64.
+    /// The member limit, the parameter `N` of [`Raft`](crate::Raft), is zero or above 64.
     MembersOutOfRange,
     /// The record is corrupt or incomplete. The driver must detect this with a checksum, and leave
     /// out a torn last record.
@@ -26,7 +26,7 @@ pub enum RestoreError {
     UnknownVersion(u8),
     /// The first record is not a full record, so older ones are missing.
     NoBeginning,
-    /// A record follows entries that were not replayed, so one before it is missing.
+    /// A record starts beyond the end of the replayed log, so an earlier record is missing.
     Gap {
         /// The last entry that was replayed.
         last: LogIndex,
@@ -35,7 +35,7 @@ pub enum RestoreError {
     },
     /// The records belong to another node or group: the wrong data directory or flash region.
     ForeignRecord,
-    /// The stored configuration has more members than `N`.
+    /// The stored configuration has more members than this node's member limit.
     TooManyMembers,
     /// The stored configuration has witnesses, and this build lacks the feature `witnesses`.
     WitnessesLeftOut,
@@ -85,7 +85,8 @@ impl fmt::Display for RestoreError {
 
 impl core::error::Error for RestoreError {}
 
-/// Why [`Raft::recover`](crate::Raft::recover) failed. Nothing was changed.
+/// Why [`Raft::recover`](crate::Raft::recover) could not force a new group from a surviving node,
+/// after the loss of a majority. Nothing was changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -5,10 +5,10 @@
 //! respond as the wrong member.
 //!
 //! So a broadcast lists its recipients, which all expect the same next entry, and counts as sent to
-//! each of them. It identifies them by position in the configuration that is active at `prev`. A
-//! node that has `prev` has the same log up to it, and therefore the same positions (Log Matching,
-//! `[Ongaro14 §3.5]`). A node that is not listed, or lacks `prev`, does not respond. Responses are
-//! unicast.
+//! each of them. Recipients are identified by position in the configuration that is active at
+//! `prev`. A node that has `prev` has the same log up to it, and therefore the same positions (Log
+//! Matching, `[Ongaro14 §3.5]`). A node that is not listed, or lacks `prev`, does not respond.
+//! Responses are unicast.
 //!
 //! To detect loss, a follower is listed only if it has acknowledged the previous round, or the
 //! latest round sent to it. A follower that missed a frame therefore gets the next heartbeat by
@@ -17,7 +17,12 @@
 //! Internally a broadcast is an append plus a member set, so no other module handles it. It takes
 //! O(members) work, one frame and no extra state.
 //!
-//! A *round* is a numbered heartbeat, whose number followers echo.
+//! Vocabulary:
+//!
+//! - A *round* is a numbered heartbeat, whose number followers echo.
+//! - The *window* holds the uncompacted log, in the buffer `memory`.
+//! - A *slot* is a member's row in the member table.
+//! - `ready` selects the members that the transport can send to now.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, NodeId};
@@ -34,6 +39,7 @@ use crate::types::{EntryId, Identity, LogIndex, Round};
 use crate::wire::broadcast_header_bytes;
 
 impl Node {
+    /// Builds an append for two or more followers, if one is due.
     #[inline(never)]
     pub(crate) fn poll_broadcast<'m>(
         &mut self,
@@ -41,25 +47,25 @@ impl Node {
         now: Instant,
         ready: Ready<'_>,
     ) -> Option<Broadcast<'m>> {
-        self.observe(now);
+        self.observe_time(now);
         // No further checks: a leader's term is durable, and a stopped node has nothing pending.
         let Role::Leader(leader) = &self.role else {
             return None;
         };
-        let (round, first) = (leader.round, leader.term_start);
+        let (round, term_start) = (leader.round, leader.term_start);
         let (next, caught_up) = self.caught_up(round, ready)?;
         let (prev, last) = (next.previous(), self.window.last().index);
         // Positions identify members only if the active configuration is at or before `prev`.
         if prev < self.window.base().index || prev < self.membership.index {
             return None;
         }
-        let prev_term = if prev < first {
+        let prev_term = if prev < term_start {
             self.window.term(memory, prev)?
         } else {
             self.storage.term()
         };
         let (end, entries) = if prev < last {
-            let (end, entries) = self.fit_all(memory, prev, caught_up)?;
+            let (end, entries) = self.entries_for_all(memory, prev, caught_up)?;
             if end == prev {
                 // A follower has no room. Leave that to unicast.
                 return None;
@@ -71,7 +77,7 @@ impl Node {
         let commit = self.commit.min(end);
         let members: MemberSet = caught_up
             .iter()
-            .filter(|member| end > prev || self.lacks(*member, commit, round))
+            .filter(|member| end > prev || self.is_update_due(*member, commit, round))
             .collect();
         if members.len() < 2 {
             return None;
@@ -91,12 +97,13 @@ impl Node {
     /// The highest `next` index among ready, responsive followers with a pending append, and the
     /// followers that are at it.
     fn caught_up(&self, round: Round, ready: Ready<'_>) -> Option<(LogIndex, MemberSet)> {
-        let progress = |member: Member| {
+        let next_if_eligible = |member: Member| {
             let slot = self.slot(member)?;
             let acked = slot.progress.round_acked;
-            // A round that requests quiescence is never acknowledged.
-            let answers = acked.next() >= round || acked >= slot.progress.round_sent;
-            let is_caught_up = matches!(slot.progress.flow, Flow::Replicate(_)) && answers;
+            // The previous round may have been a request to quiesce, which is never acknowledged.
+            // So the latest round sent to this follower also counts.
+            let is_responsive = acked.next() >= round || acked >= slot.progress.round_sent;
+            let is_caught_up = matches!(slot.progress.flow, Flow::Replicate(_)) && is_responsive;
             (is_caught_up && ready.has(slot.identity.node)).then_some(slot.progress.next)
         };
         // Witnesses get their own appends, without payloads.
@@ -104,14 +111,16 @@ impl Node {
             .sending
             .append_due
             .difference(self.membership.witnesses);
-        let next = due.iter().filter_map(progress).max()?;
-        let caught_up = due.iter().filter(|member| progress(*member) == Some(next));
+        let next = due.iter().filter_map(next_if_eligible).max()?;
+        let caught_up = due
+            .iter()
+            .filter(|member| next_if_eligible(*member) == Some(next));
         Some((next, caught_up.collect()))
     }
 
     /// The entries after `prev` that fit in one frame and within every recipient's free space and
     /// in-flight limit.
-    fn fit_all<'m>(
+    fn entries_for_all<'m>(
         &self,
         memory: &'m [u8],
         prev: LogIndex,
@@ -122,17 +131,17 @@ impl Node {
             let Flow::Replicate(flight) = &progress.flow else {
                 return None;
             };
-            Some(progress.room.min(flight.left(self.config.in_flight)))
+            Some(progress.room.min(flight.send_budget(self.config.in_flight)))
         });
         let room = rooms.min()?;
         let header = broadcast_header_bytes(members);
         let frame = self.config.frame_bytes_max.saturating_sub(header);
         let room = usize::try_from(room).unwrap_or(usize::MAX).min(frame);
-        self.window.fit(memory, prev, room)
+        self.window.longest_run(memory, prev, room)
     }
 
     /// Whether this commit index or round has not been sent to the member yet.
-    fn lacks(&self, member: Member, commit: LogIndex, round: Round) -> bool {
+    fn is_update_due(&self, member: Member, commit: LogIndex, round: Round) -> bool {
         self.slot(member).is_some_and(|slot| {
             commit > slot.progress.commit_sent || round > slot.progress.round_sent
         })
@@ -140,7 +149,7 @@ impl Node {
 
     /// Updates each recipient's progress as if the append had been sent by unicast.
     fn mark_sent(&mut self, members: MemberSet, append: &Append<'_>, end: LogIndex) {
-        let sent = u32::try_from(append.entries.len()).unwrap_or(u32::MAX);
+        let bytes = u32::try_from(append.entries.len()).unwrap_or(u32::MAX);
         for member in members.iter() {
             let Some(slot) = self.slot_mut(member) else {
                 continue;
@@ -150,7 +159,7 @@ impl Node {
                 end,
                 commit: append.commit,
                 round: append.round,
-                bytes: Some(sent),
+                bytes: Some(bytes),
             });
         }
         if end == self.window.last().index {
@@ -162,6 +171,7 @@ impl Node {
         }
     }
 
+    /// Handles a broadcast as an ordinary append, if this node is one of its recipients.
     #[inline(never)]
     pub(crate) fn handle_broadcast(
         &mut self,
@@ -170,10 +180,10 @@ impl Node {
         from: NodeId,
         broadcast: &Broadcast<'_>,
     ) -> Result<(), Fault> {
-        self.live()?;
-        self.observe(now);
+        self.check_alive()?;
+        self.observe_time(now);
         let message = &broadcast.message;
-        if let Err(reason) = self.admit(from, message) {
+        if let Err(reason) = self.check_sender(from, message) {
             self.drop_message(from, reason);
             return Ok(());
         }
@@ -188,7 +198,7 @@ impl Node {
         if !self.is_recipient(memory, broadcast.members, append)? {
             // Do not respond, but the frame still shows that the leader is alive.
             if message.term == self.term() && self.is_following(sender) {
-                self.mark_heard();
+                self.mark_leader_heard();
             }
             return Ok(());
         }
@@ -196,20 +206,20 @@ impl Node {
             self.on_lower_term(sender, message);
             return Ok(());
         }
-        let taken = self.on_append(memory, sender, append);
-        taken.or_else(|refusal| self.refuse(from, refusal))
+        let result = self.on_append(memory, sender, append);
+        result.or_else(|refusal| self.report_refusal(from, refusal))
     }
 
-    /// Whether this node is a recipient and its log matches at `prev`. Its configuration must
-    /// precede the frame's entries, as the sender's does, so that both are the same.
+    /// Whether this node is a recipient and its log matches at `prev`. The active configuration
+    /// must be at or before `prev`, as on the sender, so that both nodes number the members alike.
     fn is_recipient(
         &self,
         memory: &[u8],
         members: MemberSet,
         append: &Append<'_>,
     ) -> Result<bool, Fault> {
-        let is_named = self.membership.me.is_some_and(|me| members.contains(me));
-        let knows_all = self.membership.index <= append.prev.index;
-        Ok(is_named && knows_all && self.mismatch(memory, append.prev)?.is_none())
+        let is_listed = self.membership.me.is_some_and(|me| members.contains(me));
+        let has_same_members = self.membership.index <= append.prev.index;
+        Ok(is_listed && has_same_members && self.conflict_hint(memory, append.prev)?.is_none())
     }
 }

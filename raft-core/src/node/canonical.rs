@@ -1,16 +1,24 @@
 //! The canonical form of a node, by which a model checker recognises equivalent states. It holds
 //! only the state that can affect behaviour, see [`crate::canonical`].
 //!
-//! A *round* is a numbered heartbeat, whose number followers echo. The *window* is the fixed-size
-//! buffer that holds the uncompacted log. A *slot* is a member's row in the member table.
+//! Vocabulary:
+//!
+//! - A *round* is a numbered heartbeat, whose number followers echo.
+//! - The *window* holds the uncompacted log, in the fixed-size buffer `memory`.
+//! - A *slot* is a member's row in the member table.
+//! - The *stickiness period* is how long a node refuses votes after it has heard from a leader.
+//! - A *quiet* node is quiescent: its idle group has stopped heartbeats.
+//! - A leader that *lends* serves compacted entries from its driver's storage.
+//! - A form is *timed* if it records how far away each deadline is, and not only whether it has
+//!   passed.
 
 use core::num::NonZeroU32;
 
 use clocks::Duration;
 
-use super::{FollowerState, Incoming, LeaderState, Node, Role, Timer, Votes};
-use crate::canonical::{Detail, Form, next_by_name};
-use crate::flight::{Flight, InFlight};
+use super::{FollowerState, IncomingSnapshot, LeaderState, Node, Role, Timer, Votes};
+use crate::canonical::{Detail, Form, next_by_renamed_id};
+use crate::flight::{InFlight, Inflights};
 use crate::slot::{Flow, ForwardedStage, Replies};
 use crate::types::{RoleName, Round, low_half};
 use quorum::{Member, MemberSet, NodeId};
@@ -70,8 +78,8 @@ impl Node {
         form.flag(config.lends);
         form.time(config.hold_longest);
         form.put(u64::from(config.hold_percent));
-        form.option(config.quiet_after, |form, beats| {
-            form.put(u64::from(beats.get()))
+        form.option(config.quiet_after, |form, ticks| {
+            form.put(u64::from(ticks.get()))
         });
         form.put(u64::from(config.priority));
     }
@@ -79,7 +87,7 @@ impl Node {
     fn canonical_log(&self, memory: &[u8], form: &mut Form<'_>) {
         form.snapshot(self.snapshot);
         form.room(self.window.room());
-        let (base, last, configuration, entries) = self.window.logical(memory);
+        let (base, last, configuration, entries) = self.window.contents(memory);
         form.entry_id(base);
         form.entry_id(last);
         form.configuration(configuration);
@@ -105,7 +113,7 @@ impl Node {
     fn next_member(&self, form: &Form<'_>, previous: &mut Option<NodeId>) -> Option<Member> {
         let slots = (0..).zip(self.slots.iter());
         let slots = slots.map(|(position, slot)| (position, slot.identity.node));
-        let (position, node) = next_by_name(form.names, *previous, slots, |(_, node)| *node)?;
+        let (position, node) = next_by_renamed_id(form.names, *previous, slots, |(_, node)| *node)?;
         *previous = Some(form.names.node(node));
         Member::new(position)
     }
@@ -126,17 +134,17 @@ impl Node {
         let is_campaigning = matches!(self.role, Role::PreCandidate(_) | Role::Candidate(_));
         if is_campaigning && !form.names.keeps(Detail::Asking) {
             form.put(RoleName::Follower as u64);
-            self.canonical_wait(form);
+            self.canonical_election_timer(form);
             return form.flag(false);
         }
         form.put(self.role_name() as u64);
         match &self.role {
             Role::Follower(follower) => {
-                self.canonical_wait(form);
+                self.canonical_election_timer(form);
                 form.option(follower.as_ref(), |form, follower| follower.canonical(form));
             }
             Role::PreCandidate(votes) | Role::Candidate(votes) => {
-                self.canonical_wait(form);
+                self.canonical_election_timer(form);
                 form.option(self.timers.deadline(Timer::Heartbeat), |form, deadline| {
                     if form.names.is_timed() {
                         form.deadline(deadline, self.now);
@@ -159,15 +167,15 @@ impl Node {
     }
 
     /// Whether the election timeout has expired, is running, or is not set.
-    fn canonical_wait(&self, form: &mut Form<'_>) {
+    fn canonical_election_timer(&self, form: &mut Form<'_>) {
         form.option(self.timers.deadline(Timer::Election), |form, deadline| {
             // The timer may fire early, so use the real end of the timeout.
             let end = self.election.started.saturating_add(self.election.timeout);
             if form.names.is_timed() {
                 // Leave out the random part of the timeout.
                 let shortest = self.config.election_timeout_min;
-                let least = shortest.max(self.membership.stickiness);
-                form.deadline(self.election.started.saturating_add(least), self.now);
+                let min_timeout = shortest.max(self.membership.stickiness);
+                form.deadline(self.election.started.saturating_add(min_timeout), self.now);
             } else {
                 form.flag(self.now < deadline.max(end));
             }
@@ -186,7 +194,7 @@ impl Node {
         }
         // `lease_after` is only compared with contact times, which only a leader has.
         if self.config.lease_share.is_some() && self.is_leader() {
-            self.age(self.reads.lease_after, form);
+            self.canonical_age(self.reads.lease_after, form);
         }
     }
 
@@ -200,13 +208,13 @@ impl Node {
             form.flag(transfer.sent);
         });
         form.flag(leader.has_sent_timeout_now);
-        form.option(leader.sending_since, |form, since| {
+        form.option(leader.first_chunk_at, |form, since| {
             let end = since.saturating_add(self.config.hold_longest);
             form.time(end.saturating_since(self.now));
         });
         if let Some(after) = self.config.quiet_after {
             form.flag(leader.last_activity == self.activity());
-            form.put(u64::from(leader.idle_beats.min(after.get())));
+            form.put(u64::from(leader.idle_ticks.min(after.get())));
             form.flag(leader.is_quiescing);
         }
         for timer in [Timer::Heartbeat, Timer::Quorum, Timer::Transfer] {
@@ -224,32 +232,34 @@ impl Node {
         while let Some((recorded, at)) = leader.round_starts.recorded_after(round) {
             round = recorded;
             form.round(recorded);
-            self.age(at, form);
+            self.canonical_age(at, form);
         }
     }
 
     /// The time since `at`, capped where it no longer matters.
-    fn age(&self, at: clocks::Instant, form: &mut Form<'_>) {
+    fn canonical_age(&self, at: clocks::Instant, form: &mut Form<'_>) {
         let age: Duration = self.now.saturating_since(at);
         form.time(age.min(self.quorum_timeout()));
     }
 
-    /// The remaining in-flight budget, and which acknowledgement frees more. The message count is
-    /// left out if its limit is at least the number of entries that a window can hold.
-    fn canonical_flight(&self, flight: &Flight, form: &mut Form<'_>) {
-        form.room(flight.left(InFlight {
+    /// How much more may be sent to a follower, and the index whose acknowledgement would allow
+    /// more. The message count is left out if its limit is at least the number of entries that a
+    /// window can hold.
+    fn canonical_flight(&self, flight: &Inflights, form: &mut Form<'_>) {
+        form.room(flight.send_budget(InFlight {
             messages: u16::MAX,
             ..self.config.in_flight
         }));
         if u32::from(self.config.in_flight.messages) < self.window.entries_max() {
-            let (mark, older, newer) = flight.parts();
+            let (mark, older, newer) = flight.groups();
             form.index(mark);
             form.put(u64::from(older));
             form.put(u64::from(newer));
         }
     }
 
-    /// Writes the full round number, of which `overdue` holds the low 32 bits.
+    /// Writes the round whose acknowledgement would show that catch-up data was lost. `overdue`
+    /// holds only its low 32 bits, and the latest round supplies the rest.
     fn canonical_overdue(&self, overdue: Option<NonZeroU32>, form: &mut Form<'_>) {
         let Role::Leader(leader) = &self.role else {
             return;
@@ -261,6 +271,7 @@ impl Node {
         });
     }
 
+    /// The leader's replication progress for each member.
     fn canonical_progress(&self, form: &mut Form<'_>) {
         let mut previous = None;
         while let Some(member) = self.next_member(form, &mut previous) {
@@ -278,8 +289,11 @@ impl Node {
                     form.put(2);
                     self.canonical_flight(flight, form);
                 }
-                Flow::Lend { asked, overdue } => {
-                    form.put(3 + u64::from(asked));
+                Flow::Fetch {
+                    is_requested,
+                    overdue,
+                } => {
+                    form.put(3 + u64::from(is_requested));
                     self.canonical_overdue(overdue, form);
                 }
                 Flow::Snapshot {
@@ -299,15 +313,15 @@ impl Node {
             form.index(progress.commit_sent);
             form.round(progress.round_sent);
             form.round(progress.round_acked);
-            form.option(progress.forwarded_read.get(), |form, asked| {
-                form.question(slot.identity.node, asked.nonce, asked.number);
-                match asked.stage {
+            form.option(progress.forwarded_read.get(), |form, request| {
+                form.question(slot.identity.node, request.nonce, request.number);
+                match request.stage {
                     ForwardedStage::Gathering => form.put(0),
                     ForwardedStage::Round(round) => form.round(round),
                     ForwardedStage::Confirmed => form.put(u64::MAX),
                 }
             });
-            self.age(progress.contact, form);
+            self.canonical_age(progress.heard_at, form);
         }
     }
 }
@@ -327,12 +341,12 @@ impl Replies {
     }
 }
 
-impl Incoming {
+impl IncomingSnapshot {
     fn canonical(&self, form: &mut Form<'_>) {
         form.identity(self.leader);
         form.snapshot(self.snapshot);
         form.put(self.stored);
-        form.flag(self.offered.is_some());
+        form.flag(self.storing_since.is_some());
     }
 }
 
@@ -351,7 +365,7 @@ impl FollowerState {
             form.index(chunk.index);
             form.put(chunk.stored);
         });
-        form.flag(self.repeat);
+        form.flag(self.resend_ack);
         form.round(self.quiet_round);
         form.room(self.room_sent);
     }

@@ -16,13 +16,19 @@
 //! - A membership change is checked against its voters' limits (`change.rs`), and no member is
 //!   added while a voter's member limit is unknown.
 //!
-//! One limitation remains. If a voter lags by more than its small window holds, and the caught-up
-//! voters fail, the group waits for them. Give all voters equal windows where you can.
+//! One limitation remains. Suppose that a voter with a small window lags by more entries than it
+//! can hold. If the caught-up voters then fail, the group is unavailable until they return. Give
+//! all voters equal windows where you can.
 //!
-//! Handshakes are sent only if the driver's API can carry them ([`super::Sending::has_handshakes`]).
+//! Handshakes are sent only if the driver polls for encoded frames, with `poll_draft`
+//! ([`super::Sending::has_handshakes`]).
 //!
-//! The *window* is the fixed-size buffer that holds the uncompacted log. A *slot* is a member's row
-//! in the member table.
+//! Vocabulary:
+//!
+//! - The *window* is the fixed-size buffer that holds the uncompacted log.
+//! - A *slot* is a member's row in the member table.
+//! - A member's `Capacity` is its capabilities: its versions and size limits.
+//! - A member's `Standing` is its role, such as voter or learner.
 
 use core::mem::take;
 
@@ -39,45 +45,45 @@ use crate::types::Identity;
 use crate::wire::{APPEND_HEADER_BYTES, Handshake};
 
 /// A member that ignores this many handshakes is assumed to run protocol version 1.
-const UNANSWERED_MIN: u8 = 32;
+const UNANSWERED_MAX: u8 = 32;
 
 impl Slot {
     /// Counts a heartbeat, if the member has acknowledged one since the last call. Returns whether
     /// to send it a handshake.
-    fn on_next_heartbeat(&mut self) -> bool {
-        if !take(&mut self.progress.has_answered) {
+    fn count_heartbeat(&mut self) -> bool {
+        if !take(&mut self.progress.has_acked) {
             return false;
         }
-        let beats = &mut self.progress.beats;
-        let next = beats.checked_add(1);
+        let acked_heartbeats = &mut self.progress.acked_heartbeats;
+        let next = acked_heartbeats.checked_add(1);
         // Do not wrap to zero: a member on protocol version 1 stays classified as such.
-        *beats = next.unwrap_or(UNANSWERED_MIN);
+        *acked_heartbeats = next.unwrap_or(UNANSWERED_MAX);
         next.is_none() || !self.is_handshake_done()
     }
 
     /// Whether the member has sent its capabilities, or runs protocol version 1 and never will.
     pub(super) const fn is_handshake_done(&self) -> bool {
-        self.capacity.is_known() || self.progress.beats >= UNANSWERED_MIN
+        self.capacity.is_known() || self.progress.acked_heartbeats >= UNANSWERED_MAX
     }
 }
 
 impl Node {
     /// This node's capabilities.
-    pub(crate) fn own_capacity(&self) -> Capacity {
+    pub(crate) fn own_capabilities(&self) -> Capacity {
         // Half of the window, because up to half can be wasted where the ring buffer wraps.
-        let window = u32::try_from(self.window.entry_bytes_max()).unwrap_or(u32::MAX);
+        let half_window = u32::try_from(self.window.entry_bytes_max()).unwrap_or(u32::MAX);
         Capacity {
             version: VERSION_LATEST,
             commands_version: self.config.commands_version,
             members_max: u8::try_from(self.slots.capacity()).unwrap_or(u8::MAX),
             has_witnesses: compiled::WITNESSES,
-            entry_bytes_max: window.min(self.frame_room()),
-            uncommitted_bytes_max: window,
+            entry_bytes_max: half_window.min(self.frame_entry_bytes_max()),
+            uncommitted_bytes_max: half_window,
         }
     }
 
     /// The longest entry, header included, that one of this node's frames carries.
-    pub(super) fn frame_room(&self) -> u32 {
+    pub(super) fn frame_entry_bytes_max(&self) -> u32 {
         let frame = self
             .config
             .frame_bytes_max
@@ -90,7 +96,7 @@ impl Node {
     pub(crate) fn common_capacity(&self) -> Capacity {
         let me = self.storage.identity;
         let others = self.slots.iter().filter(|slot| slot.identity != me);
-        others.fold(self.own_capacity(), |common, slot| {
+        others.fold(self.own_capabilities(), |common, slot| {
             common.common(&slot.capacity)
         })
     }
@@ -98,11 +104,11 @@ impl Node {
     /// Recomputes the limits on entry size and uncommitted bytes, after a change of members or
     /// capabilities.
     ///
-    /// A voter's window limits the uncommitted bytes only if it is smaller than this node's, which
-    /// every proposal is checked against anyway.
+    /// Every proposal is checked against this node's own window anyway. So another voter's window
+    /// sets a limit only if it is smaller.
     #[inline(never)]
     pub(super) fn update_entry_limits(&mut self) {
-        let own = self.own_capacity();
+        let own = self.own_capabilities();
         let mut common = own;
         for slot in self
             .slots
@@ -131,17 +137,18 @@ impl Node {
 
     /// Queues the handshakes that are due with this heartbeat.
     pub(super) fn handshake_when_due(&mut self) {
-        self.queue_handshakes(Slot::on_next_heartbeat);
+        self.queue_handshakes(Slot::count_heartbeat);
     }
 
+    /// Queues a handshake to each peer for which `is_due` returns true.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
-    fn queue_handshakes(&mut self, is_turn: fn(&mut Slot) -> bool) {
+    fn queue_handshakes(&mut self, is_due: fn(&mut Slot) -> bool) {
         if !self.sending.has_handshakes {
             return;
         }
         for (position, slot) in self.slots.iter_mut().enumerate() {
-            if is_turn(slot)
+            if is_due(slot)
                 && let Some(member) = Member::new(position)
                 && Some(member) != self.membership.me
             {
@@ -163,7 +170,7 @@ impl Node {
                 && let Some(wants_reply) = slot.replies.handshake.take()
             {
                 let wants_reply = wants_reply == WantsReply::Yes;
-                let capacity = self.own_capacity();
+                let capacity = self.own_capabilities();
                 return Some((
                     to,
                     Handshake {
@@ -182,14 +189,14 @@ impl Node {
         let Some(member) = find_identity(&self.slots, sender) else {
             return;
         };
-        let (room, answers) = (
-            self.frame_room(),
+        let (frame_limit, should_reply) = (
+            self.frame_entry_bytes_max(),
             handshake.wants_reply && self.sending.has_handshakes,
         );
         if let Some(slot) = self.slot_mut(member) {
             slot.capacity = handshake.capacity;
-            slot.capacity.entry_bytes_max = handshake.capacity.entry_bytes_max.min(room);
-            if answers {
+            slot.capacity.entry_bytes_max = handshake.capacity.entry_bytes_max.min(frame_limit);
+            if should_reply {
                 slot.replies.handshake = Some(WantsReply::No);
                 self.sending.reply_due.insert(member);
             }
@@ -200,7 +207,7 @@ impl Node {
     /// A member's capabilities, if they are known.
     pub(crate) fn capacity(&self, node: NodeId) -> Option<Capacity> {
         if node == self.config.id {
-            return Some(self.own_capacity());
+            return Some(self.own_capabilities());
         }
         let slot = self.slots.iter().find(|slot| slot.identity.node == node)?;
         slot.capacity.is_known().then_some(slot.capacity)

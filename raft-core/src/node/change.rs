@@ -8,8 +8,14 @@
 //! The members' [capabilities](super::capabilities) are checked even for a forced change, because a
 //! change that exceeds them would never commit.
 //!
-//! The *window* is the fixed-size buffer that holds the uncompacted log. A *slot* is a member's row
-//! in the member table.
+//! Vocabulary:
+//!
+//! - The *window* holds the uncompacted log, in the fixed-size buffer `memory`.
+//! - A *slot* is a member's row in the member table.
+//! - A `Seat` is a member of a configuration, and its `Standing` is its role, such as voter or
+//!   learner.
+//! - A member's `Capacity` is its capabilities: its versions and size limits.
+//! - The *stickiness period* is how long a node refuses votes after it has heard from a leader.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -31,8 +37,8 @@ pub(super) struct ResultingGroup {
     pub(super) witnesses: usize,
     /// The number of voters that have responded recently, including this node.
     heard: usize,
-    /// A new voter that is not ready, or an existing voter whose member limit is unknown while the
-    /// group grows.
+    /// A voter that blocks the change. Either it is new and has not caught up or responded, or the
+    /// group grows and that voter has not reported how many members it can hold.
     unready_voter: Option<NodeId>,
     /// The capabilities common to all voters, as far as they are known.
     pub(super) common: Capacity,
@@ -43,6 +49,7 @@ pub(super) struct ResultingGroup {
 }
 
 impl Node {
+    /// Appends the new configuration, if the group would stay available under it.
     pub(crate) fn change(
         &mut self,
         memory: &mut [u8],
@@ -51,7 +58,7 @@ impl Node {
     ) -> Result<EntryId, ChangeError> {
         self.check_may_change()?;
         let after = self.evaluate_change(now.max(self.now), changes);
-        let room = self.check_room(changes, &after)?;
+        let entry_bytes = self.check_sizes(changes, &after)?;
         let (heard, needed) = (after.heard, after.voters / 2 + 1);
         if heard < needed {
             return Err(ChangeError::Unheard { heard, needed });
@@ -59,32 +66,37 @@ impl Node {
         if let Some(node) = after.unready_voter {
             return Err(ChangeError::Stranger(node));
         }
-        // A voter would never get an entry that is too long for it to receive, or for a later
-        // leader to send. Uncommitted entries would never commit if they did not fit in a voter's
-        // window.
+        // Wait while the log holds entries that the new voters could not handle. A voter may still
+        // lack an entry that is too long for it to receive, or for a later leader to send. Or the
+        // uncommitted entries may not fit in some voter's window, and would never commit.
         let limit = after.common.uncommitted_bytes_max;
-        if self.has_longer(memory, after.matched_min, after.entry_bytes_max)
+        if self.has_entry_longer_than(memory, after.matched_min, after.entry_bytes_max)
             || ((limit as usize) < self.window.entry_bytes_max()
-                && self.check_uncommitted(memory, room, limit).is_err())
+                && self.check_uncommitted(memory, entry_bytes, limit).is_err())
         {
             return Err(ReconfigureError::Pending.into());
         }
         Ok(self.append_change(memory, self.membership.stickiness, changes)?)
     }
 
+    /// Like `change`, but does not require the future voters to have responded.
     pub(crate) fn force_change(
         &mut self,
         memory: &mut [u8],
         changes: &[Change],
     ) -> Result<EntryId, ChangeError> {
         self.check_may_change()?;
-        self.check_room(changes, &self.evaluate_change(self.now, changes))?;
+        self.check_sizes(changes, &self.evaluate_change(self.now, changes))?;
         Ok(self.append_change(memory, self.membership.stickiness, changes)?)
     }
 
     /// Checks that the change is valid and that snapshots can still be sent afterwards. Returns the
     /// length of the configuration entry.
-    fn check_room(&self, changes: &[Change], after: &ResultingGroup) -> Result<usize, ChangeError> {
+    fn check_sizes(
+        &self,
+        changes: &[Change],
+        after: &ResultingGroup,
+    ) -> Result<usize, ChangeError> {
         let len = self.check_changes(changes, after)?;
         // A chunk carries the configuration and at least one byte of data.
         let needed = CHUNK_HEADER_BYTES + len + 1;
@@ -96,7 +108,7 @@ impl Node {
 
     /// Whether the window holds an entry after `index` that is longer than `limit`, header
     /// included.
-    fn has_longer(&self, memory: &[u8], index: LogIndex, limit: u32) -> bool {
+    fn has_entry_longer_than(&self, memory: &[u8], index: LogIndex, limit: u32) -> bool {
         let mut at = self.window.last().index;
         while at > index
             && let Some(entry) = self.window.entry(memory, at)
@@ -121,7 +133,7 @@ impl Node {
             witnesses: 0,
             heard: 0,
             unready_voter: None,
-            common: self.own_capacity(),
+            common: self.own_capabilities(),
             matched_min: self.window.last().index,
             entry_bytes_max: u32::MAX,
         };
@@ -138,7 +150,8 @@ impl Node {
                 continue;
             }
             let Some(slot) = self.slots.iter().find(|slot| slot.identity == identity) else {
-                // A witness has almost nothing to catch up on, and cannot be a learner first.
+                // A new full voter must be a learner first. A witness is exempt: it stores no
+                // payloads, so it has almost nothing to catch up on, and it cannot be a learner.
                 if standing == Standing::Incoming {
                     after.unready_voter = Some(identity.node);
                 }
@@ -151,23 +164,23 @@ impl Node {
                 let limit = slot.capacity.entry_bytes_max;
                 after.entry_bytes_max = after.entry_bytes_max.min(limit);
             }
-            let has_answered = progress.round_acked > Round::ZERO;
+            let has_acked = progress.round_acked > Round::ZERO;
             // The members of a quiescent group were responsive when it quiesced.
-            let is_fresh = now < progress.contact.saturating_add(timeout) || self.is_quiet();
+            let is_recent = now < progress.heard_at.saturating_add(timeout) || self.is_quiet();
             // A group quiesces only after all members have sent their capabilities, except those on
             // protocol version 1, which never do.
-            let is_known = slot.is_handshake_done()
+            let are_limits_known = slot.is_handshake_done()
                 || !self.sending.has_handshakes
                 || self.config.are_members_alike
-                || (has_answered && self.is_quiet());
+                || (has_acked && self.is_quiet());
             // A new voter cannot respond to any node until it has the configuration. It also needs
             // the entries that this leader has compacted, because another leader may have no
             // snapshot that covers them.
             let needed = self.membership.index.max(self.window.base().index);
             let is_caught_up = standing != Standing::Incoming || progress.matched >= needed;
-            if is_caught_up && has_answered && is_fresh && is_known {
+            if is_caught_up && has_acked && is_recent && are_limits_known {
                 after.heard += 1;
-            } else if standing == Standing::Incoming || (grows && !is_known) {
+            } else if standing == Standing::Incoming || (grows && !are_limits_known) {
                 after.unready_voter = Some(identity.node);
             }
         }

@@ -3,14 +3,15 @@
 //!
 //! After a correction it is unknown how much time has passed, so all timers restart and a leader
 //! steps down. A node refuses votes for the *stickiness period* after it has heard from a leader,
-//! and it also measures that period by the old clock. If the old clock was right after all, this
-//! node has not helped to elect a leader too early.
+//! and after a correction it measures that period by both the new and the old clock. So even if the
+//! old clock was right after all, this node does not help to elect a leader too early.
 //!
-//! The fast path stores a bare [`Instant`], and the node consults [`Latest`] only for an earlier
-//! reading. Only `handle_timeout` applies a correction, because other calls have checked the node's
-//! role by the time they look at the clock.
+//! Normally the node only stores the latest [`Instant`]. It consults [`Latest`] when a reading is
+//! earlier than that. Only `handle_timeout` applies a correction, because other calls have checked
+//! the node's role by the time they look at the clock.
 //!
-//! A reading at most [`Latest::FAR`] ahead stops the timers until the clock catches up with it.
+//! If the clock goes back by at most [`Latest::FAR`], nothing is corrected: the timers pause until
+//! the clock reaches its earlier value again.
 
 use clocks::{Duration, Instant, Latest, Reading};
 
@@ -22,7 +23,7 @@ impl Node {
     #[cold]
     #[inline(never)]
     pub(super) fn on_earlier_time(&mut self, now: Instant) {
-        self.on_time_running_back();
+        self.invalidate_lease();
         let mut latest = self.clock_check;
         if latest.now() != self.now {
             latest = Latest::new(self.now);
@@ -33,7 +34,8 @@ impl Node {
             self.clock_check = if is_far { latest } else { Latest::default() };
         }
         if let Some(recheck) = self.clock_check.poll_timeout() {
-            // The other deadlines were set by the suspect time, and may be far in the future.
+            // Use the read timer to look at the clock again. The other deadlines were computed from
+            // the suspect time, and may be far in the future.
             self.timers.set(Timer::Read, recheck);
         }
     }
@@ -42,7 +44,7 @@ impl Node {
     /// expired timers have fired.
     #[cold]
     #[inline(never)]
-    pub(super) fn on_earlier_timeout(&mut self, now: Instant) {
+    pub(super) fn maybe_correct_clock(&mut self, now: Instant) {
         let Some(recheck) = self.clock_check.poll_timeout() else {
             return;
         };
@@ -52,26 +54,26 @@ impl Node {
         self.election.sticky_until_by_old_clock =
             self.now.saturating_add(self.membership.stickiness);
         self.now = now;
-        // Leases restart as well.
-        self.on_time_running_back();
+        // Heartbeats from before the correction must not count towards a lease.
+        self.invalidate_lease();
         self.reads.fail_all(ReadFailure::LeaderChanged);
         self.incoming = None;
         self.clear_timers();
         self.become_follower();
-        self.mark_heard();
+        self.mark_leader_heard();
         if let Some(since) = &mut self.dirty_since {
             *since = now;
         }
-        self.arm_disk();
+        self.arm_disk_timer();
     }
 
     /// Whether the stickiness period from before the correction would still run by the old clock.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn is_sticky_by_old_clock(&self) -> bool {
-        let rest = self
+        let remaining = self
             .election
             .sticky_until_by_old_clock
             .saturating_since(self.now);
-        Duration::ZERO < rest && rest <= self.membership.stickiness
+        Duration::ZERO < remaining && remaining <= self.membership.stickiness
     }
 }

@@ -1,6 +1,7 @@
 //! Calls from the application: `propose` and `campaign`. A refused proposal changes no state.
 //!
-//! The *window* is the fixed-size buffer that holds the uncompacted log.
+//! The *window* holds the uncompacted log, in the fixed-size buffer `memory`. A *quiet* node is
+//! quiescent: its idle group has stopped heartbeats.
 
 use clocks::Instant;
 use quorum::MemberSet;
@@ -22,7 +23,7 @@ impl Node {
         memory: &mut [u8],
         payload: &[u8],
     ) -> Result<EntryId, ProposeError> {
-        self.live().map_err(ProposeError::Faulted)?;
+        self.check_alive().map_err(ProposeError::Faulted)?;
         if !self.is_leader() {
             return Err(ProposeError::NotLeader {
                 leader: self.leader,
@@ -34,8 +35,9 @@ impl Node {
         let size = ENTRY_HEADER_BYTES.saturating_add(payload.len());
         // An entry that fits now also fits in an empty window, so that needs no separate check.
         if size > self.limits.entry_bytes_max as usize || !self.window.has_room_for_proposal(size) {
-            return Err(self.refusal(payload));
+            return Err(self.size_error(payload));
         }
+        // `u32::MAX` means that there is no limit.
         if self.limits.uncommitted_bytes_max < u32::MAX {
             self.check_uncommitted(memory, size, self.limits.uncommitted_bytes_max)?;
         }
@@ -43,7 +45,7 @@ impl Node {
         self.window
             .append(memory, term, EntryKind::Command, payload)
             .map_err(|_| ProposeError::Full)?;
-        self.mark_dirty_untimed();
+        self.mark_dirty_without_now();
         self.sending.append_due = self.peers();
         if self.is_quiet() {
             self.wake_up(WakeReason::Command);
@@ -53,7 +55,7 @@ impl Node {
 
     /// The error for a payload that does not fit.
     #[inline(never)]
-    fn refusal(&self, payload: &[u8]) -> ProposeError {
+    fn size_error(&self, payload: &[u8]) -> ProposeError {
         let payload_bytes_max = self.payload_bytes_max();
         if payload.len() > payload_bytes_max {
             ProposeError::TooLarge { payload_bytes_max }
@@ -68,12 +70,14 @@ impl Node {
         entry.saturating_sub(ENTRY_HEADER_BYTES)
     }
 
+    /// Starts a pre-vote now if this node may campaign, or repeats the requests of a running
+    /// election.
     pub(crate) fn campaign(&mut self, now: Instant) -> Result<(), CampaignError> {
-        self.live()?;
+        self.check_alive()?;
         if self.is_witness() {
             return Err(CampaignError::Witness);
         }
-        self.observe(now);
+        self.observe_time(now);
         if let Role::PreCandidate(votes) | Role::Candidate(votes) = &mut self.role {
             // A voter that refused because it had a leader may have lost that leader since.
             votes.refused = MemberSet::EMPTY;
@@ -93,6 +97,7 @@ impl Node {
         Ok(())
     }
 
+    /// Whether this node leads and has committed an entry of its own term.
     pub(crate) fn is_established(&self) -> bool {
         match &self.role {
             Role::Leader(leader) => self.commit >= leader.term_start,

@@ -9,12 +9,14 @@
 //! fixed time after the first chunk was sent to any follower, or earlier if the window fills. Each
 //! new snapshot gets the full time again.
 //!
-//! Followers that catch up from storage do not hold compaction. `compact` has no `now` argument, so
-//! a hold can last until the next call that passes a later time.
+//! A follower that is served old entries from the driver's storage does not delay compaction.
+//! `compact` has no `now` argument and uses the time of the previous call. So an expired hold ends
+//! only once some call has passed in a later time.
 //!
 //! The state is one timestamp per leader and one flag per member. A check is O(members).
 //!
-//! The *window* is the fixed-size buffer that holds the uncompacted log.
+//! The *window* is the fixed-size buffer that holds the uncompacted log. A *slot* is a member's row
+//! in the member table.
 
 use clocks::{Duration, Instant};
 use quorum::{Member, NodeId};
@@ -30,8 +32,8 @@ impl Node {
             return None;
         };
         let until = leader
-            .sending_since
-            .filter(|_| compiled::LENDING)?
+            .first_chunk_at
+            .filter(|_| compiled::CATCH_UP)?
             .saturating_add(self.config.hold_longest);
         if self.now >= until || self.window.is_filled(self.config.hold_percent) {
             return None;
@@ -45,12 +47,12 @@ impl Node {
 
     /// Records that a snapshot chunk is being sent to this member.
     pub(super) fn note_chunk_sent(&mut self, member: Member) {
-        if !compiled::LENDING || self.config.hold_longest == Duration::ZERO {
+        if !compiled::CATCH_UP || self.config.hold_longest == Duration::ZERO {
             return;
         }
         let now = self.now;
         if let Role::Leader(leader) = &mut self.role {
-            leader.sending_since.get_or_insert(now);
+            leader.first_chunk_at.get_or_insert(now);
         }
         if let Some(slot) = self.slot_mut(member) {
             slot.progress.got_chunks = true;
@@ -59,9 +61,9 @@ impl Node {
 
     /// Ends the hold, because the snapshot was replaced.
     pub(super) fn release_hold(&mut self) {
-        if compiled::LENDING
+        if compiled::CATCH_UP
             && let Role::Leader(leader) = &mut self.role
-            && leader.sending_since.take().is_some()
+            && leader.first_chunk_at.take().is_some()
         {
             for slot in self.slots.iter_mut() {
                 slot.progress.got_chunks = false;

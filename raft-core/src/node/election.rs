@@ -2,22 +2,25 @@
 //!
 //! On an election timeout a node first runs a pre-vote, `[Ongaro14 §9.6]`. Otherwise a partitioned
 //! node would return with a high term and depose a working leader. Pre-vote does not stop a removed
-//! node whose log is up to date, so a node that has heard from a leader within the stickiness
-//! period refuses both votes and pre-votes, `[Ongaro14 §4.2.3]`.
+//! node whose log is up to date, so a node that has heard from a leader recently (within the
+//! *stickiness period*) refuses both votes and pre-votes, `[Ongaro14 §4.2.3]`.
 //!
 //! The leader notifies a removed member once, when the removal commits. A voter that misses this
 //! would request pre-votes forever, so the remaining members repeat the notice in their replies:
 //! "the log is committed up to this entry, and you are not a member". If that entry is beyond the
 //! removed node's log, the node has no later configuration and no majority would elect it. It stops
-//! campaigning until a leader adds it again. This costs 12 bytes in a rare message.
+//! campaigning until a leader adds it again. The notice adds 12 bytes to a rare message.
 //!
-//! A learner never campaigns, even if it has the newest log, so a group may need one node more than
-//! a majority. Suppose that a node is a learner by its own log, and a voter by the others' logs. It
-//! refuses its vote to candidates that lack its entries, so the group waits until the leader that
-//! wrote those entries returns. Raft guarantees no progress in this case; see the test
+//! A learner never campaigns, even if it has the newest log, so a live majority may be unable to
+//! elect a leader. Suppose that a node is a learner by its own log, and a voter by the others'
+//! logs. It refuses its vote to candidates that lack its entries, so the group waits until the
+//! leader that wrote those entries returns. Raft guarantees no progress in this case; see the test
 //! `learner_with_the_newest_log_blocks_an_election`.
 //!
 //! A group of one is not a special case: its own vote and entries count once they are durable.
+//!
+//! The *window* holds the uncompacted log, in the buffer `memory`. A *slot* is a member's row in
+//! the member table.
 //!
 //! # Deviations
 //!
@@ -45,7 +48,7 @@ impl Node {
     }
 
     /// Records contact with the leader: restarts the stickiness period and the election timeout.
-    pub(super) fn mark_heard(&mut self) {
+    pub(super) fn mark_leader_heard(&mut self) {
         self.election.sticky_until = self.now.saturating_add(self.membership.stickiness);
         self.election.started = self.now;
         if !self.timers.is_set(Timer::Election) {
@@ -99,6 +102,7 @@ impl Node {
         }
     }
 
+    /// Becomes a follower of `leader`, with nothing acknowledged to it yet.
     pub(super) fn follow(&mut self, leader: Identity) {
         self.become_follower();
         self.role = Role::Follower(Some(FollowerState {
@@ -109,7 +113,7 @@ impl Node {
             round_sent: Round::ZERO,
             reject: None,
             chunk: None,
-            repeat: false,
+            resend_ack: false,
             room_sent: u32::MAX,
             quiet_round: Round::ZERO,
         }));
@@ -121,10 +125,10 @@ impl Node {
     pub(super) fn change_role(&mut self, role: Role) {
         let before = self.role_name();
         self.role = role;
-        let now = self.role_name();
-        if before != now {
+        let after = self.role_name();
+        if before != after {
             self.events.push(Event::RoleChanged {
-                role: now,
+                role: after,
                 term: self.term(),
             });
         }
@@ -150,10 +154,10 @@ impl Node {
         }
         self.arm_election();
         // While the node's own vote is being written, a new term would only restart that wait.
-        let is_waiting = self.is_role(RoleName::Candidate) && !self.may_request_votes();
+        let is_writing_vote = self.is_role(RoleName::Candidate) && !self.may_request_votes();
         // The timer may have been armed before this node's removal was committed.
-        let is_promised = self.is_sticky_by_old_clock();
-        if !self.write.is_stalled && !is_waiting && !is_promised && self.is_electable() {
+        let is_sticky = self.is_sticky_by_old_clock();
+        if !self.write.is_stalled && !is_writing_vote && !is_sticky && self.is_electable() {
             self.become_pre_candidate();
         }
     }
@@ -227,7 +231,7 @@ impl Node {
     fn may_request_votes(&self) -> bool {
         match self.role {
             Role::PreCandidate(_) => true,
-            Role::Candidate(_) => self.storage.is_settled(self.window.last().index),
+            Role::Candidate(_) => self.storage.is_all_durable(self.window.last().index),
             Role::Follower(_) | Role::Leader(_) => false,
         }
     }
@@ -270,7 +274,7 @@ impl Node {
             return Ok(());
         };
         let has_won = self.membership.voters.is_quorum(votes.granted);
-        if has_won && self.storage.is_settled(self.window.last().index) {
+        if has_won && self.storage.is_all_durable(self.window.last().index) {
             self.become_leader(memory)?;
         }
         Ok(())

@@ -8,8 +8,13 @@
 //! Optimised 64-bit builds inline it into the driver's loop, because calls would add a quarter to
 //! its work. It costs 3 KB of flash, and firmware can [leave it out](crate::compiled).
 //!
-//! A *round* is a numbered heartbeat, whose number followers echo. The *window* is the fixed-size
-//! buffer that holds the uncompacted log.
+//! Vocabulary:
+//!
+//! - A *round* is a numbered heartbeat, whose number followers echo.
+//! - The *window* holds the uncompacted log, in the fixed-size buffer `memory`.
+//! - A *slot* is a member's row in the member table.
+//! - A follower's *verified* index is the last one known to match the leader's log.
+//! - A *quiet* node is quiescent: its idle group has stopped heartbeats.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet, NodeId};
@@ -17,7 +22,7 @@ use quorum::{Member, MemberSet, NodeId};
 use super::outbox::{Ready, Written};
 use super::{Hint, Node, Role, Timer};
 use crate::compiled;
-use crate::flight::Flight;
+use crate::flight::Inflights;
 use crate::slot::Flow;
 use crate::types::{EntryId, Identity};
 use crate::wire::{FastAck, FastAppend};
@@ -64,17 +69,17 @@ impl Node {
         from: NodeId,
         append: &FastAppend<'_>,
     ) -> Option<()> {
-        let before = self.window.last();
+        let old_last = self.window.last();
         let Role::Follower(Some(follower)) = &mut self.role else {
             return None;
         };
-        let is_next = append.prev == before
+        let extends_log = append.prev == old_last
             && follower.leader == Identity::new(from, append.sender.incarnation)
             && append.sender.term == self.storage.term()
             && append.sender.group == self.storage.group
             // A node that cannot campaign, or is quiescent, has no election timer.
             && self.timers.is_set(Timer::Election);
-        if !is_next {
+        if !extends_log {
             return None;
         }
         if !append.entries.is_empty() {
@@ -82,10 +87,11 @@ impl Node {
             self.window.append_run(memory, append.entries, term)?;
         }
         let end = self.window.last().index;
-        let is_progress = end > follower.verified || append.round > follower.round;
+        let needs_ack = end > follower.verified || append.round > follower.round;
         follower.round = follower.round.max(append.round);
         follower.verified = end;
-        let uncommitted = before.index.since(self.commit).cast_signed();
+        // The frame gives the leader's commit index relative to `prev`, which is `old_last`.
+        let uncommitted = old_last.index.since(self.commit).cast_signed();
         let newly_committed = uncommitted + i64::from(append.commit_after_prev);
         if newly_committed > 0 {
             self.commit = self.commit.plus(newly_committed.cast_unsigned()).min(end);
@@ -93,10 +99,11 @@ impl Node {
         self.now = now;
         self.election.sticky_until = now.saturating_add(self.membership.stickiness);
         self.election.started = now;
-        if end > before.index {
+        if end > old_last.index {
             self.mark_dirty();
         }
-        self.sending.is_idle.0 &= !is_progress;
+        // `is_idle` caches that there is nothing to send.
+        self.sending.is_idle.0 &= !needs_ack;
         Some(())
     }
 
@@ -130,22 +137,22 @@ impl Node {
         if !is_steady || ack.verified.next() != progress.next {
             return None;
         }
-        *flight = Flight::NONE;
+        *flight = Inflights::NONE;
         progress.room = ack.room;
         if ack.round > progress.round_acked {
             progress.round_acked = ack.round;
-            progress.has_answered = true;
+            progress.has_acked = true;
             if let Some(started) = leader.round_starts.start_time(ack.round) {
-                progress.contact = progress.contact.max(started);
+                progress.heard_at = progress.heard_at.max(started);
             }
         }
-        let has_news =
+        let needs_append =
             ack.verified < self.window.last().index || progress.commit_sent < self.commit;
-        if has_news && let Some(member) = Member::new(position) {
+        if needs_append && let Some(member) = Member::new(position) {
             self.sending.append_due.insert(member);
         }
         self.now = now;
-        self.sending.is_idle.0 &= !has_news;
+        self.sending.is_idle.0 &= !needs_append;
         if ack.verified > progress.matched {
             progress.matched = ack.verified;
             if ack.verified > self.commit {
@@ -187,6 +194,8 @@ impl Node {
         Some(Written::whole(to, len))
     }
 
+    /// Encodes the pending acknowledgement, unless it must report a rejection, snapshot progress or
+    /// a full window.
     #[inline(always)]
     fn fast_send_ack(&mut self, ready: Ready<'_>, buffer: &mut [u8]) -> Option<(NodeId, usize)> {
         let Role::Follower(Some(follower)) = &mut self.role else {
@@ -210,7 +219,7 @@ impl Node {
         follower.verified_sent = follower.verified_sent.max(verified.get());
         follower.round_sent = follower.round;
         follower.room_sent = room;
-        follower.repeat = false;
+        follower.resend_ack = false;
         Some((follower.leader.node, len))
     }
 
@@ -227,17 +236,17 @@ impl Node {
             return None;
         };
         // Round-robin: the first pending member at or after the cursor, wrapping around.
-        let before = (1_u64 << (self.sending.cursor & 63)).wrapping_sub(1);
-        let later = self
+        let before_cursor = (1_u64 << (self.sending.cursor & 63)).wrapping_sub(1);
+        let from_cursor = self
             .sending
             .append_due
-            .difference(MemberSet::from_bits(before));
-        let turn = if later.is_empty() {
+            .difference(MemberSet::from_bits(before_cursor));
+        let candidates = if from_cursor.is_empty() {
             self.sending.append_due
         } else {
-            later
+            from_cursor
         };
-        let member = turn.iter().next()?;
+        let member = candidates.iter().next()?;
         let slot = self.slots.get_mut(member.index())?;
         let progress = &mut slot.progress;
         let Flow::Replicate(flight) = &mut progress.flow else {
@@ -259,8 +268,8 @@ impl Node {
         let len = if prev < last {
             append.entries = self.window.run_after(memory, prev)?;
             let bytes = u32::try_from(append.entries.len()).ok()?;
-            let left = flight.left(self.config.in_flight);
-            if bytes > progress.room.min(slot.capacity.entry_bytes_max).min(left) {
+            let budget = flight.send_budget(self.config.in_flight);
+            if bytes > progress.room.min(slot.capacity.entry_bytes_max).min(budget) {
                 return None;
             }
             let len = append.write(buffer)?;

@@ -9,8 +9,12 @@
 //! unresponsive follower gets only empty appends. Earlier data is resent once the follower responds
 //! to one of these heartbeats. As a result, a lost frame costs one more round trip.
 //!
-//! A *round* is a numbered heartbeat, whose number followers echo. The *window* is the fixed-size
-//! buffer that holds the uncompacted log.
+//! Vocabulary:
+//!
+//! - A *round* is a numbered heartbeat, whose number followers echo.
+//! - The *window* holds the uncompacted log, in the fixed-size buffer `memory`.
+//! - A *slot* is a member's row in the member table.
+//! - A follower's *room* is the free space in its window.
 
 use core::mem::take;
 use core::num::NonZeroU32;
@@ -44,43 +48,48 @@ impl Progress {
     /// answered a probe, is treated as having no room until it responds.
     pub(super) fn on_heartbeat(&mut self, round: Round, cutoff: Instant) {
         let is_silent = self.is_silent(cutoff);
-        let is_lost = match &mut self.flow {
+        let is_probe_lost = match &mut self.flow {
             Flow::Probe { sent } => take(sent),
             Flow::Replicate(_) => false,
-            Flow::Lend {
-                asked: sent,
+            Flow::Fetch {
+                is_requested: sent,
                 overdue,
             }
             | Flow::Snapshot { sent, overdue, .. } => {
+                // Remember the first round after the data was sent. If the follower acknowledges
+                // that round but not the data, the data was lost.
                 let round = NonZeroU32::new(low_half(round.value()));
                 *overdue = overdue.or(round).filter(|_| *sent);
                 false
             }
         };
-        if is_silent || is_lost {
+        if is_silent || is_probe_lost {
             self.room = 0;
         }
     }
 
     /// Whether the follower has an unacknowledged round and has not responded since `cutoff`.
     pub(super) fn is_silent(&self, cutoff: Instant) -> bool {
-        self.contact < cutoff && self.round_acked < self.round_sent
+        self.heard_at < cutoff && self.round_acked < self.round_sent
     }
 
     /// The bytes of entries that the next append may carry, or `None` if none may be sent now.
-    pub(super) fn left(&self, limit: InFlight) -> Option<u32> {
+    pub(super) fn send_budget(&self, limit: InFlight) -> Option<u32> {
         match &self.flow {
-            Flow::Replicate(flight) => Some(flight.left(limit)),
+            Flow::Replicate(flight) => Some(flight.send_budget(limit)),
             Flow::Probe { sent: false } => Some(u32::MAX),
-            Flow::Probe { sent: true } | Flow::Lend { .. } | Flow::Snapshot { .. } => None,
+            Flow::Probe { sent: true } | Flow::Fetch { .. } | Flow::Snapshot { .. } => None,
         }
     }
 
     /// Handles an acknowledgement from a follower that is catching up from storage or a snapshot.
     #[inline(never)]
-    pub(super) fn on_answer(&mut self, ack: &Ack) {
+    pub(super) fn on_catch_up_ack(&mut self, ack: &Ack) {
         let (sent, overdue) = match &mut self.flow {
-            Flow::Lend { asked, overdue } => (asked, overdue),
+            Flow::Fetch {
+                is_requested,
+                overdue,
+            } => (is_requested, overdue),
             Flow::Snapshot {
                 index,
                 offset,
@@ -99,8 +108,9 @@ impl Progress {
             Flow::Probe { .. } | Flow::Replicate(_) => return,
         };
         // Only the low 32 bits of a round are kept, so compare with wraparound.
-        let later = |since: NonZeroU32| low_half(ack.round.value()).wrapping_sub(since.get());
-        if overdue.is_some_and(|since| later(since) <= u32::MAX / 2) {
+        let rounds_after =
+            |since: NonZeroU32| low_half(ack.round.value()).wrapping_sub(since.get());
+        if overdue.is_some_and(|since| rounds_after(since) <= u32::MAX / 2) {
             (*sent, *overdue) = (false, None);
         }
     }
@@ -108,11 +118,11 @@ impl Progress {
     /// Records an append as sent. Returns `None` if it carries nothing new.
     pub(super) fn on_sent(&mut self, append: &SentAppend) -> Option<()> {
         let has_entries = append.end > append.prev;
-        let has_news = has_entries
+        let is_needed = has_entries
             || append.commit > self.commit_sent
             || append.round > self.round_sent
             || matches!(self.flow, Flow::Probe { .. });
-        if !has_news {
+        if !is_needed {
             return None;
         }
         match (&mut self.flow, append.bytes) {
@@ -132,8 +142,9 @@ impl Progress {
 }
 
 impl Node {
-    /// Refuses a proposal of `size` bytes if it would exceed `limit` uncommitted bytes. With
-    /// nothing uncommitted it always passes, or a command above the limit could never be proposed.
+    /// Refuses a proposal of `size` bytes if it would exceed `limit` uncommitted bytes. If nothing
+    /// is uncommitted, any size passes. Otherwise a command above the limit could never be
+    /// proposed.
     #[inline(never)]
     pub(super) fn check_uncommitted(
         &self,
@@ -144,8 +155,8 @@ impl Node {
         let damaged = ProposeError::Faulted(Fault::WindowDamaged);
         let bytes = self.uncommitted_bytes(memory).ok_or(damaged)?;
         let size = u32::try_from(size).unwrap_or(u32::MAX);
-        // If a voter's window sets the limit, short entries reach that window's maximum entry count
-        // before they fill its bytes.
+        // A window also limits the number of entries: it is only sure to hold one for every
+        // `BYTES_PER_OFFSET_MAX` bytes. If `limit` comes from a voter's window, check that too.
         let count = self.window.last().index.since(self.commit);
         let has_too_many_entries = limit < self.config.uncommitted_bytes_max
             && count.saturating_mul(BYTES_PER_OFFSET_MAX) >= u64::from(limit);
@@ -172,8 +183,8 @@ impl Node {
             .iter()
             .find(|slot| slot.identity.node == member)?;
         match &slot.progress.flow {
-            Flow::Replicate(flight) => Some(flight.sum()),
-            Flow::Probe { .. } | Flow::Lend { .. } | Flow::Snapshot { .. } => {
+            Flow::Replicate(flight) => Some(flight.total()),
+            Flow::Probe { .. } | Flow::Fetch { .. } | Flow::Snapshot { .. } => {
                 Some(InFlight::default())
             }
         }

@@ -5,9 +5,13 @@
 //! The first conflicting entry and all after it are removed. An append verifies the log only up to
 //! its own last entry, so the leader's commit index is capped at that entry.
 //!
-//! A *round* is a numbered heartbeat, whose number followers echo. The *window* holds the
-//! uncompacted log, and its *base* is the last compacted entry. The *stickiness period* is how long
-//! a node refuses votes after it has heard from a leader.
+//! Vocabulary:
+//!
+//! - A *round* is a numbered heartbeat, whose number followers echo.
+//! - The *window* holds the uncompacted log in the buffer `memory`, and its *base* is the last
+//!   compacted entry.
+//! - The *stickiness period* is how long a node refuses votes after it has heard from a leader.
+//! - A follower's *verified* index is the last one known to match the leader's log.
 
 use super::handle::Refusal;
 use super::{FollowerState, Node, Role};
@@ -38,12 +42,12 @@ impl Node {
         round: Round,
     ) -> Result<(), DropReason> {
         if !self.is_following(sender) {
-            self.follow_first(sender)?;
+            self.follow_first_claimant(sender)?;
         }
         if let Some(follower) = self.follower() {
             follower.round = follower.round.max(round);
         }
-        self.mark_heard();
+        self.mark_leader_heard();
         Ok(())
     }
 
@@ -53,7 +57,7 @@ impl Node {
 
     /// Follows the first node that claims to lead in this term. A second claim is dropped.
     #[inline(never)]
-    fn follow_first(&mut self, sender: Identity) -> Result<(), DropReason> {
+    fn follow_first_claimant(&mut self, sender: Identity) -> Result<(), DropReason> {
         match &self.role {
             Role::Leader(_) | Role::Follower(Some(_)) => Err(DropReason::SecondLeader),
             Role::Follower(None) | Role::PreCandidate(_) | Role::Candidate(_) => {
@@ -83,9 +87,9 @@ impl Node {
         let (before, mut id) = (self.window.last(), append.prev);
         let is_empty = append.entries.is_empty();
         let mut runs = append.entries.slices().into_iter();
-        let taken = runs.try_for_each(|run| self.take(memory, &mut id, run));
+        let result = runs.try_for_each(|run| self.accept_entries(memory, &mut id, run));
         self.finish_append(before, is_empty, id.index, append.commit);
-        taken
+        result
     }
 
     /// The consistency check: follows the sender, and queues a rejection unless the logs match at
@@ -103,7 +107,7 @@ impl Node {
             return Err(DropReason::Malformed.into());
         }
         self.accept_leader(sender, round)?;
-        let Some(hint) = self.mismatch(memory, prev)? else {
+        let Some(hint) = self.conflict_hint(memory, prev)? else {
             return Ok(());
         };
         if prev.index <= self.commit {
@@ -116,8 +120,8 @@ impl Node {
         Err(Refusal::ReplyQueued)
     }
 
-    /// Updates the verified and commit indexes after an append. `before` was the last entry before
-    /// it.
+    /// Updates the verified and commit indexes after an append. `before` is the log's last entry
+    /// from before the append.
     pub(super) fn finish_append(
         &mut self,
         before: EntryId,
@@ -131,7 +135,7 @@ impl Node {
         }
         if let Some(follower) = self.follower() {
             // A duplicate append may mean that its acknowledgement was lost.
-            follower.repeat |= !is_empty && verified <= follower.verified_sent;
+            follower.resend_ack |= !is_empty && verified <= follower.verified_sent;
             follower.verified = follower.verified.max(verified);
         }
         self.commit = self.commit.max(commit.min(verified));
@@ -139,7 +143,11 @@ impl Node {
 
     /// If the log does not contain `prev`, returns the conflict hint: the last entry that may
     /// match.
-    pub(super) fn mismatch(&self, memory: &[u8], prev: EntryId) -> Result<Option<EntryId>, Fault> {
+    pub(super) fn conflict_hint(
+        &self,
+        memory: &[u8],
+        prev: EntryId,
+    ) -> Result<Option<EntryId>, Fault> {
         let (last, base) = (self.window.last(), self.window.base());
         if prev == last || prev.index < base.index {
             // Compacted entries are committed, and every leader has all committed entries.
@@ -162,32 +170,32 @@ impl Node {
         Ok(Some(hint.ok_or(Fault::WindowDamaged)?))
     }
 
-    /// Appends the new entries, as many as fit. Advances `id` to the last accepted entry.
-    fn take(
+    /// Appends the new entries, as many as fit. Advances `last_accepted` past each one.
+    fn accept_entries(
         &mut self,
         memory: &mut [u8],
-        id: &mut EntryId,
+        last_accepted: &mut EntryId,
         mut rest: &[u8],
     ) -> Result<(), Refusal> {
         while let Some((header, bytes, after)) = split_entry(rest) {
             // Only a witness may accept a `Hollow` entry, whose payload was stripped. Any other
             // member would never get the payload.
-            let is_valid = header.term >= id.term
+            let is_valid = header.term >= last_accepted.term
                 && header.term <= self.term()
                 && header.kind != EntryKind::Hollow;
             if !is_valid {
                 break;
             }
-            let next = EntryId::new(id.index.next(), header.term);
+            let next = EntryId::new(last_accepted.index.next(), header.term);
             if next.index > self.window.last().index && header.kind != EntryKind::Configuration {
                 // The common case: copy the entry as it is encoded.
-                let appended = self.window.append_one(memory, header.term, bytes);
+                let appended = self.window.append_encoded(memory, header.term, bytes);
                 appended.map_err(|NoRoom| self.refuse_full())?;
             } else {
                 let payload = bytes.get(ENTRY_HEADER_BYTES..).unwrap_or_default();
-                self.take_one(memory, next, header.kind, payload)?;
+                self.accept_entry(memory, next, header.kind, payload)?;
             }
-            (*id, rest) = (next, after);
+            (*last_accepted, rest) = (next, after);
         }
         if rest.is_empty() {
             Ok(())
@@ -198,7 +206,7 @@ impl Node {
 
     /// Appends one entry, after truncating a conflicting suffix. Skips an entry that is present.
     #[inline(never)]
-    pub(super) fn take_one(
+    pub(super) fn accept_entry(
         &mut self,
         memory: &mut [u8],
         id: EntryId,
@@ -212,7 +220,7 @@ impl Node {
         }
         let is_configuration = kind == EntryKind::Configuration;
         if is_configuration {
-            self.check_members(payload)?;
+            self.check_configuration(payload)?;
         }
         let appended = self.window.append(memory, id.term, kind, payload);
         appended.map_err(|NoRoom| self.refuse_full())?;
@@ -234,8 +242,8 @@ impl Node {
         if id.index < self.window.base().index {
             return Ok(Overlap::Duplicate);
         }
-        let here = self.window.term(memory, id.index);
-        if here.ok_or(Fault::WindowDamaged)? == id.term {
+        let local_term = self.window.term(memory, id.index);
+        if local_term.ok_or(Fault::WindowDamaged)? == id.term {
             return Ok(Overlap::Duplicate);
         }
         // The base is committed, so this also rejects a conflict with the base.
@@ -247,7 +255,7 @@ impl Node {
     }
 
     /// Checks that an encoded configuration is valid and that this node can hold it.
-    pub(super) fn check_members(&self, payload: &[u8]) -> Result<(), DropReason> {
+    pub(super) fn check_configuration(&self, payload: &[u8]) -> Result<(), DropReason> {
         match Encoded::decode(payload, self.slots.capacity()) {
             Ok(encoded) if encoded.count > 0 => Ok(()),
             Ok(_) | Err(Refused::Malformed) => Err(DropReason::Malformed),
@@ -281,7 +289,7 @@ impl Node {
         if self.membership.index > last {
             self.restore_configuration(memory)?;
             // The leader was just heard from, and the restored stickiness period may be longer.
-            self.mark_heard();
+            self.mark_leader_heard();
         }
         Ok(())
     }

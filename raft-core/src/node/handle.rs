@@ -1,4 +1,11 @@
 //! Input: term checks and dispatch for received messages, and the results of writes.
+//!
+//! Vocabulary:
+//!
+//! - The *window* holds the uncompacted log, in the buffer `memory`.
+//! - A `Piece` is a received snapshot chunk.
+//! - *Hollow* means without payloads, as sent to a witness (a voter that stores none).
+//! - A *quiet* node is quiescent: its idle group has stopped heartbeats.
 
 use clocks::Instant;
 use quorum::NodeId;
@@ -51,10 +58,10 @@ impl Node {
         message: &Message<'m>,
         piece: &mut Option<Piece<'m>>,
     ) -> Result<(), Fault> {
-        self.live()?;
-        self.observe_again(now);
+        self.check_alive()?;
+        self.observe_if_new(now);
         let received = self.receive(memory, from, message, piece);
-        received.or_else(|refusal| self.refuse(from, refusal))
+        received.or_else(|refusal| self.report_refusal(from, refusal))
     }
 
     /// Decodes and handles one frame.
@@ -73,13 +80,13 @@ impl Node {
             }
             return Ok(());
         }
-        let mut message = Sender::default().blank();
+        let mut message = Sender::default().placeholder();
         decode_into(frame, &mut message)?;
         Ok(self.handle_message(memory, now, from, &message, piece)?)
     }
 
     /// Reports a dropped message as an event, and a fault as an error.
-    pub(super) fn refuse(&mut self, from: NodeId, refusal: Refusal) -> Result<(), Fault> {
+    pub(super) fn report_refusal(&mut self, from: NodeId, refusal: Refusal) -> Result<(), Fault> {
         match refusal {
             Refusal::Dropped(reason) => self.drop_message(from, reason),
             Refusal::ReplyQueued => {}
@@ -88,6 +95,7 @@ impl Node {
         Ok(())
     }
 
+    /// Checks the sender and the term, and passes the message to the handler for its type.
     fn receive<'m>(
         &mut self,
         memory: &mut [u8],
@@ -95,7 +103,7 @@ impl Node {
         message: &Message<'m>,
         piece: &mut Option<Piece<'m>>,
     ) -> Result<(), Refusal> {
-        self.admit(from, message)?;
+        self.check_sender(from, message)?;
         let sender = Identity::new(from, message.incarnation);
         if message.term > self.term() && !self.on_higher_term(sender, message) {
             return Ok(());
@@ -131,7 +139,11 @@ impl Node {
     }
 
     /// Drops a message from another group, from this node's own id, or with an implausible term.
-    pub(super) fn admit(&self, from: NodeId, message: &Message<'_>) -> Result<(), DropReason> {
+    pub(super) fn check_sender(
+        &self,
+        from: NodeId,
+        message: &Message<'_>,
+    ) -> Result<(), DropReason> {
         if message.group != self.storage.group {
             return Err(DropReason::WrongGroup);
         }
@@ -186,6 +198,7 @@ impl Node {
         match &message.body {
             Body::PreVote(request) => self.consider_pre_vote(sender, message.term, request),
             Body::Append(_) | Body::Hollow(_) | Body::Chunk(_) | Body::Vote(_) => {
+                // A vote reply serves for all of these, because only its term matters.
                 if let Some(replies) = self.replies_to(sender) {
                     replies.vote = true;
                 }
@@ -213,12 +226,13 @@ impl Node {
     }
 
     pub(crate) fn handle_unreachable(&mut self, now: Instant, peer: NodeId) -> Result<(), Fault> {
-        self.live()?;
-        self.observe(now);
+        self.check_alive()?;
+        self.observe_time(now);
         self.on_unreachable(peer);
         Ok(())
     }
 
+    /// Records that the write of `ticket` is durable, and counts this node's own vote or entries.
     #[cfg_attr(
         all(target_pointer_width = "64", not(debug_assertions)),
         inline(always)
@@ -229,11 +243,11 @@ impl Node {
         now: Instant,
         ticket: &Ticket,
     ) -> Result<(), HandleError> {
-        self.live()?;
+        self.check_alive()?;
         if !self.storage.persisted(ticket)? {
             return Ok(());
         }
-        self.observe_again(now);
+        self.observe_if_new(now);
         self.write.is_stalled = false;
         // Restart the write timeout for the changes that accumulated during this write.
         self.dirty_since = None;
@@ -253,9 +267,9 @@ impl Node {
         now: Instant,
         ticket: &Ticket,
     ) -> Result<(), HandleError> {
-        self.live()?;
+        self.check_alive()?;
         if self.storage.persist_failed(ticket)? {
-            self.observe(now);
+            self.observe_time(now);
             self.events.push(Event::PersistFailed);
         }
         Ok(())

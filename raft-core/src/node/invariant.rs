@@ -1,10 +1,16 @@
 //! The invariants of a single node. Tests and the simulator check them after every step.
 //!
-//! A *round* is a numbered heartbeat, whose number followers echo. The *window* holds the
-//! uncompacted log, and its *base* is the last compacted entry.
+//! Vocabulary:
+//!
+//! - A *round* is a numbered heartbeat, whose number followers echo.
+//! - The *window* holds the uncompacted log in the buffer `memory`, and its *base* is the last
+//!   compacted entry.
+//! - An entry is *delivered* once it has been handed to the application.
+//! - A follower's *verified* index is the last one known to match the leader's log.
+//! - A *slot* is a member's row in the member table.
 
 use super::{Node, Role};
-use crate::flight::Flight;
+use crate::flight::Inflights;
 use crate::read::Stage;
 use crate::slot::{Flow, Progress};
 use crate::types::LogIndex;
@@ -46,7 +52,7 @@ impl Node {
         )?;
         check(
             self.dirty_since.is_some()
-                || self.storage.is_settled(last.index)
+                || self.storage.is_all_durable(last.index)
                 || self.fault.is_some(),
             "what is not durable is offered as a write",
         )?;
@@ -60,7 +66,7 @@ impl Node {
         let (base, last) = (self.window.base(), self.window.last());
         let check =
             |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
-        let (_, _, _, entries) = self.window.logical(memory);
+        let (_, _, _, entries) = self.window.contents(memory);
         let (mut previous, mut count) = (base, 0_u64);
         for entry in entries {
             check(
@@ -92,11 +98,11 @@ impl Node {
         let check =
             |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
         let batches = self.reads.batches();
-        let mut end = 0;
+        let mut previous_end = 0;
         for (position, batch) in batches.iter().enumerate() {
             check(batch.count > 0, "no record of reads is empty")?;
-            check(batch.first >= end, "reads are in order")?;
-            end = batch.end();
+            check(batch.first >= previous_end, "reads are in order")?;
+            previous_end = batch.end();
             match batch.stage {
                 Stage::Gathering => {
                     // On a leader, a lease read may follow a read that waits for a round.
@@ -105,7 +111,7 @@ impl Node {
                     check(self.leader.is_some(), "reads gather for a leader")?;
                 }
                 Stage::Round { .. } => check(self.is_leader(), "only a leader waits for rounds")?,
-                Stage::Asked => check(!self.is_leader(), "a leader forwards no reads")?,
+                Stage::Requested => check(!self.is_leader(), "a leader forwards no reads")?,
                 Stage::Confirmed { .. } | Stage::Failed(_) => {}
             }
         }
@@ -119,13 +125,13 @@ impl Node {
         let Flow::Replicate(flight) = &progress.flow else {
             return Ok(());
         };
-        let (sum, limit) = (flight.sum(), self.config.in_flight);
+        let (sum, limit) = (flight.total(), self.config.in_flight);
         check(
             sum.messages <= limit.messages && sum.bytes <= limit.bytes,
             "no more is in flight than is allowed",
         )?;
         check(
-            progress.next > progress.matched.next() || *flight == Flight::NONE,
+            progress.next > progress.matched.next() || *flight == Inflights::NONE,
             "what is acknowledged is not in flight",
         )
     }

@@ -11,8 +11,9 @@
 //! leader that can send but not receive would block the group.
 //!
 //! A *round* is a numbered heartbeat, whose number followers echo. The *window* holds the
-//! uncompacted log, and its *base* is the last compacted entry. The *stickiness period* is how long
-//! a node refuses votes after it has heard from a leader.
+//! uncompacted log in the buffer `memory`, and its *base* is the last compacted entry. The
+//! *stickiness period* is how long a node refuses votes after it has heard from a leader. A *slot*
+//! is a member's row in the member table.
 
 use clocks::Duration;
 use quorum::{Joint, Member, MemberSet};
@@ -25,7 +26,7 @@ use crate::compiled;
 use crate::entry::EntryKind;
 use crate::error::Fault;
 use crate::event::{DropReason, Event};
-use crate::flight::Flight;
+use crate::flight::Inflights;
 use crate::message::{Ack, Reject};
 use crate::slot::{Flow, Progress, Slot, Slots, find, find_identity};
 use crate::types::{Identity, LogIndex, Term};
@@ -33,7 +34,7 @@ use crate::types::{Identity, LogIndex, Term};
 impl Node {
     pub(super) fn become_leader(&mut self, memory: &mut [u8]) -> Result<(), Fault> {
         let first = self.window.last().index.next();
-        if !self.append_first(memory)? {
+        if !self.append_first_entry(memory)? {
             // Not expected: there was room when the campaign began, and nothing was appended since.
             self.become_follower();
             self.events.push(Event::NoRoomToCampaign);
@@ -65,11 +66,11 @@ impl Node {
 
     /// Appends the leader's first entry, usually a no-op. Returns whether there was room.
     ///
-    /// The bootstrap node starts the log with its configuration instead. Nodes that join later have
-    /// no other way to learn the initial membership, which they need for a snapshot of that time.
-    fn append_first(&mut self, memory: &mut [u8]) -> Result<bool, Fault> {
+    /// The bootstrap node starts the log with its configuration instead. A node that joins later
+    /// needs it to take a snapshot of the first entries, and can learn it only from the log.
+    fn append_first_entry(&mut self, memory: &mut [u8]) -> Result<bool, Fault> {
         if self.window.last().index == LogIndex::ZERO && !self.membership.voters.is_joint() {
-            return Ok(self.append_settled(memory)?.is_some());
+            return Ok(self.append_non_joint(memory)?.is_some());
         }
         let term = self.term();
         let appended = self.window.append(memory, term, EntryKind::NoOp, &[]);
@@ -115,7 +116,7 @@ impl Node {
                 }
                 self.sending.append_due = self.peers();
                 self.handshake_when_due();
-                self.on_next_heartbeat();
+                self.retry_transfer_and_reads();
             }
             Role::PreCandidate(_) | Role::Candidate(_) => self.resend_vote_requests(),
             Role::Follower(_) => {}
@@ -123,7 +124,7 @@ impl Node {
     }
 
     /// Resends `TimeoutNow` in case it was lost, and lets pending reads use the new round.
-    fn on_next_heartbeat(&mut self) {
+    fn retry_transfer_and_reads(&mut self) {
         if let Role::Leader(leader) = &mut self.role
             && let Some(transfer) = &mut leader.transfer
         {
@@ -140,11 +141,11 @@ impl Node {
         if !self.is_leader() {
             return;
         }
-        let oldest = self.quorum_contact().saturating_add(self.quorum_timeout());
-        if oldest <= self.now {
+        let deadline = self.quorum_contact().saturating_add(self.quorum_timeout());
+        if deadline <= self.now {
             self.become_follower();
         } else {
-            self.timers.set(Timer::Quorum, oldest);
+            self.timers.set(Timer::Quorum, deadline);
         }
     }
 
@@ -154,13 +155,13 @@ impl Node {
     pub(super) fn quorum_max(&self, value: &dyn Fn(&Slot) -> u64) -> u64 {
         let mut agreed = 0;
         for slot in self.slots.iter() {
-            let tried = value(slot);
-            if tried > agreed {
-                let bit = |(position, slot)| u64::from(value(slot) >= tried) << (position & 63);
-                let have = self.slots.iter().enumerate().map(bit);
-                let have = MemberSet::from_bits(have.fold(0, |all, one| all | one));
-                if self.membership.voters.is_quorum(have) {
-                    agreed = tried;
+            let candidate = value(slot);
+            if candidate > agreed {
+                let bit = |(position, slot)| u64::from(value(slot) >= candidate) << (position & 63);
+                let reached = self.slots.iter().enumerate().map(bit);
+                let reached = MemberSet::from_bits(reached.fold(0, |all, one| all | one));
+                if self.membership.voters.is_quorum(reached) {
+                    agreed = candidate;
                 }
             }
         }
@@ -171,11 +172,12 @@ impl Node {
     fn quorum_contact(&self) -> clocks::Instant {
         let contact = |slot: &Slot| match slot.identity == self.storage.identity {
             true => self.now.as_micros(),
-            false => slot.progress.contact.as_micros(),
+            false => slot.progress.heard_at.as_micros(),
         };
         clocks::Instant::from_micros(self.quorum_max(&contact))
     }
 
+    /// Falls back from pipelining to probing, because appends in flight may be lost.
     pub(super) fn on_unreachable(&mut self, peer: quorum::NodeId) {
         let Some(member) = find(&self.slots, peer) else {
             return;
@@ -240,18 +242,18 @@ impl Node {
         if ack.verified > last || ack.round > leader.round {
             return Err(DropReason::BeyondLog.into());
         }
-        let is_ending = leader.step_down_round.is_some() || leader.transfer.is_some();
+        let is_leaving = leader.step_down_round.is_some() || leader.transfer.is_some();
         let Some(slot) = self.slots.get_mut(member.index()) else {
             return Ok(());
         };
         let is_witness = slot.is_witness();
         let progress = &mut slot.progress;
-        let is_next_round = ack.round > progress.round_acked;
-        if is_next_round {
+        let is_new_round = ack.round > progress.round_acked;
+        if is_new_round {
             progress.round_acked = ack.round;
-            progress.has_answered = true;
+            progress.has_acked = true;
             if let Some(started) = leader.round_starts.start_time(ack.round) {
-                progress.contact = progress.contact.max(started);
+                progress.heard_at = progress.heard_at.max(started);
             }
         }
         let advanced = ack.verified > progress.matched;
@@ -275,10 +277,10 @@ impl Node {
         }
         if let Flow::Replicate(flight) = &mut progress.flow {
             // If some of the entries in flight were compacted, their size is unknown.
-            let known = (progress.matched == after).then_some(bytes);
-            flight.on_acked(progress.matched, sent, known);
+            let known_bytes = (progress.matched == after).then_some(bytes);
+            flight.on_acked(progress.matched, sent, known_bytes);
         } else {
-            progress.on_answer(ack);
+            progress.on_catch_up_ack(ack);
         }
         if let Some(reject) = &ack.reject {
             self.on_reject(memory, member, reject)?;
@@ -295,11 +297,11 @@ impl Node {
         if advanced && ack.verified > self.commit {
             self.maybe_commit(memory)?;
         }
-        if is_ending {
+        if is_leaving {
             self.maybe_step_down();
             self.queue_timeout_now();
         }
-        if is_next_round && self.reads.is_waiting() {
+        if is_new_round && self.reads.is_waiting() {
             self.advance_reads();
         }
         Ok(())
@@ -313,7 +315,7 @@ impl Node {
         };
         let progress = &mut slot.progress;
         let is_current = match progress.flow {
-            Flow::Probe { .. } | Flow::Lend { .. } => reject.prev == progress.next.previous(),
+            Flow::Probe { .. } | Flow::Fetch { .. } => reject.prev == progress.next.previous(),
             Flow::Replicate(_) => reject.prev < progress.next,
             Flow::Snapshot { .. } => false,
         };
@@ -321,20 +323,27 @@ impl Node {
         // with the next heartbeat: an immediate retry would loop between append and rejection.
         let can_go_back = reject.prev > progress.matched && reject.hint.index < reject.prev;
         let base = self.window.base();
-        // Until entries are requested from storage, a rejection answers an earlier heartbeat.
+        // A rejection counts here only after stored entries were requested. An earlier one answers
+        // a heartbeat.
         if is_current
             && reject.prev <= progress.matched
-            && matches!(progress.flow, Flow::Lend { asked: true, .. })
+            && matches!(
+                progress.flow,
+                Flow::Fetch {
+                    is_requested: true,
+                    ..
+                }
+            )
         {
             // The follower was served stored entries that conflict with this log. Send the
             // snapshot.
             progress.flow = Flow::Probe { sent: false };
-            progress.fall_behind(base.index, false);
+            progress.maybe_catch_up(base.index, false);
         }
         if !is_current || !can_go_back {
             return Ok(());
         }
-        let common = if reject.hint.index < base.index {
+        let last_common = if reject.hint.index < base.index {
             reject.hint.index
         } else {
             let hint = &reject.hint;
@@ -343,7 +352,7 @@ impl Node {
                 .last_with_term_at_most(memory, hint.index, hint.term);
             found.ok_or(Fault::WindowDamaged)?.index
         };
-        progress.next = common.max(progress.matched).next();
+        progress.next = last_common.max(progress.matched).next();
         progress.flow = Flow::Probe { sent: false };
         Ok(())
     }
@@ -353,23 +362,24 @@ impl Node {
         let Role::Leader(leader) = &self.role else {
             return Ok(());
         };
-        let first = leader.term_start;
-        let agreed = self.matched_by_quorum();
-        if agreed <= self.commit || agreed < first {
+        let term_start = leader.term_start;
+        let quorum_index = self.matched_by_quorum();
+        if quorum_index <= self.commit || quorum_index < term_start {
             return Ok(());
         }
-        self.commit = agreed;
+        self.commit = quorum_index;
         self.sending.append_due = self.sending.append_due.union(self.peers());
         if self.reads.is_waiting() {
             // Reads wait for the leader's first commit, which this may be.
             self.advance_reads();
         }
-        if self.membership.index <= agreed {
+        if self.membership.index <= quorum_index {
             self.on_configuration_committed(memory)?;
         }
         Ok(())
     }
 
+    /// The highest index that a quorum has stored.
     pub(super) fn matched_by_quorum(&self) -> LogIndex {
         // The common case: with three voters, the median.
         if compiled::FAST_PATH
@@ -401,18 +411,18 @@ impl Node {
             // Wait for the leadership transfer to complete or fail.
             return;
         }
-        let knows = |slot: &crate::slot::Slot| {
+        let knows_commit = |slot: &crate::slot::Slot| {
             slot.progress.round_acked >= round && slot.progress.matched >= self.membership.index
         };
-        let aware: MemberSet = (0..self.slots.len())
+        let informed: MemberSet = (0..self.slots.len())
             .filter_map(Member::new)
-            .filter(|member| self.slot(*member).is_some_and(knows))
+            .filter(|member| self.slot(*member).is_some_and(knows_commit))
             .collect();
-        if self.membership.voters.is_quorum(aware) {
+        if self.membership.voters.is_quorum(informed) {
             if self.membership.me.is_none() && self.window.last().index > self.commit {
                 // A removed node is not told what happens to its uncommitted entries.
-                let later = self.term().next().unwrap_or(Term::MAX);
-                self.report_unknown_outcomes(self.commit, later);
+                let next_term = self.term().next().unwrap_or(Term::MAX);
+                self.report_unknown_outcomes(self.commit, next_term);
             }
             self.become_follower();
         }
@@ -443,29 +453,29 @@ fn slot_needs_append(slots: &Slots, member: Member, last: LogIndex, commit: LogI
 
 impl Progress {
     /// Updates the replication state for a follower whose log matches up to `verified`.
-    fn on_verified(&mut self, verified: LogIndex, is_refusal: bool, base: LogIndex) {
+    fn on_verified(&mut self, verified: LogIndex, is_rejection: bool, base: LogIndex) {
         // A rejection repeats the old verified index, and may answer any of several appends in
         // flight. Only a higher index shows that the probe succeeded.
-        let probed = if is_refusal {
+        let confirmed_next = if is_rejection {
             verified
         } else {
             verified.next()
         };
         match self.flow {
             Flow::Replicate(_) => self.next = self.next.max(verified.next()),
-            Flow::Probe { .. } if probed >= self.next => self.start_pipelining(verified),
+            Flow::Probe { .. } if confirmed_next >= self.next => self.start_pipelining(verified),
             Flow::Snapshot { index, .. } if verified >= index => self.start_pipelining(verified),
             Flow::Snapshot { .. } => self.next = self.next.max(verified.next()),
             // At least some of the entries from storage were accepted.
-            Flow::Lend { .. } if verified >= self.next => {
+            Flow::Fetch { .. } if verified >= self.next => {
                 self.next = verified.next();
                 self.flow = if self.next > base {
-                    Flow::Replicate(Flight::NONE)
+                    Flow::Replicate(Inflights::NONE)
                 } else {
-                    Flow::LEND
+                    Flow::FETCH_DUE
                 };
             }
-            Flow::Lend { .. } | Flow::Probe { .. } => {}
+            Flow::Fetch { .. } | Flow::Probe { .. } => {}
         }
     }
 
@@ -473,8 +483,8 @@ impl Progress {
     /// may only now have the configuration that it needs to answer one.
     #[inline(never)]
     fn start_pipelining(&mut self, verified: LogIndex) {
-        self.flow = Flow::Replicate(Flight::NONE);
+        self.flow = Flow::Replicate(Inflights::NONE);
         self.next = verified.next();
-        self.beats = 0;
+        self.acked_heartbeats = 0;
     }
 }

@@ -9,22 +9,24 @@
 //! is ordinary replication, `[Ongaro14 §3.5]`. Until the entries arrive, heartbeats to that
 //! follower use the window's base as `prev`, and its rejections show that it is alive.
 //!
-//! Each follower has one batch in flight. As with a snapshot chunk, an unacknowledged batch is
-//! fetched again once the follower answers a later heartbeat. A batch is validated before any state
-//! changes: its entries must decode, their terms must not decrease or exceed the base's term, and
-//! they must match the window where they overlap it.
+//! Each follower has at most one batch in flight. As with a snapshot chunk, an unacknowledged batch
+//! is fetched again once the follower answers a later heartbeat. A batch is validated before any
+//! state changes: its entries must decode, their terms must not decrease or exceed the base's term,
+//! and they must match the window where they overlap it.
 //!
 //! A journal also contains uncommitted entries that were overwritten, and those can pass
 //! validation. So a batch that ends before the window advances the follower's commit index only to
 //! the batch's `prev`. The commit index passes the batch's own entries once the follower accepts
 //! the next append, whose `prev` confirms their last term. If the follower rejects that append, the
-//! earlier batch was wrong and it gets the snapshot. A driver that consistently serves a wrong log
-//! can still make members diverge, as can one that replays a wrong log at restart.
+//! earlier batch was wrong and the follower gets the snapshot. A driver that consistently serves a
+//! wrong log can still make members diverge, as can one that replays a wrong log at restart.
 //!
 //! Nothing is copied, and the only state is the follower's [`Flow`]. Validation is linear in the
 //! batch's size, and `poll_fetch` is O(members).
 //!
-//! The *window* holds the uncompacted log, and its *base* is the last compacted entry.
+//! The *window* holds the uncompacted log in the buffer `memory`, and its *base* is the last
+//! compacted entry. A *slot* is a member's row in the member table. A *round* is a numbered
+//! heartbeat, whose number followers echo.
 
 use clocks::Instant;
 use quorum::{Member, NodeId};
@@ -43,7 +45,7 @@ use crate::wire::{APPEND_HEADER_BYTES, encode};
 impl Node {
     /// The request for the next follower that needs compacted entries.
     pub(crate) fn poll_fetch(&mut self) -> Option<Fetch> {
-        if !(compiled::LENDING && self.config.lends) || self.fault.is_some() || !self.is_leader() {
+        if !(compiled::CATCH_UP && self.config.lends) || self.fault.is_some() || !self.is_leader() {
             return None;
         }
         let (base, term) = (self.window.base().index, self.term());
@@ -56,16 +58,16 @@ impl Node {
                 continue;
             }
             let progress = &mut slot.progress;
-            progress.fall_behind(base, true);
+            progress.maybe_catch_up(base, true);
             if progress.is_silent(cutoff) {
                 continue;
             }
-            if let Flow::Lend {
-                asked: asked @ false,
+            if let Flow::Fetch {
+                is_requested: is_requested @ false,
                 ..
             } = &mut progress.flow
             {
-                *asked = true;
+                *is_requested = true;
                 let room = match progress.room {
                     // The follower will refuse the entries, but it learns the commit index and can
                     // then compact.
@@ -101,20 +103,22 @@ impl Node {
         prev: EntryId,
         entries: &'m [u8],
     ) -> Result<Transmit<'m>, LendError> {
-        self.live().map_err(LendError::Faulted)?;
-        let member = self.wanted_by(fetch).ok_or(LendError::NotWanted)?;
+        self.check_alive().map_err(LendError::Faulted)?;
+        let member = self.fetch_target(fetch).ok_or(LendError::NotWanted)?;
         let end = self.check_batch(memory, fetch, member, prev, entries)?;
-        self.observe(now);
-        let is_known = end >= self.window.base().index;
-        let commit = self.commit.min(if is_known { end } else { prev.index });
+        self.observe_time(now);
+        let reaches_window = end >= self.window.base().index;
+        let commit = self
+            .commit
+            .min(if reaches_window { end } else { prev.index });
         let not_wanted = LendError::NotWanted;
         let Role::Leader(leader) = &mut self.role else {
             return Err(not_wanted);
         };
         let slot = self.slots.get_mut(member.index()).ok_or(not_wanted)?;
         let progress = &mut slot.progress;
-        progress.flow = Flow::Lend {
-            asked: true,
+        progress.flow = Flow::Fetch {
+            is_requested: true,
             overdue: None,
         };
         progress.commit_sent = progress.commit_sent.max(commit);
@@ -143,11 +147,11 @@ impl Node {
         data: &[u8],
         buffer: &'f mut [u8],
     ) -> Option<&'f [u8]> {
-        let lends = compiled::LENDING && self.config.lends;
+        let lends = compiled::CATCH_UP && self.config.lends;
         if !lends || self.fault.is_some() || !self.storage.is_term_durable() {
             return None;
         }
-        self.check_members(configuration).ok()?;
+        self.check_configuration(configuration).ok()?;
         let Role::Leader(leader) = &mut self.role else {
             return None;
         };
@@ -155,7 +159,7 @@ impl Node {
         let slot = self.slots.get_mut(member.index())?;
         let is_behind = matches!(
             slot.progress.flow,
-            Flow::Lend { .. } | Flow::Snapshot { .. }
+            Flow::Fetch { .. } | Flow::Snapshot { .. }
         );
         // An older snapshot could replace entries that the member has acknowledged.
         let oldest = slot.progress.matched.max(LogIndex::ZERO.next());
@@ -176,7 +180,7 @@ impl Node {
         // from the chunks.
         leader.round_sent_max = leader.round;
         if let Flow::Snapshot { .. } = slot.progress.flow {
-            slot.progress.flow = Flow::LEND;
+            slot.progress.flow = Flow::FETCH_DUE;
         }
         Some(frame)
     }
@@ -184,9 +188,9 @@ impl Node {
     /// Falls back to the snapshot, because the driver does not have the requested entries.
     pub(crate) fn decline(&mut self, fetch: &Fetch) {
         let index = self.window.base().index;
-        if let Some(member) = self.wanted_by(fetch)
+        if let Some(member) = self.fetch_target(fetch)
             && let Some(slot) = self.slot_mut(member)
-            && let Flow::Lend { overdue, .. } = slot.progress.flow
+            && let Flow::Fetch { overdue, .. } = slot.progress.flow
         {
             slot.progress.flow = Flow::Snapshot {
                 index,
@@ -200,14 +204,14 @@ impl Node {
     }
 
     /// The follower that `fetch` was for, if it still needs those entries.
-    fn wanted_by(&self, fetch: &Fetch) -> Option<Member> {
+    fn fetch_target(&self, fetch: &Fetch) -> Option<Member> {
         if !self.is_leader() || self.term() != fetch.term || !self.storage.is_term_durable() {
             return None;
         }
-        let member = find_identity(&self.slots, fetch.to).filter(|_| compiled::LENDING)?;
+        let member = find_identity(&self.slots, fetch.to).filter(|_| compiled::CATCH_UP)?;
         let progress = &self.slot(member)?.progress;
         let is_wanted =
-            matches!(progress.flow, Flow::Lend { .. }) && progress.next.previous() == fetch.after;
+            matches!(progress.flow, Flow::Fetch { .. }) && progress.next.previous() == fetch.after;
         is_wanted.then_some(member)
     }
 
@@ -221,8 +225,8 @@ impl Node {
         mut entries: &[u8],
     ) -> Result<LogIndex, LendError> {
         let base = self.window.base();
-        let is_first = prev.index == LogIndex::ZERO;
-        let is_possible = prev.term <= base.term && (!is_first || prev == EntryId::ZERO);
+        let is_log_start = prev.index == LogIndex::ZERO;
+        let is_possible = prev.term <= base.term && (!is_log_start || prev == EntryId::ZERO);
         if prev.index != fetch.after || !is_possible {
             return Err(LendError::WrongPlace { after: fetch.after });
         }
@@ -236,15 +240,16 @@ impl Node {
             .map_or(0, |slot| slot.capacity.entry_bytes_max);
         let longest = self.batch_bytes_max().min(follower_entry_bytes_max);
         let is_within = |len: usize, limit: u32| u32::try_from(len).is_ok_and(|len| len <= limit);
-        let is_short = is_within(entries.len(), bytes_max);
+        let is_within_limit = is_within(entries.len(), bytes_max);
         let mut last = prev;
         while !entries.is_empty() {
             let index = last.index.next();
             let malformed = LendError::Malformed { index };
             let (header, bytes, rest) = split_entry(entries).ok_or(malformed)?;
-            // A single entry may exceed the follower's free space; its response decides.
-            let is_alone = index == prev.index.next() && rest.is_empty();
-            let fits = (is_short || is_alone) && is_within(bytes.len(), longest);
+            // A single entry may exceed the free space that the follower reported. The response
+            // shows whether it fitted.
+            let is_only_entry = index == prev.index.next() && rest.is_empty();
+            let fits = (is_within_limit || is_only_entry) && is_within(bytes.len(), longest);
             if !fits {
                 return Err(LendError::TooLong { bytes_max });
             }
@@ -255,12 +260,12 @@ impl Node {
                     return Err(malformed);
                 }
             }
-            let is_ours = if index < base.index {
+            let matches_log = if index < base.index {
                 header.term <= base.term
             } else {
                 self.window.term(memory, index) == Some(header.term)
             };
-            if header.term < last.term || !is_ours {
+            if header.term < last.term || !matches_log {
                 return Err(LendError::Contradiction { index });
             }
             (last, entries) = (EntryId::new(index, header.term), rest);
@@ -270,7 +275,11 @@ impl Node {
 
     /// Builds the heartbeat for a follower that waits for stored entries or a snapshot chunk. It is
     /// an empty append after the window's base, which the follower rejects.
-    pub(super) fn heartbeat_to(&mut self, member: Member, out: &mut Transmit<'_>) -> Option<()> {
+    pub(super) fn catch_up_heartbeat(
+        &mut self,
+        member: Member,
+        out: &mut Transmit<'_>,
+    ) -> Option<()> {
         let Role::Leader(leader) = &mut self.role else {
             return None;
         };

@@ -8,8 +8,14 @@
 //! A leader proposes no configuration until it has committed an entry of its own term,
 //! `[Ongaro15]`. Otherwise uncommitted configurations from two leaders could both reach a quorum.
 //!
-//! The *stickiness period* is how long a node refuses votes after it has heard from a leader. A
-//! *slot* is a member's row in the member table.
+//! Vocabulary:
+//!
+//! - The *stickiness period* is how long a node refuses votes after it has heard from a leader.
+//! - A *slot* is a member's row in the member table.
+//! - The *window* holds the uncompacted log, in the buffer `memory`.
+//! - A `Seat` is a member of a configuration, and its `Standing` is its role, such as voter or
+//!   learner.
+//! - A member's `Capacity` is its capabilities: its versions and size limits.
 
 use clocks::Duration;
 use quorum::{Joint, Member, MemberSet};
@@ -48,7 +54,7 @@ impl Node {
         if !self.is_leader() {
             // The leader was just heard from, so restart the stickiness period with this
             // configuration's length.
-            self.mark_heard();
+            self.mark_leader_heard();
             self.arm_election();
         } else if !self.timers.is_set(Timer::Heartbeat) {
             // A leader that had no peers now needs heartbeats.
@@ -64,14 +70,14 @@ impl Node {
         let latest = self
             .window
             .last_configuration(memory, self.window.last().index);
-        let before = latest.and_then(|at| self.window.last_configuration(memory, at.previous()));
+        let previous = latest.and_then(|at| self.window.last_configuration(memory, at.previous()));
         let was_voter = match latest {
             Some(_) => {
-                let bytes = match before {
+                let bytes = match previous {
                     Some(at) => self.window.entry(memory, at).map(|entry| entry.payload),
                     None => Some(self.window.base_configuration(memory)),
                 };
-                self.votes_in(bytes.ok_or(Fault::WindowDamaged)?)?
+                self.is_full_voter_in(bytes.ok_or(Fault::WindowDamaged)?)?
             }
             None => false,
         };
@@ -96,7 +102,7 @@ impl Node {
     }
 
     /// Whether this node is a voter, and not a witness, in the encoded configuration.
-    fn votes_in(&self, bytes: &[u8]) -> Result<bool, Fault> {
+    fn is_full_voter_in(&self, bytes: &[u8]) -> Result<bool, Fault> {
         let encoded =
             Encoded::decode(bytes, self.slots.capacity()).map_err(|_| Fault::WindowDamaged)?;
         let me = self.storage.identity;
@@ -104,7 +110,7 @@ impl Node {
             !standing.is_witness() && (standing.is_in_incoming() || standing.is_in_outgoing())
         };
         Ok(encoded
-            .seats()
+            .members()
             .any(|seat| seat.identity == me && votes(seat.standing)))
     }
 
@@ -116,21 +122,22 @@ impl Node {
         let (me, is_leader) = (self.storage.identity, self.is_leader());
         self.slots.retain(|slot| {
             let identity = slot.identity;
-            let stays = encoded.seats().any(|seat| seat.identity == identity);
+            let stays = encoded.members().any(|seat| seat.identity == identity);
             if !stays && is_leader && identity != me {
+                // Tell the node that it was removed.
                 let replies = Replies::REMOVAL_NOTICE;
                 push_non_member(&mut self.non_members, NonMember { identity, replies });
             }
             stays
         });
-        let fresh = Progress::unknown(self.window.last().index, self.now);
-        let capacity = Capacity::unknown(self.frame_room());
-        for seat in encoded.seats() {
-            let kept = self
+        let initial_progress = Progress::unknown(self.window.last().index, self.now);
+        let capacity = Capacity::unknown(self.frame_entry_bytes_max());
+        for seat in encoded.members() {
+            let existing = self
                 .slots
                 .iter_mut()
                 .find(|slot| slot.identity == seat.identity);
-            if let Some(slot) = kept {
+            if let Some(slot) = existing {
                 slot.standing = seat.standing;
                 continue;
             }
@@ -151,25 +158,25 @@ impl Node {
                 replies: non_member
                     .map(|non_member| non_member.replies)
                     .unwrap_or_default(),
-                progress: fresh,
+                progress: initial_progress,
                 capacity,
             };
             self.slots.push(slot).map_err(|_| Fault::WindowDamaged)?;
         }
-        sort(&mut self.slots);
-        let standing_in = |is_in: fn(Standing) -> bool| -> MemberSet {
+        sort_by_node_id(&mut self.slots);
+        let members_where = |is_in: fn(Standing) -> bool| -> MemberSet {
             let members = (0..).zip(self.slots.iter());
             members
                 .filter(|(_, slot)| is_in(slot.standing))
                 .filter_map(|(position, _)| Member::new(position))
                 .collect()
         };
-        let incoming = standing_in(Standing::is_in_incoming);
+        let incoming = members_where(Standing::is_in_incoming);
         let is_joint = self
             .slots
             .iter()
             .any(|slot| slot.standing.is_transitional());
-        let outgoing = is_joint.then(|| standing_in(Standing::is_in_outgoing));
+        let outgoing = is_joint.then(|| members_where(Standing::is_in_outgoing));
         self.membership = Membership {
             index,
             voters: Joint::new(incoming, outgoing),
@@ -177,7 +184,7 @@ impl Node {
             me: find_identity(&self.slots, self.storage.identity),
             was_voter: false,
             removal_entry: EntryId::ZERO,
-            witnesses: standing_in(Standing::is_witness),
+            witnesses: members_where(Standing::is_witness),
         };
         self.update_entry_limits();
         self.sending.vote_request_due = MemberSet::EMPTY;
@@ -190,6 +197,7 @@ impl Node {
         Ok(())
     }
 
+    /// Appends a valid change, without checking that the group stays available.
     pub(crate) fn reconfigure(
         &mut self,
         memory: &mut [u8],
@@ -202,7 +210,7 @@ impl Node {
 
     /// Checks that this node may start a membership change now.
     pub(super) fn check_may_change(&self) -> Result<(), ReconfigureError> {
-        self.live().map_err(ReconfigureError::Faulted)?;
+        self.check_alive().map_err(ReconfigureError::Faulted)?;
         let Role::Leader(leader) = &self.role else {
             return Err(ReconfigureError::NotLeader {
                 leader: self.leader,
@@ -242,8 +250,14 @@ impl Node {
         if after.witnesses > 0 && !after.common.has_witnesses {
             return Err(ReconfigureError::WitnessesLeftOut);
         }
-        let seats = NextMembers::new(&self.slots, changes);
-        let len = encode(&mut [], self.membership.stickiness, after.members, seats).needed();
+        let members_after = NextMembers::new(&self.slots, changes);
+        let len = encode(
+            &mut [],
+            self.membership.stickiness,
+            after.members,
+            members_after,
+        )
+        .needed();
         if ENTRY_HEADER_BYTES + len > after.common.entry_bytes_max as usize {
             let needed = APPEND_HEADER_BYTES + ENTRY_HEADER_BYTES + len;
             return Err(ReconfigureError::FrameTooSmall { needed });
@@ -259,8 +273,8 @@ impl Node {
         changes: &[Change],
     ) -> Result<EntryId, ReconfigureError> {
         let members = NextMembers::new(&self.slots, changes).count();
-        let room = ENTRY_HEADER_BYTES + configuration_bytes_max(members);
-        if !self.window.has_room_for_proposal(room) {
+        let entry_bytes = ENTRY_HEADER_BYTES + configuration_bytes_max(members);
+        if !self.window.has_room_for_proposal(entry_bytes) {
             return Err(ReconfigureError::Full);
         }
         self.append_configuration(memory, stickiness, changes)
@@ -317,7 +331,7 @@ impl Node {
         if self.membership.voters.is_joint() {
             // Proposals leave room for this entry. If it still does not fit, the next commit
             // retries.
-            self.append_settled(memory)?;
+            self.append_non_joint(memory)?;
         } else if !self.is_voter() {
             self.begin_step_down();
         }
@@ -325,7 +339,7 @@ impl Node {
     }
 
     /// Appends the final, non-joint form of the active configuration.
-    pub(super) fn append_settled(&mut self, memory: &mut [u8]) -> Result<Option<EntryId>, Fault> {
+    pub(super) fn append_non_joint(&mut self, memory: &mut [u8]) -> Result<Option<EntryId>, Fault> {
         self.append_configuration(memory, self.membership.stickiness, &[])
     }
 
@@ -338,11 +352,11 @@ impl Node {
         changes: &[Change],
     ) -> Result<Option<EntryId>, Fault> {
         let term = self.term();
-        let seats = NextMembers::new(&self.slots, changes);
-        let count = seats.clone().count();
-        let len = encode(&mut [], stickiness, count, seats.clone()).needed();
+        let members_after = NextMembers::new(&self.slots, changes);
+        let count = members_after.clone().count();
+        let len = encode(&mut [], stickiness, count, members_after.clone()).needed();
         let fill = |bytes: &mut [u8]| {
-            encode(bytes, stickiness, count, seats);
+            encode(bytes, stickiness, count, members_after);
         };
         let kind = EntryKind::Configuration;
         if self
@@ -352,7 +366,7 @@ impl Node {
         {
             return Ok(None);
         }
-        self.mark_dirty_untimed();
+        self.mark_dirty_without_now();
         if self.is_quiet() {
             self.wake_up(WakeReason::Command);
         }
@@ -363,7 +377,7 @@ impl Node {
 }
 
 /// Sorts by node id. Insertion sort, because the table is small and nearly sorted.
-fn sort(slots: &mut [Slot]) {
+fn sort_by_node_id(slots: &mut [Slot]) {
     for end in 1..slots.len() {
         let mut position = end;
         while let Some(pair) = position

@@ -1,6 +1,13 @@
 //! Computes the members of the next configuration, without allocating.
 //!
-//! A *slot* is a member's row in the member table.
+//! Vocabulary:
+//!
+//! - A *slot* is a member's row in the member table.
+//! - A `Seat` is a member of a configuration, and its `Standing` is its role, such as voter or
+//!   learner.
+//! - In a joint configuration, `Incoming` voters are only in the new set, and `Outgoing` and
+//!   `Demoted` ones only in the old.
+//! - A *witness* is a voter that stores no payloads.
 
 use quorum::NodeId;
 
@@ -13,6 +20,7 @@ use crate::slot::Slot;
 pub(super) struct NextMembers<'a> {
     slots: &'a [Slot],
     changes: &'a [Change],
+    /// The node id visited last.
     previous: Option<NodeId>,
 }
 
@@ -42,7 +50,7 @@ impl Iterator for NextMembers<'_> {
             let change = self.changes.iter().find(|change| change.node() == node);
             let seat = match slot {
                 Some(slot) if self.changes.is_empty() => {
-                    slot.standing.settled().map(|standing| Seat {
+                    slot.standing.after_joint().map(|standing| Seat {
                         identity: slot.identity,
                         standing,
                     })

@@ -3,7 +3,12 @@
 //! A message is about 100 bytes, and returning it through several functions costs more than
 //! deciding what to send. So it is built in place, through an `out` parameter.
 //!
-//! The *window* is the fixed-size buffer that holds the uncompacted log.
+//! Vocabulary:
+//!
+//! - The *window* holds the uncompacted log, in the fixed-size buffer `memory`.
+//! - A *slot* is a member's row in the member table.
+//! - A *frame* is one encoded message.
+//! - The *driver* is the code that runs a node and does its I/O.
 
 use core::mem::replace;
 
@@ -93,8 +98,8 @@ impl Outgoing<'_> {
         let start = usize::try_from(start).unwrap_or(usize::MAX);
         let dest = self.data();
         let rest = snapshot.get(start..).unwrap_or_default();
-        let piece = rest.get(..dest.len());
-        piece.is_some_and(|piece| copy(dest, piece).is_some())
+        let chunk = rest.get(..dest.len());
+        chunk.is_some_and(|chunk| copy(dest, chunk).is_some())
     }
 }
 
@@ -128,9 +133,9 @@ impl<'f> Draft<'f> {
     pub fn fill(mut self, start: u64, bytes: &[u8]) -> Option<Outgoing<'f>> {
         if let Some(wanted) = self.0.wanted.take() {
             let skipped = usize::try_from(wanted.offset.checked_sub(start)?).ok()?;
-            let piece = bytes.get(skipped..)?.get(..wanted.len as usize)?;
-            let dest = self.0.bytes.len().checked_sub(piece.len())?;
-            copy(self.0.bytes.get_mut(dest..)?, piece)?;
+            let chunk = bytes.get(skipped..)?.get(..wanted.len as usize)?;
+            let dest = self.0.bytes.len().checked_sub(chunk.len())?;
+            copy(self.0.bytes.get_mut(dest..)?, chunk)?;
         }
         Some(self.0)
     }
@@ -160,10 +165,10 @@ impl Written {
 
 impl Node {
     /// A placeholder message, to be filled in place.
-    fn blank<'m>(&self) -> Transmit<'m> {
+    fn placeholder<'m>(&self) -> Transmit<'m> {
         Transmit {
             to: self.config.id,
-            message: self.sender().blank(),
+            message: self.sender().placeholder(),
         }
     }
 
@@ -173,9 +178,9 @@ impl Node {
         now: clocks::Instant,
         ready: Ready<'_>,
     ) -> Option<Transmit<'m>> {
-        self.observe(now);
-        let mut out = self.blank();
-        self.poll_out(memory, ready, self.config.frame_bytes_max, &mut out)?;
+        self.observe_time(now);
+        let mut out = self.placeholder();
+        self.next_message(memory, ready, self.config.frame_bytes_max, &mut out)?;
         Some(out)
     }
 
@@ -220,12 +225,13 @@ impl Node {
             }
         }
         let frame_bytes = self.config.frame_bytes_max.min(buffer.len());
-        self.observe_again(now);
-        // The first `poll_draft` enables handshakes. `poll_frame` disables them around this call.
+        self.observe_if_new(now);
+        // Polling for frames enables capability handshakes, from the next call on. The deprecated
+        // `poll_frame` must not send them, so it resets the flag around each call.
         let was_enabled = replace(&mut self.sending.has_handshakes, true);
-        let mut out = self.blank();
+        let mut out = self.placeholder();
         if self
-            .poll_out(memory, ready, frame_bytes, &mut out)
+            .next_message(memory, ready, frame_bytes, &mut out)
             .is_some()
         {
             let (to, len) = (
@@ -240,7 +246,8 @@ impl Node {
                 }) => Some(Wanted { offset, len }),
                 _ => None,
             };
-            // This only speeds up the next call, so builds without the fast path skip it.
+            // `is_idle` lets the next poll return at once. It is only an optimisation, so builds
+            // without the fast path leave it unset here.
             self.sending.is_idle =
                 Hint(compiled::FAST_PATH && was_enabled && !self.has_pending_message());
             return Ok(Some(Written { to, len, wanted }));

@@ -1,6 +1,7 @@
 //! Checks for pending output, made before a message is built.
 //!
-//! A *round* is a numbered heartbeat, whose number followers echo.
+//! A *round* is a numbered heartbeat, whose number followers echo. A follower's *verified* index is
+//! the last one known to match the leader's log.
 
 use super::{Node, Role};
 
@@ -28,11 +29,12 @@ impl Node {
         let Role::Follower(Some(follower)) = &self.role else {
             return false;
         };
-        // Newly freed space is reported only if the leader believes there is less than one frame.
+        // Free log space (`room`) needs an acknowledgement of its own only if the last report was
+        // below one frame, and the space has more than doubled since.
         let frame = self.config.frame_bytes_max;
         self.storage.log_durable().at_most(follower.verified).get() > follower.verified_sent
             || follower.round > follower.round_sent
-            || follower.repeat
+            || follower.resend_ack
             || follower.reject.is_some()
             || follower.chunk.is_some()
             || ((follower.room_sent as usize) < frame

@@ -6,13 +6,15 @@
 //! return, a caller that wants to see which messages an input caused must drain them after that
 //! input.
 //!
-//! No message is sent until its term is durable. A pre-vote could safely go earlier, but a single
-//! rule needs a single comparison, and the write completes long before an election timeout. A
+//! No message is sent until its term is durable. A pre-vote could safely go earlier. But one rule
+//! for all messages is cheaper to check, and the write completes long before an election timeout. A
 //! leader does send entries before its own write completes, because its own copy counts only
 //! afterwards.
 //!
 //! A *round* is a numbered heartbeat, whose number followers echo. The *window* holds the
-//! uncompacted log, and its *base* is the last compacted entry.
+//! uncompacted log in the buffer `memory`, and its *base* is the last compacted entry. A *slot* is
+//! a member's row in the member table. A leader that *lends* serves compacted entries from its
+//! driver's storage.
 
 use quorum::Member;
 
@@ -47,7 +49,7 @@ pub enum Committed<'a> {
 
 impl Node {
     /// Builds the next message in `out`, if there is one. It encodes to at most `frame_bytes`.
-    pub(super) fn poll_out<'m>(
+    pub(super) fn next_message<'m>(
         &mut self,
         memory: &'m [u8],
         ready: Ready<'_>,
@@ -158,7 +160,7 @@ impl Node {
         follower.verified_sent = follower.verified_sent.max(verified.get());
         follower.round_sent = follower.round;
         follower.room_sent = room;
-        follower.repeat = false;
+        follower.resend_ack = false;
         let (reject, chunk) = (follower.reject.take(), follower.chunk.take());
         let ack = Ack::from_durable(verified, follower.round, room, reject, chunk);
         (out.to, out.message.body) = (follower.leader.node, Body::Ack(ack));
@@ -214,7 +216,7 @@ impl Node {
                 continue;
             }
             out.to = to;
-            let sent = self.append_to(memory, member, frame_bytes, out);
+            let sent = self.build_append(memory, member, frame_bytes, out);
             if sent.is_some() {
                 self.sending.cursor = u8::try_from(position).unwrap_or(0);
                 return sent;
@@ -224,7 +226,7 @@ impl Node {
         None
     }
 
-    fn append_to<'m>(
+    fn build_append<'m>(
         &mut self,
         memory: &'m [u8],
         member: Member,
@@ -234,49 +236,51 @@ impl Node {
         let Role::Leader(leader) = &mut self.role else {
             return None;
         };
-        let (round, first) = (leader.round, leader.term_start);
+        let (round, term_start) = (leader.round, leader.term_start);
         let (base, last) = (self.window.base(), self.window.last());
         let slot = self.slots.get_mut(member.index())?;
         let (is_witness, entry_bytes_max) = (slot.is_witness(), slot.capacity.entry_bytes_max);
         let progress = &mut slot.progress;
         if !is_witness {
-            progress.fall_behind(base.index, compiled::LENDING && self.config.lends);
+            progress.maybe_catch_up(base.index, compiled::CATCH_UP && self.config.lends);
         }
-        if is_witness || matches!(progress.flow, Flow::Snapshot { .. } | Flow::Lend { .. }) {
-            return self.catch_up_to(memory, member, frame_bytes, out);
+        if is_witness || matches!(progress.flow, Flow::Snapshot { .. } | Flow::Fetch { .. }) {
+            return self.build_catch_up(memory, member, frame_bytes, out);
         }
-        let left = progress.left(self.config.in_flight)?;
+        let budget = progress.send_budget(self.config.in_flight)?;
         let prev = progress.next.previous();
         // All entries from the leader's first one on have the current term.
-        let prev_term = if prev < first {
+        let prev_term = if prev < term_start {
             self.window.term(memory, prev)?
         } else {
             self.storage.term()
         };
         let prev = EntryId::new(prev, prev_term);
         let (mut end, mut entries, mut is_trial) = (prev.index, Entries::EMPTY, false);
-        if end < last.index && left > 0 {
+        if end < last.index && budget > 0 {
             // A member's limit on one entry is also its limit on all entries in a frame.
-            let room = progress.room.min(entry_bytes_max).min(left);
-            let carried = frame_bytes.saturating_sub(APPEND_HEADER_BYTES);
-            (end, entries) = self.window.fit(memory, end, carried.min(room as usize))?;
+            let room = progress.room.min(entry_bytes_max).min(budget);
+            let frame_room = frame_bytes.saturating_sub(APPEND_HEADER_BYTES);
+            (end, entries) = self
+                .window
+                .longest_run(memory, end, frame_room.min(room as usize))?;
             if end == prev.index
                 && room > 0
                 && round > progress.round_sent
-                && let Some(one) =
-                    trial_entry(&self.window, memory, end, carried.min(left as usize))
+                && let Some(entry) =
+                    trial_entry(&self.window, memory, end, frame_room.min(budget as usize))
             {
-                (end, entries, is_trial) = (end.next(), one, true);
+                (end, entries, is_trial) = (end.next(), entry, true);
             }
         }
         let commit = self.commit.min(end);
-        let sent = u32::try_from(entries.len()).unwrap_or(u32::MAX);
+        let bytes = u32::try_from(entries.len()).unwrap_or(u32::MAX);
         progress.on_sent(&SentAppend {
             prev: prev.index,
             end,
             commit,
             round,
-            bytes: (!is_trial).then_some(sent),
+            bytes: (!is_trial).then_some(bytes),
         })?;
         if end == last.index {
             // The whole log has been sent.
@@ -294,7 +298,7 @@ impl Node {
 
     /// Builds the message for a witness, or for a follower that needs compacted entries.
     #[inline(never)]
-    fn catch_up_to<'m>(
+    fn build_catch_up<'m>(
         &mut self,
         memory: &'m [u8],
         member: Member,
@@ -306,12 +310,14 @@ impl Node {
             return self.append_to_witness(memory, member, frame_bytes, out);
         }
         match slot.progress.flow {
-            Flow::Snapshot { sent: false, .. } => self.chunk_to(memory, member, frame_bytes, out),
-            _ => self.heartbeat_to(member, out),
+            Flow::Snapshot { sent: false, .. } => {
+                self.build_chunk(memory, member, frame_bytes, out)
+            }
+            _ => self.catch_up_heartbeat(member, out),
         }
     }
 
-    fn chunk_to<'m>(
+    fn build_chunk<'m>(
         &mut self,
         memory: &'m [u8],
         member: Member,
@@ -369,7 +375,10 @@ impl Node {
         // Most calls end here: every change that needs a write calls `mark_dirty`.
         self.dirty_since?;
         let last = self.window.last().index;
-        if self.storage.has_outstanding() || self.fault.is_some() || !self.storage.is_dirty(last) {
+        if self.storage.has_write_in_flight()
+            || self.fault.is_some()
+            || !self.storage.is_dirty(last)
+        {
             return None;
         }
         let (after, full_record, configuration) = if self.storage.needs_full_record() {
@@ -441,8 +450,8 @@ impl Node {
 
 /// The entry after `after`, if it is at most `bytes_max` long.
 ///
-/// It is sent once per round to a follower that has some free space but not enough. A follower that
-/// never has to refuse an entry would never learn that it must compact.
+/// It is sent once per round to a follower that has some free space but not enough. Refusing the
+/// entry makes the follower emit `WindowFull`, without which it would never compact.
 #[inline(never)]
 fn trial_entry<'m>(
     window: &Window,

@@ -4,7 +4,8 @@
 //! sending, because followers cannot tell silence from a dead leader.
 //!
 //! A *round* is a numbered heartbeat, whose number followers echo. The *stickiness period* is how
-//! long a node refuses votes after it has heard from a leader.
+//! long a node refuses votes after it has heard from a leader. In names, *quiet* means quiescent. A
+//! *slot* is a member's row in the member table.
 //!
 //! # Quiescing
 //!
@@ -42,8 +43,8 @@
 //! no heartbeats to stop.
 //!
 //! TiKV hibernates regions and CockroachDB quiesces ranges. Both have had groups in which one
-//! member slept while no other was watching. Here a member quiesces only when it is caught up, and
-//! announces when it wakes.
+//! member stayed quiescent and no other member noticed. Here a member quiesces only when it is
+//! caught up, and announces when it wakes.
 
 use clocks::Instant;
 use quorum::{Member, MemberSet};
@@ -72,8 +73,8 @@ pub(super) enum WakeReason {
 impl Node {
     /// Wakes the group at the application's request.
     pub(crate) fn wake(&mut self, now: Instant) -> Result<(), Fault> {
-        self.live()?;
-        self.observe(now);
+        self.check_alive()?;
+        self.observe_time(now);
         self.wake_up(WakeReason::Request);
         Ok(())
     }
@@ -89,7 +90,7 @@ impl Node {
     #[inline(never)]
     pub(super) fn wake_up(&mut self, reason: WakeReason) {
         let is_quiet = self.is_quiet();
-        if !compiled::QUIET
+        if !compiled::QUIESCENCE
             || (!is_quiet && matches!(reason, WakeReason::Activity | WakeReason::Command))
         {
             return;
@@ -106,7 +107,7 @@ impl Node {
                 }
             }
             (Role::Leader(leader), WakeReason::Activity | WakeReason::Request) => {
-                (leader.is_quiescing, leader.idle_beats) = (false, 0);
+                (leader.is_quiescing, leader.idle_ticks) = (false, 0);
                 if is_quiet {
                     self.resume_leading();
                 }
@@ -123,7 +124,7 @@ impl Node {
 
     /// Whether this node is quiescent.
     pub(crate) const fn is_quiet(&self) -> bool {
-        compiled::QUIET && self.is_quiet
+        compiled::QUIESCENCE && self.is_quiet
     }
 
     /// Wakes for a pre-vote from a member, or from a non-member with an up-to-date log, which may
@@ -140,7 +141,7 @@ impl Node {
     pub(super) fn mark_awake(&mut self) {
         if self.is_quiet() {
             self.is_quiet = false;
-            self.arm_disk();
+            self.arm_disk_timer();
             self.events.push(Event::QuietChanged { is_quiet: false });
         }
     }
@@ -170,7 +171,7 @@ impl Node {
         member: Member,
         out: &mut Transmit<'_>,
     ) -> Option<()> {
-        if !compiled::QUIET {
+        if !compiled::QUIESCENCE {
             return None;
         }
         let pending = &mut self.slot_mut(member)?.replies.quiet;
@@ -217,24 +218,24 @@ impl Node {
     /// Requests quiescence in place of a heartbeat, if the group has been idle for long enough.
     /// Returns whether it did.
     pub(super) fn request_quiescence(&mut self) -> bool {
-        if !compiled::QUIET {
+        if !compiled::QUIESCENCE {
             return false;
         }
-        let Some(after) = self.config.quiet_after else {
+        let Some(idle_ticks_min) = self.config.quiet_after else {
             return false;
         };
-        let (activity, can_quiesce) = (self.activity(), self.leader_can_be_quiet());
+        let (activity, can_quiesce) = (self.activity(), self.leader_can_quiesce());
         let Role::Leader(leader) = &mut self.role else {
             return false;
         };
         // An attempt ends with the next heartbeat. That resets the election timers of followers
         // that did not agree, and wakes those that did.
         if leader.is_quiescing || !can_quiesce || leader.last_activity != activity {
-            (leader.last_activity, leader.idle_beats, leader.is_quiescing) = (activity, 0, false);
+            (leader.last_activity, leader.idle_ticks, leader.is_quiescing) = (activity, 0, false);
             return false;
         }
-        leader.idle_beats = leader.idle_beats.saturating_add(1);
-        if leader.idle_beats < after.get() {
+        leader.idle_ticks = leader.idle_ticks.saturating_add(1);
+        if leader.idle_ticks < idle_ticks_min.get() {
             return false;
         }
         leader.open_round_without_timestamp();
@@ -259,7 +260,7 @@ impl Node {
     fn reachable(&self) -> MemberSet {
         let timeout = self.quorum_timeout();
         let is_reachable = |member: &Member| {
-            let contact = self.slot(*member).map(|slot| slot.progress.contact);
+            let contact = self.slot(*member).map(|slot| slot.progress.heard_at);
             contact.is_some_and(|contact| self.now < contact.saturating_add(timeout))
         };
         self.peers().iter().filter(is_reachable).collect()
@@ -267,7 +268,7 @@ impl Node {
 
     /// Whether nothing is pending, and all reachable members have the whole log and its commit
     /// index.
-    fn leader_can_be_quiet(&self) -> bool {
+    fn leader_can_quiesce(&self) -> bool {
         let Role::Leader(leader) = &self.role else {
             return false;
         };
@@ -281,7 +282,7 @@ impl Node {
             })
         };
         // A node that may not know of its membership would be left behind, reachable or not.
-        let knows_members = |member: Member| {
+        let has_configuration = |member: Member| {
             let slot = self.slot(member);
             slot.is_some_and(|slot| slot.progress.matched >= self.membership.index)
         };
@@ -292,7 +293,7 @@ impl Node {
             && self.is_idle(last)
             && !self.slots.iter().any(has_pending_read)
             && self.reachable().iter().all(is_caught_up)
-            && self.peers().iter().all(knows_members)
+            && self.peers().iter().all(has_configuration)
     }
 
     /// Whether the log ends at `last`, is committed and durable, and no read is pending.
@@ -324,7 +325,7 @@ impl Node {
         if missing.is_empty()
             && self.membership.voters.is_quorum(agreed.union(me))
             && leader.last_activity == self.activity()
-            && self.leader_can_be_quiet()
+            && self.leader_can_quiesce()
         {
             self.become_quiet();
         }
@@ -336,7 +337,7 @@ impl Node {
         sender: Identity,
         reply: &QuietReply,
     ) -> Option<DropReason> {
-        if !compiled::QUIET {
+        if !compiled::QUIESCENCE {
             return None;
         }
         let Some(member) = find_identity(&self.slots, sender) else {
@@ -366,7 +367,7 @@ impl Node {
         self.mark_awake();
         let (now, activity) = (self.now, self.activity());
         if let Role::Leader(leader) = &mut self.role {
-            (leader.last_activity, leader.idle_beats, leader.is_quiescing) = (activity, 0, false);
+            (leader.last_activity, leader.idle_ticks, leader.is_quiescing) = (activity, 0, false);
         }
         let deadline = now.saturating_add(self.quorum_timeout());
         self.timers.set(Timer::Quorum, deadline);
@@ -381,13 +382,14 @@ impl Node {
         if !self.is_following(sender) {
             return None;
         }
-        if !compiled::QUIET {
+        if !compiled::QUIESCENCE {
             // The request was sent in place of a heartbeat, so it counts as one.
-            self.mark_heard();
+            self.mark_leader_heard();
             return None;
         }
-        let can_quiesce =
-            self.config.quiet_after.is_some() && self.is_idle(quiet.commit) && !self.is_receiving();
+        let can_quiesce = self.config.quiet_after.is_some()
+            && self.is_idle(quiet.commit)
+            && !self.is_receiving_snapshot();
         let follower = self.follower()?;
         // Ignore a request that is duplicated, overtaken by an append, or from before this node
         // restarted. It would quiesce this node while the others are awake.
@@ -400,7 +402,7 @@ impl Node {
             self.become_quiet();
             self.queue_quiet_signal(sender, QuietSignal::Agree);
         } else {
-            self.mark_heard();
+            self.mark_leader_heard();
             self.queue_quiet_signal(sender, QuietSignal::Awake);
         }
         None
@@ -408,7 +410,7 @@ impl Node {
 
     /// Whether a snapshot beyond the commit index is being received. Any other transfer has been
     /// overtaken by entries and will never complete.
-    fn is_receiving(&self) -> bool {
+    fn is_receiving_snapshot(&self) -> bool {
         let incoming = self.incoming.as_ref();
         incoming.is_some_and(|incoming| incoming.snapshot.last.index > self.commit)
     }
@@ -431,9 +433,9 @@ impl Node {
     }
 
     /// Notifies the leader that this node is awake. A node that knows no leader, or could not
-    /// replace it, notifies all voters.
+    /// campaign if the leader were dead, notifies all voters.
     pub(super) fn announce_awake(&mut self) {
-        if !compiled::QUIET {
+        if !compiled::QUIESCENCE {
             return;
         }
         let can_campaign =
@@ -465,13 +467,14 @@ impl Node {
         let check =
             |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
         if !self.is_quiet() {
-            let is_timed = self.timers.is_set(Timer::Quorum) || self.write.awaits_clock_reading;
+            let has_quorum_timer =
+                self.timers.is_set(Timer::Quorum) || self.write.awaits_clock_reading;
             return check(
-                !self.is_leader() || is_timed || self.fault.is_some(),
+                !self.is_leader() || has_quorum_timer || self.fault.is_some(),
                 "a leader that is awake looks for its quorum",
             );
         }
-        let is_silent = [
+        let has_no_timer = [
             Timer::Election,
             Timer::Heartbeat,
             Timer::Quorum,
@@ -479,7 +482,7 @@ impl Node {
         ]
         .iter()
         .all(|timer| !self.timers.is_set(*timer));
-        check(is_silent, "a quiescent node waits for nothing")?;
+        check(has_no_timer, "a quiescent node waits for nothing")?;
         check(
             matches!(self.role, Role::Leader(_) | Role::Follower(Some(_))),
             "a quiescent node leads or follows",

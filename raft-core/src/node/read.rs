@@ -1,6 +1,7 @@
 //! Linearizable reads without a log entry: ReadIndex and leases, `[Ongaro14 §6.4]`.
 //!
-//! A *slot* is a member's row in the member table.
+//! A *slot* is a member's row in the member table. An entry is *delivered* once it has been handed
+//! to the application. A *quiet* node is quiescent: its idle group has stopped heartbeats.
 //!
 //! # ReadIndex
 //!
@@ -29,8 +30,8 @@
 //! the right period, because a node restarts the period when it adopts a configuration.
 //! [`campaign`](crate::Raft::campaign) respects the period too.
 //!
-//! Requests from other nodes are never answered by lease, because the clock could not be checked
-//! again after the read.
+//! Requests from other nodes are never answered by lease, because a lease read must check the
+//! leader's clock again after reading the state.
 //!
 //! # Bounds
 //!
@@ -62,7 +63,7 @@ impl Node {
         if !compiled::READS {
             return Err(ReadError::LeftOut);
         }
-        self.live().map_err(ReadError::Faulted)?;
+        self.check_alive().map_err(ReadError::Faulted)?;
         if self.is_witness() {
             return Err(ReadError::Witness);
         }
@@ -70,12 +71,12 @@ impl Node {
             return Err(ReadError::NoLeader);
         }
         if let Some(round) = self.unsent_round() {
-            self.reads.regather(round);
+            self.reads.reopen_batch(round);
         }
         if !self.reads.reserve() {
             return Err(ReadError::Full);
         }
-        self.observe(now);
+        self.observe_time(now);
         self.wake_up(WakeReason::Activity);
         let lease = self.lease_end().filter(|_| !self.reads.is_full());
         let stage = match lease {
@@ -92,7 +93,7 @@ impl Node {
         } else {
             self.queue_read_request();
         }
-        self.arm_read();
+        self.arm_read_timer();
         ticket.ok_or(ReadError::Full)
     }
 
@@ -164,12 +165,12 @@ impl Node {
             }
         }
         for (position, slot) in self.slots.iter_mut().enumerate() {
-            if let Some(Some(asked)) = slot.progress.forwarded_read.get_mut()
-                && let ForwardedStage::Round(round) = asked.stage
+            if let Some(Some(request)) = slot.progress.forwarded_read.get_mut()
+                && let ForwardedStage::Round(round) = request.stage
                 && round <= confirmed
                 && let Some(member) = Member::new(position)
             {
-                asked.stage = ForwardedStage::Confirmed;
+                request.stage = ForwardedStage::Confirmed;
                 self.sending.reply_due.insert(member);
             }
         }
@@ -181,20 +182,21 @@ impl Node {
             return false;
         };
         let is_established = self.commit >= leader.term_start;
-        let ahead = leader
+        let unacked_rounds = leader
             .round
             .value()
             .saturating_sub(self.quorum_round(leader.round).value());
-        let can_open = leader.round_sent_max < leader.round || ahead < ROUNDS_AHEAD_MAX;
+        let can_open = leader.round_sent_max < leader.round || unacked_rounds < ROUNDS_AHEAD_MAX;
         let needs_round =
             |slot: &Slot| slot.progress.forwarded_read.stage() == Some(ForwardedStage::Gathering);
-        let is_own = self.reads.has_batch_room(self.delivered)
+        let has_local_reads = self.reads.has_batch_room(self.delivered)
             && self
                 .reads
                 .batches()
                 .iter()
                 .any(|batch| batch.stage == Stage::Gathering);
-        if !is_established || !can_open || !(is_own || self.slots.iter().any(needs_round)) {
+        if !is_established || !can_open || !(has_local_reads || self.slots.iter().any(needs_round))
+        {
             return false;
         }
         let Role::Leader(leader) = &mut self.role else {
@@ -205,15 +207,15 @@ impl Node {
         }
         let (round, index) = (leader.round, self.commit);
         for batch in self.reads.batches_mut() {
-            if is_own && batch.stage == Stage::Gathering {
+            if has_local_reads && batch.stage == Stage::Gathering {
                 batch.stage = Stage::Round { round, index };
             }
         }
         for slot in self.slots.iter_mut() {
-            if let Some(Some(asked)) = slot.progress.forwarded_read.get_mut()
-                && asked.stage == ForwardedStage::Gathering
+            if let Some(Some(request)) = slot.progress.forwarded_read.get_mut()
+                && request.stage == ForwardedStage::Gathering
             {
-                asked.stage = ForwardedStage::Round(round);
+                request.stage = ForwardedStage::Round(round);
             }
         }
         self.sending.append_due = self.peers();
@@ -235,15 +237,15 @@ impl Node {
             return None;
         }
         let index = self.commit;
-        let asked = self
+        let request = self
             .slot_mut(member)?
             .progress
             .forwarded_read
             .get_mut()?
             .take()?;
         Some(ReadReply {
-            nonce: asked.nonce,
-            number: asked.number,
+            nonce: request.nonce,
+            number: request.number,
             index,
         })
     }
@@ -253,7 +255,7 @@ impl Node {
     /// Queues a ReadIndex request for the batched reads, unless one is in flight.
     fn queue_read_request(&mut self) {
         let batches = self.reads.batches();
-        if !batches.iter().any(|batch| batch.stage == Stage::Asked) {
+        if !batches.iter().any(|batch| batch.stage == Stage::Requested) {
             self.requeue_read_request();
         }
     }
@@ -263,13 +265,13 @@ impl Node {
         let is_following = matches!(self.role, Role::Follower(Some(_)));
         // The last batch keeps collecting reads until there is room for another batch.
         let has_batch_room = self.reads.has_batch_room(self.delivered);
-        let waits = |stage: &Stage| match stage {
-            Stage::Asked => true,
+        let needs_request = |stage: &Stage| match stage {
+            Stage::Requested => true,
             Stage::Gathering => has_batch_room,
             Stage::Round { .. } | Stage::Confirmed { .. } | Stage::Failed(_) => false,
         };
         let mut batches = self.reads.batches().iter();
-        self.reads.request_due = is_following && batches.any(|batch| waits(&batch.stage));
+        self.reads.request_due = is_following && batches.any(|batch| needs_request(&batch.stage));
     }
 
     /// The ReadIndex request to send: the one in flight again, or else a new one for the batch.
@@ -278,14 +280,14 @@ impl Node {
         self.reads.request_due = false;
         let nonce = self.storage.nonce();
         let batches = self.reads.batches_mut();
-        let asked = batches.iter().find(|batch| batch.stage == Stage::Asked);
-        if let Some(asked) = asked {
-            let number = asked.first;
+        let in_flight = batches.iter().find(|batch| batch.stage == Stage::Requested);
+        if let Some(in_flight) = in_flight {
+            let number = in_flight.first;
             return Some(ReadRequest { nonce, number });
         }
         let gathering = |batch: &&mut crate::read::Batch| batch.stage == Stage::Gathering;
         let batch = batches.iter_mut().find(gathering)?;
-        batch.stage = Stage::Asked;
+        batch.stage = Stage::Requested;
         let number = batch.first;
         Some(ReadRequest { nonce, number })
     }
@@ -306,13 +308,13 @@ impl Node {
         let Some(member) = find_identity(&self.slots, sender) else {
             return Some(DropReason::Stranger);
         };
-        let asked = self.slot_mut(member)?.progress.forwarded_read.get_mut()?;
+        let tracked = self.slot_mut(member)?.progress.forwarded_read.get_mut()?;
         // A repeated request keeps its progress, and an older one is obsolete.
-        let is_known = asked
-            .as_ref()
-            .is_some_and(|asked| asked.nonce == request.nonce && asked.number >= request.number);
+        let is_known = tracked.as_ref().is_some_and(|tracked| {
+            tracked.nonce == request.nonce && tracked.number >= request.number
+        });
         if !is_known {
-            *asked = Some(ForwardedRead {
+            *tracked = Some(ForwardedRead {
                 nonce: request.nonce,
                 number: request.number,
                 stage: ForwardedStage::Gathering,
@@ -333,14 +335,14 @@ impl Node {
         if !compiled::READS {
             return None;
         }
-        let is_leader =
+        let is_from_leader =
             matches!(&self.role, Role::Follower(Some(follower)) if follower.leader == sender);
-        if !is_leader || reply.nonce != self.storage.nonce() {
+        if !is_from_leader || reply.nonce != self.storage.nonce() {
             return None;
         }
         let (index, valid_until) = (reply.index, None);
         for batch in self.reads.batches_mut() {
-            if batch.stage == Stage::Asked && batch.first == reply.number {
+            if batch.stage == Stage::Requested && batch.first == reply.number {
                 batch.stage = Stage::Confirmed { index, valid_until };
             }
         }
@@ -361,11 +363,11 @@ impl Node {
         } else {
             self.requeue_read_request();
         }
-        self.arm_read();
+        self.arm_read_timer();
     }
 
     /// Arms the read timer for the next expiry or resend.
-    fn arm_read(&mut self) {
+    fn arm_read_timer(&mut self) {
         let Some(mut next) = self.reads.next_deadline(self.delivered) else {
             return;
         };
@@ -374,7 +376,10 @@ impl Node {
             next = next.min(self.now.saturating_add(interval));
         }
         let timers = &self.timers;
-        if timers.deadline(Timer::Read).is_none_or(|set| set > next) {
+        if timers
+            .deadline(Timer::Read)
+            .is_none_or(|armed| armed > next)
+        {
             self.timers.set(Timer::Read, next);
         }
     }
@@ -398,29 +403,29 @@ impl Node {
         if self.commit < leader.term_start || leader.has_sent_timeout_now {
             return None;
         }
-        let known = leader.term_start.max(self.membership.index);
+        let index_min = leader.term_start.max(self.membership.index);
         let contact = |slot: &Slot| {
             if slot.identity == self.storage.identity {
                 return self.now.as_micros();
             }
             // A member that lacks the active configuration, or has a later one from another leader,
             // may refuse votes for a shorter time or not at all. And until a member responds, its
-            // `contact` is only the time at which it was added.
-            let has_answered = slot.progress.round_acked > Round::ZERO;
-            if has_answered && slot.progress.matched >= known {
-                slot.progress.contact.as_micros()
+            // `heard_at` is only the time at which it was added.
+            let has_acked = slot.progress.round_acked > Round::ZERO;
+            if has_acked && slot.progress.matched >= index_min {
+                slot.progress.heard_at.as_micros()
             } else {
                 0
             }
         };
         let contact = Instant::from_micros(self.quorum_max(&contact));
-        let end = contact.saturating_add(shortened(self.membership.stickiness, share));
+        let end = contact.saturating_add(scale_by_share(self.membership.stickiness, share));
         (contact > self.reads.lease_after && self.now < end).then_some(end)
     }
 
     /// Invalidates the lease, because the clock went back.
     #[cold]
-    pub(super) fn on_time_running_back(&mut self) {
+    pub(super) fn invalidate_lease(&mut self) {
         if self.config.lease_share.is_some() {
             self.reads.lease_after = self.now;
         }
@@ -435,8 +440,9 @@ impl LeaderState {
     }
 }
 
-/// `period * share / 2^32`.
-fn shortened(period: Duration, share: u64) -> Duration {
+/// `period * share / 2^32`. `share` is the fraction of the period that is safe under worst-case
+/// clock drift.
+fn scale_by_share(period: Duration, share: u64) -> Duration {
     let micros = period.as_micros();
     // Multiply in two halves, because the full product can overflow.
     let (high, low) = (micros >> 32, micros & u64::from(u32::MAX));
@@ -453,16 +459,16 @@ mod tests {
 
     #[test]
     fn lease_is_shortened_by_the_drift_of_both_clocks() {
-        let shortened = |micros, drift| {
+        let scale_by_share = |micros, drift| {
             let config = Config::builder(NodeId::new(1)).lease(drift).build();
             let share = config.map_or(Some(0), |config| config.lease_share);
-            shortened(Duration::from_micros(micros), share.unwrap()).as_micros()
+            scale_by_share(Duration::from_micros(micros), share.unwrap()).as_micros()
         };
-        assert_eq!(shortened(100_000, 0), 100_000);
-        assert_eq!(shortened(100_000, 1_000), 99_800);
-        assert_eq!(shortened(1_000_000, 200_000), 666_666);
-        assert_eq!(shortened(u64::MAX, 0), u64::MAX);
-        assert!(shortened(u64::MAX, 1) > u64::MAX / 4 * 3);
-        assert_eq!(shortened(100_000, 1_000_000), 0);
+        assert_eq!(scale_by_share(100_000, 0), 100_000);
+        assert_eq!(scale_by_share(100_000, 1_000), 99_800);
+        assert_eq!(scale_by_share(1_000_000, 200_000), 666_666);
+        assert_eq!(scale_by_share(u64::MAX, 0), u64::MAX);
+        assert!(scale_by_share(u64::MAX, 1) > u64::MAX / 4 * 3);
+        assert_eq!(scale_by_share(100_000, 1_000_000), 0);
     }
 }

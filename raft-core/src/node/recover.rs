@@ -16,9 +16,15 @@
 //! that any survivor has, by Leader Completeness, `[Ongaro14 §3.6.3]`.
 //!
 //! This procedure is not from a paper. Other implementations overwrite the configuration by hand,
-//! which is `[Ongaro14 §4]` without its safety.
+//! which bypasses the safety rules of `[Ongaro14 §4]`.
 //!
-//! A *full record* is a stored record that replaces all earlier ones.
+//! Vocabulary:
+//!
+//! - A *full record* is a stored record that replaces all earlier ones.
+//! - The *window* holds the uncompacted log, in the buffer `memory`.
+//! - A `Seat` is a member of a configuration, and its `Standing` is its role, such as voter or
+//!   learner.
+//! - The *stickiness period* is how long a node refuses votes after it has heard from a leader.
 
 use super::restore::{Recovered, Scratch, single_voter_configuration};
 use super::snapshot::SNAPSHOT_INDEX_MAX;
@@ -69,7 +75,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Recovered<B, N> {
     /// As [`Raft::recover`](crate::Raft::recover), except for errors about its other arguments.
     pub fn survivor(&self) -> Result<Survivor, RecoverError> {
         let stored = &self.stored;
-        let (group, identity) = stored.origin.ok_or(RestoreError::NoBeginning)?;
+        let (group, identity) = stored.group_and_identity.ok_or(RestoreError::NoBeginning)?;
         let (memory, window) = (self.memory.as_ref(), &stored.window);
         let last = window.last();
         if last == EntryId::ZERO {
@@ -83,16 +89,19 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Recovered<B, N> {
                 Some(at) => window.entry(memory, at)?.payload,
                 None => window.base_configuration(memory),
             };
-            let mut seats = Encoded::decode(bytes, N).ok()?.seats();
-            let seat = seats.find(|seat| seat.identity == identity)?;
+            let mut members = Encoded::decode(bytes, N).ok()?.members();
+            let seat = members.find(|seat| seat.identity == identity)?;
             Some(seat.standing)
         };
         let latest = window.last_configuration(memory, last.index);
         let standing = standing_at(latest);
         // An uncommitted removal may never have taken effect.
-        let open = latest.filter(|at| *at > stored.commit);
-        let before = open.map(|at| window.last_configuration(memory, at.previous()));
-        if standing.or_else(|| before.and_then(standing_at)).is_none() {
+        let uncommitted = latest.filter(|at| *at > stored.commit);
+        let previous = uncommitted.map(|at| window.last_configuration(memory, at.previous()));
+        if standing
+            .or_else(|| previous.and_then(standing_at))
+            .is_none()
+        {
             return Err(RecoverError::NotAMember);
         }
         Ok(Survivor {
@@ -115,9 +124,9 @@ impl Node {
     ) -> Result<(), RestoreError> {
         let (last, damaged) = (snapshot.last, RestoreError::DamagedRecord);
         // No member accepts a snapshot at index zero, so its data would stay on this node alone.
-        let has_index = last.index > LogIndex::ZERO || snapshot == Snapshot::default();
-        let has_term = last.term.next().is_some_and(|next| next < Term::MAX);
-        if !has_index || !has_term || last.index > SNAPSHOT_INDEX_MAX {
+        let is_index_valid = last.index > LogIndex::ZERO || snapshot == Snapshot::default();
+        let has_next_term = last.term.next().is_some_and(|next| next < Term::MAX);
+        if !is_index_valid || !has_next_term || last.index > SNAPSHOT_INDEX_MAX {
             return Err(damaged);
         }
         let mut scratch = Scratch::default();
@@ -153,7 +162,7 @@ impl Node {
         let nonce = self.election.jitter.next_u64();
         let stickiness = match self.membership.stickiness {
             clocks::Duration::ZERO => self.config.election_timeout_min,
-            of_the_group => of_the_group,
+            period => period,
         };
         let needed = memory.len().saturating_mul(2);
         let too_small = RestoreError::WindowTooSmall { needed };

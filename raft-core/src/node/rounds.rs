@@ -1,8 +1,8 @@
 //! The start times of the leader's recent *rounds* (numbered heartbeats).
 //!
 //! A follower that acknowledges a round was still following at that round's start. Leases and
-//! check-quorum rely on this time. Only the latest round and [`EARLIER`] before it are kept, and an
-//! acknowledgement of an older round does not count.
+//! check-quorum rely on this time. Only the latest round and the [`EARLIER_ROUNDS`] before it are
+//! kept, and an acknowledgement of an older round does not count.
 //!
 //! The latest round is stored in full, since most acknowledgements are for it. The others are
 //! stored as 32-bit deltas, which halves the memory. If a delta overflows (71 minutes, or 2^32
@@ -13,49 +13,50 @@ use clocks::{Duration, Instant};
 use crate::types::Round;
 
 /// The number of rounds kept besides the latest.
-const EARLIER: usize = 7;
+const EARLIER_ROUNDS: usize = 7;
 
 /// The distance to the previous recorded round, in rounds and microseconds. Zero rounds means that
 /// there is none.
-type Step = (u32, u32);
+type Delta = (u32, u32);
 
 /// Recent rounds and their start times. `latest` is zero until one is recorded.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(super) struct Rounds {
+pub(super) struct RoundStarts {
     latest: Round,
-    at: Instant,
-    earlier: [Step; EARLIER],
+    latest_start: Instant,
+    earlier: [Delta; EARLIER_ROUNDS],
 }
 
-impl Rounds {
+impl RoundStarts {
     pub(super) const fn new() -> Self {
-        Rounds {
+        RoundStarts {
             latest: Round::ZERO,
-            at: Instant::ZERO,
-            earlier: [(0, 0); EARLIER],
+            latest_start: Instant::ZERO,
+            earlier: [(0, 0); EARLIER_ROUNDS],
         }
     }
 
     /// Records a new round, and evicts the oldest.
     pub(super) fn record(&mut self, round: Round, now: Instant) {
         let rounds = round.value().saturating_sub(self.latest.value());
-        let age = now.saturating_since(self.at).as_micros();
-        match (u32::try_from(rounds), u32::try_from(age)) {
-            (Ok(rounds), Ok(age)) if self.latest > Round::ZERO => {
-                let mut moved = (rounds, age);
-                for step in &mut self.earlier {
-                    moved = core::mem::replace(step, moved);
+        let micros = now.saturating_since(self.latest_start).as_micros();
+        match (u32::try_from(rounds), u32::try_from(micros)) {
+            (Ok(rounds), Ok(micros)) if self.latest > Round::ZERO => {
+                // Insert at the front, and shift the others back.
+                let mut carried = (rounds, micros);
+                for delta in &mut self.earlier {
+                    carried = core::mem::replace(delta, carried);
                 }
             }
-            _ => self.earlier = [(0, 0); EARLIER],
+            _ => self.earlier = [(0, 0); EARLIER_ROUNDS],
         }
-        (self.latest, self.at) = (round, now);
+        (self.latest, self.latest_start) = (round, now);
     }
 
     /// The start time of the latest recorded round at or before `round`.
     pub(super) fn start_time(&self, round: Round) -> Option<Instant> {
         if round >= self.latest {
-            return (self.latest > Round::ZERO).then_some(self.at);
+            return (self.latest > Round::ZERO).then_some(self.latest_start);
         }
         self.earlier_start_time(round)
     }
@@ -75,13 +76,13 @@ impl Rounds {
 
     /// The recorded rounds, newest first.
     fn recorded(&self) -> impl Iterator<Item = (Round, Instant)> {
-        let latest = (self.latest > Round::ZERO).then_some((self.latest, self.at));
-        let mut steps = self.earlier.iter();
-        core::iter::successors(latest, move |(recorded, at)| {
-            let (rounds, age) = *steps.next()?;
+        let latest = (self.latest > Round::ZERO).then_some((self.latest, self.latest_start));
+        let mut deltas = self.earlier.iter();
+        core::iter::successors(latest, move |(recorded, start)| {
+            let (rounds, micros) = *deltas.next()?;
             let recorded = Round::new(recorded.value().saturating_sub(u64::from(rounds)));
-            let at = at.saturating_sub(Duration::from_micros(u64::from(age)));
-            (rounds > 0).then_some((recorded, at))
+            let start = start.saturating_sub(Duration::from_micros(u64::from(micros)));
+            (rounds > 0).then_some((recorded, start))
         })
     }
 }
@@ -95,8 +96,8 @@ mod tests {
     }
 
     /// Records only rounds 3, 6, 9, …, at times 30, 60, 90, …
-    fn every_third(count: u64) -> Rounds {
-        let mut rounds = Rounds::new();
+    fn every_third(count: u64) -> RoundStarts {
+        let mut rounds = RoundStarts::new();
         for number in 1..=count {
             rounds.record(Round::new(3 * number), at(30 * number));
         }
@@ -116,7 +117,7 @@ mod tests {
 
     #[test]
     fn oldest_round_is_evicted() {
-        let rounds = every_third(EARLIER as u64 + 2);
+        let rounds = every_third(EARLIER_ROUNDS as u64 + 2);
         assert_eq!(rounds.start_time(Round::new(5)), None);
         assert_eq!(rounds.start_time(Round::new(6)), Some(at(60)));
     }

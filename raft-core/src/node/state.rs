@@ -1,10 +1,13 @@
 //! The parts of a [`Node`](super::Node)'s state, one type for each concern.
+//!
+//! A *round* is a numbered heartbeat, whose number followers echo. The *window* holds the
+//! uncompacted log.
 
 use clocks::{Duration, Instant, Jitter, TimerKey};
 use heapless::Vec;
 use quorum::{Joint, Member, MemberSet};
 
-use super::rounds::Rounds;
+use super::rounds::RoundStarts;
 use super::transfer::Transfer;
 use crate::message::{ChunkAck, Reject};
 use crate::slot::Replies;
@@ -32,20 +35,25 @@ pub(crate) struct Votes {
 
 /// A follower's state towards the leader of its term, including the pending response.
 ///
-/// The response is kept here so that no other message can displace it. The leader may be missing
-/// from this node's configuration.
+/// The response is kept here, not in the member table, because the leader may be missing from this
+/// node's configuration. No reply to another node can evict it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct FollowerState {
     pub(crate) leader: Identity,
     /// The log matches the leader's up to this index, though it may not be durable yet.
     pub(crate) verified: LogIndex,
+    /// The highest index acknowledged to the leader.
     pub(crate) verified_sent: LogIndex,
+    /// The latest round received from the leader.
     pub(crate) round: Round,
+    /// The latest round acknowledged to the leader.
     pub(crate) round_sent: Round,
+    /// A rejection to be sent.
     pub(crate) reject: Option<Reject>,
+    /// Snapshot progress to be reported.
     pub(crate) chunk: Option<ChunkAck>,
     /// Resend the acknowledgement even if nothing changed, because the last one may be lost.
-    pub(crate) repeat: bool,
+    pub(crate) resend_ack: bool,
     /// The free log space last reported to the leader, in bytes.
     pub(crate) room_sent: u32,
     /// The latest round in which the leader asked to quiesce.
@@ -62,7 +70,7 @@ pub(crate) struct LeaderState {
     /// The latest round that was sent to any member.
     pub(crate) round_sent_max: Round,
     /// The start times of recent rounds.
-    pub(super) round_starts: Rounds,
+    pub(super) round_starts: RoundStarts,
     /// Set once this leader is no longer a voter. It steps down when a majority has acknowledged
     /// this round, and so knows that the change is committed.
     pub(crate) step_down_round: Option<Round>,
@@ -70,11 +78,12 @@ pub(crate) struct LeaderState {
     /// The transfer target may campaign at any time, so leases are off for the rest of the term.
     pub(crate) has_sent_timeout_now: bool,
     /// When the first chunk of the current snapshot was sent, see [`super::compaction_hold`].
-    pub(crate) sending_since: Option<Instant>,
-    /// The value of [`Node::activity`](super::Node::activity) at the latest heartbeat.
+    pub(crate) first_chunk_at: Option<Instant>,
+    /// The count of entries and reads ([`Node::activity`](super::Node::activity)) at the latest
+    /// heartbeat.
     pub(crate) last_activity: u32,
-    /// The number of consecutive heartbeats without activity.
-    pub(crate) idle_beats: u8,
+    /// The number of consecutive heartbeat ticks without activity.
+    pub(crate) idle_ticks: u8,
     /// The current round is a request to quiesce.
     pub(crate) is_quiescing: bool,
 }
@@ -85,13 +94,13 @@ impl LeaderState {
             term_start,
             round: Round::ZERO,
             round_sent_max: Round::ZERO,
-            round_starts: Rounds::new(),
+            round_starts: RoundStarts::new(),
             step_down_round: None,
             transfer: None,
             has_sent_timeout_now: false,
-            sending_since: None,
+            first_chunk_at: None,
             last_activity: 0,
-            idle_beats: 0,
+            idle_ticks: 0,
             is_quiescing: false,
         };
         leader.open_round(now);
@@ -116,6 +125,7 @@ pub(crate) struct Election {
     /// fires early and is re-armed.
     pub(crate) started: Instant,
     pub(crate) timeout: Duration,
+    /// The source of random timeouts.
     pub(crate) jitter: Jitter,
 }
 
@@ -136,7 +146,8 @@ impl Election {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 #[repr(C)]
 pub(crate) struct Sending {
-    /// Lets `poll_draft` return at once. Every call that may produce a message clears it.
+    /// Nothing is pending, so the next poll for a frame can return at once. Every call that may
+    /// produce a message clears it.
     pub(crate) is_idle: Hint,
     /// The driver uses an API that can send capability handshakes.
     pub(crate) has_handshakes: bool,
@@ -157,11 +168,11 @@ impl Sending {
     }
 }
 
-/// What is known of the timeout of the pending write.
+/// The state of the pending write's timeout.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct PendingWrite {
-    /// `dirty_since` is provisional: it was set by a call without a `now` argument, such as
-    /// `propose`. The next call with a time corrects it.
+    /// The start of the timeout, `Node::dirty_since`, is provisional: it was set by a call without
+    /// a `now` argument, such as `propose`. The next call with a time corrects it.
     pub(crate) awaits_clock_reading: bool,
     /// The write has exceeded `persist_timeout`.
     pub(crate) is_stalled: bool,
@@ -193,6 +204,7 @@ pub(crate) struct Membership {
     pub(crate) voters: Joint,
     /// How long a node refuses to vote after hearing from a leader.
     pub(crate) stickiness: Duration,
+    /// This node's position in the member table, if it is a member.
     pub(crate) me: Option<Member>,
     /// Members that store no payloads.
     pub(crate) witnesses: MemberSet,
@@ -205,12 +217,13 @@ pub(crate) struct Membership {
 
 /// A snapshot that is being received.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Incoming {
+pub(crate) struct IncomingSnapshot {
     pub(crate) leader: Identity,
     pub(crate) snapshot: Snapshot,
+    /// The number of bytes that the driver has stored.
     pub(crate) stored: u64,
     /// When the driver was given a chunk that it has not yet reported as stored.
-    pub(crate) offered: Option<Instant>,
+    pub(crate) storing_since: Option<Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -17,14 +17,15 @@ use crate::event::Event;
 
 impl Node {
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> Result<(), Fault> {
-        self.live()?;
-        self.observe(now);
+        self.check_alive()?;
+        self.observe_time(now);
         // A timer that fires is re-armed for a later time or not at all, so one pass per timer is
-        // enough. The bound also ends the loop at `Instant::MAX`.
+        // enough. At `Instant::MAX` there is no later time, and only this bound ends the loop.
         for _ in 0..Timer::COUNT {
             let Some(timer) = self.timers.pop_expired(self.now) else {
                 break;
             };
+            // The timer may produce a message, so clear the cached "nothing to send" flag.
             self.sending.is_idle = Hint(false);
             match timer {
                 Timer::Election => self.on_election_timeout(),
@@ -37,7 +38,7 @@ impl Node {
         }
         if now < self.now {
             self.sending.is_idle = Hint(false);
-            self.on_earlier_timeout(now);
+            self.maybe_correct_clock(now);
         }
         Ok(())
     }
@@ -49,7 +50,7 @@ impl Node {
             return;
         };
         if self.now < since.saturating_add(self.config.persist_timeout) {
-            return self.arm_disk();
+            return self.arm_disk_timer();
         }
         self.write.is_stalled = true;
         self.events.push(Event::DiskStalled);

@@ -14,6 +14,9 @@
 //! `TimeoutNow` may reach a node that has since been removed and does not know it. Two rules keep
 //! such a node from deposing a leader: a node ignores `TimeoutNow` unless it has heard from its
 //! leader recently, and a voter honours `is_transfer` only from voters in its own configuration.
+//!
+//! A member's `Standing` is its role, such as voter or learner. A *quiet* node is quiescent: its
+//! idle group has stopped heartbeats.
 
 use clocks::Instant;
 use quorum::{Member, NodeId};
@@ -38,7 +41,7 @@ pub(crate) struct Transfer {
 
 impl Node {
     pub(crate) fn transfer(&mut self, now: Instant, to: NodeId) -> Result<(), TransferError> {
-        self.live().map_err(TransferError::Faulted)?;
+        self.check_alive().map_err(TransferError::Faulted)?;
         let Role::Leader(leader) = &self.role else {
             return Err(TransferError::NotLeader {
                 leader: self.leader,
@@ -61,7 +64,7 @@ impl Node {
             self.events.push(Event::TransferFailed { to });
             return Ok(());
         }
-        self.observe(now);
+        self.observe_time(now);
         self.wake_up(WakeReason::Activity);
         if let Role::Leader(leader) = &mut self.role {
             leader.transfer = Some(Transfer { to, sent: false });
@@ -133,8 +136,9 @@ impl Node {
 
     /// Whether the request is marked as a transfer and comes from a voter.
     pub(super) fn is_transfer_candidate(&self, candidate: Identity, vote: &Vote) -> bool {
-        let votes = |slot: &Slot| slot.identity == candidate && slot.standing != Standing::Learner;
-        vote.is_transfer && self.slots.iter().any(votes)
+        let is_that_voter =
+            |slot: &Slot| slot.identity == candidate && slot.standing != Standing::Learner;
+        vote.is_transfer && self.slots.iter().any(is_that_voter)
     }
 
     /// Handles `TimeoutNow` from the leader of this term.
@@ -143,11 +147,11 @@ impl Node {
         if self.is_witness() {
             return Some(DropReason::IsWitness);
         }
-        let is_leader =
+        let is_from_leader =
             matches!(&self.role, Role::Follower(Some(follower)) if follower.leader == sender);
         let is_late = !self.is_sticky() && !self.is_quiet();
         if compiled::TRANSFER
-            && is_leader
+            && is_from_leader
             && !is_late
             && !self.write.is_stalled
             && self.is_electable()

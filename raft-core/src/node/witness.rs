@@ -13,9 +13,9 @@
 //! - A witness never campaigns and is never a transfer target, so no node gets entries from it.
 //! - The leader sends a witness only entries that are durable on the leader. If a crash lost the
 //!   only copy of an entry that a witness knew, the witness would refuse every vote forever.
-//! - For the same reason, it sends only entries that the full members holding them, plus all
-//!   witnesses, would form a quorum for. The leader's copy alone may not be enough, for example
-//!   when it is no longer a voter.
+//! - For the same reason, an entry is sent to witnesses only once the full members that store it
+//!   would form a quorum together with all witnesses. The leader's copy alone may not be enough,
+//!   for example when it is no longer a voter.
 //! - Witnesses alone are never a majority, in either half of a joint configuration
 //!   (`configuration.rs`), so every committed entry has its payload somewhere.
 //!
@@ -29,8 +29,13 @@
 //!
 //! Voting with witnesses is from `[Paris86]`. Its integration with Raft is our own.
 //!
-//! A *round* is a numbered heartbeat, whose number followers echo. The *window* holds the
-//! uncompacted log, and its *base* is the last compacted entry.
+//! Vocabulary:
+//!
+//! - A *round* is a numbered heartbeat, whose number followers echo.
+//! - The *window* holds the uncompacted log in the buffer `memory`, and its *base* is the last
+//!   compacted entry.
+//! - *Hollow* means without payloads, and a *full member* is one that stores them.
+//! - A *slot* is a member's row in the member table.
 
 use quorum::Member;
 
@@ -52,12 +57,12 @@ impl Node {
     /// Whether this node is a witness, by its stored state or by the configuration.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn is_witness(&self) -> bool {
-        let seat = self.membership.me.and_then(|me| self.slot(me));
-        self.storage.is_witness() || seat.is_some_and(|slot| slot.is_witness())
+        let own_slot = self.membership.me.and_then(|me| self.slot(me));
+        self.storage.is_witness() || own_slot.is_some_and(|slot| slot.is_witness())
     }
 
     /// Whether this node is a witness, or is still empty and can become one.
-    pub(super) fn can_witness(&self) -> bool {
+    pub(super) fn can_be_witness(&self) -> bool {
         if !compiled::WITNESSES {
             return false;
         }
@@ -83,20 +88,20 @@ impl Node {
         sender: Identity,
         hollow: &Hollow<'_>,
     ) -> Result<(), Refusal> {
-        if !self.can_witness() {
+        if !self.can_be_witness() {
             return Err(DropReason::IsNoWitness.into());
         }
         self.check_prev(memory, sender, hollow.prev, hollow.round)?;
         let (before, mut id) = (self.window.last(), hollow.prev);
-        let taken = self.take_hollow(memory, &mut id, hollow.entries.iter());
+        let result = self.accept_runs(memory, &mut id, hollow.entries.iter());
         let is_empty = hollow.entries.is_empty();
         self.finish_append(before, is_empty, id.index, hollow.commit);
-        taken
+        result
     }
 
     /// Appends the new entries, as many as fit, and advances `id` to the last accepted one. The
     /// work is bounded by the window's size, whatever count a run claims.
-    fn take_hollow(
+    fn accept_runs(
         &mut self,
         memory: &mut [u8],
         id: &mut EntryId,
@@ -114,7 +119,7 @@ impl Node {
             let (kind, payload) = match run {
                 HollowRun::Entries { .. } => (EntryKind::Hollow, &[][..]),
                 HollowRun::Configuration { payload, .. } => {
-                    self.check_members(payload)?;
+                    self.check_configuration(payload)?;
                     (EntryKind::Configuration, payload)
                 }
             };
@@ -124,7 +129,7 @@ impl Node {
             *id = EntryId::new(id.index.max(base.index.min(end)), term);
             while id.index < end {
                 let next = EntryId::new(id.index.next(), term);
-                self.take_one(memory, next, kind, payload)?;
+                self.accept_entry(memory, next, kind, payload)?;
                 *id = next;
             }
         }
@@ -136,7 +141,7 @@ impl Node {
 
     /// Restarts a witness's log at the leader's snapshot. There is no data to store, so this
     /// happens at once.
-    pub(super) fn install_hollow(
+    pub(super) fn install_empty_snapshot(
         &mut self,
         memory: &mut [u8],
         chunk: &Chunk<'_>,
@@ -145,7 +150,7 @@ impl Node {
         self.window
             .stage_configuration(memory, chunk.configuration)
             .map_err(|_| Fault::WindowDamaged)?;
-        self.install(memory, hollow_snapshot(chunk.snapshot.last))
+        self.install(memory, empty_snapshot(chunk.snapshot.last))
     }
 
     // ----- on the leader -----
@@ -153,16 +158,16 @@ impl Node {
     /// The last index that may be sent to witnesses: durable here, and stored by enough full
     /// members to form a quorum with all witnesses.
     ///
-    /// A witness that knew more would refuse every viable candidate if the leader died or lost its
-    /// vote.
+    /// If the leader then died or stopped being a voter, a witness with a longer log would refuse
+    /// to vote for every remaining candidate.
     fn witness_index_max(&self) -> LogIndex {
-        let has = |slot: &Slot| match slot.is_witness() {
+        let stored_index = |slot: &Slot| match slot.is_witness() {
             true => u64::MAX,
             false => slot.progress.matched.value(),
         };
-        let agreed = LogIndex::new(self.quorum_max(&has));
+        let quorum_index = LogIndex::new(self.quorum_max(&stored_index));
         let durable = self.storage.log_durable().get();
-        agreed.max(self.commit).min(durable)
+        quorum_index.max(self.commit).min(durable)
     }
 
     /// Builds the append for a witness, without payloads.
@@ -179,27 +184,29 @@ impl Node {
         };
         let round = leader.round;
         let progress = &mut self.slots.get_mut(member.index())?.progress;
-        progress.fall_behind(self.window.base().index, false);
-        let left = match &progress.flow {
-            Flow::Snapshot { .. } | Flow::Lend { .. } => {
+        progress.maybe_catch_up(self.window.base().index, false);
+        let budget = match &progress.flow {
+            Flow::Snapshot { .. } | Flow::Fetch { .. } => {
                 return self.snapshot_to_witness(memory, member, out);
             }
-            Flow::Probe { .. } | Flow::Replicate(_) => progress.left(self.config.in_flight)?,
+            Flow::Probe { .. } | Flow::Replicate(_) => {
+                progress.send_budget(self.config.in_flight)?
+            }
         };
         // Entries that were already sent cannot be taken back.
-        let told = match &progress.flow {
+        let last_sent = match &progress.flow {
             Flow::Replicate(_) => progress.next.previous(),
-            Flow::Probe { .. } | Flow::Lend { .. } | Flow::Snapshot { .. } => progress.matched,
+            Flow::Probe { .. } | Flow::Fetch { .. } | Flow::Snapshot { .. } => progress.matched,
         };
-        let last = witness_index_max.max(told);
+        let last = witness_index_max.max(last_sent);
         // A new member is probed at the end of the log, which may be beyond `last`.
         progress.next = progress.next.min(last.next()).max(progress.matched.next());
         let prev = progress.next.previous();
         let prev = EntryId::new(prev, self.window.term(memory, prev)?);
         let frame = frame_bytes.saturating_sub(APPEND_HEADER_BYTES);
-        let room = progress.room.min(left) as usize;
-        let all = self.window.entries(memory, prev.index, last)?;
-        let fit = Fit::of(HollowEntries::of(all), frame, room);
+        let room = progress.room.min(budget) as usize;
+        let sendable = self.window.entries(memory, prev.index, last)?;
+        let fit = Fit::of(HollowEntries::of(sendable), frame, room);
         // If there is too little room, try one entry per round, as for full members.
         let is_trial = fit.count == 0
             && prev.index < last
@@ -217,7 +224,7 @@ impl Node {
             end,
             commit,
             round,
-            bytes: (!is_trial).then_some(fit.kept),
+            bytes: (!is_trial).then_some(fit.window_bytes),
         })?;
         if end >= last {
             self.sending.append_due.remove(member);
@@ -262,7 +269,7 @@ impl Node {
         progress.round_sent = round;
         leader.round_sent_max = round;
         out.message.body = Body::Chunk(Chunk {
-            snapshot: hollow_snapshot(base),
+            snapshot: empty_snapshot(base),
             configuration,
             round,
             offset: 0,
@@ -293,7 +300,7 @@ pub(super) fn witness_bytes(after: LogIndex, last: LogIndex) -> u32 {
 }
 
 /// A witness's empty snapshot of the log up to `last`.
-pub(super) const fn hollow_snapshot(last: EntryId) -> Snapshot {
+pub(super) const fn empty_snapshot(last: EntryId) -> Snapshot {
     Snapshot {
         last,
         size: 0,
@@ -305,31 +312,34 @@ pub(super) const fn hollow_snapshot(last: EntryId) -> Snapshot {
 struct Fit {
     count: u64,
     /// The bytes that they take in the window.
-    kept: u32,
+    window_bytes: u32,
 }
 
 impl Fit {
     fn of(entries: HollowEntries<'_>, frame: usize, room: usize) -> Self {
-        let (mut count, mut kept, mut sent) = (0_u64, 0_usize, 0_usize);
+        let (mut count, mut window_bytes, mut frame_bytes) = (0_u64, 0_usize, 0_usize);
         for run in entries.iter() {
-            sent = sent.saturating_add(run.wire_len());
-            if sent > frame {
+            frame_bytes = frame_bytes.saturating_add(run.wire_len());
+            if frame_bytes > frame {
                 break;
             }
-            let left = room.saturating_sub(kept);
+            let free = room.saturating_sub(window_bytes);
             // A run of entries can be split. A configuration fits entirely or not at all.
             let size = run.wire_len();
-            let fits = left
+            let fits = free
                 .checked_div(size)
                 .unwrap_or(0)
                 .min(usize::try_from(run.count()).unwrap_or(usize::MAX));
             count = count.saturating_add(fits as u64);
-            kept = kept.saturating_add(fits.saturating_mul(size));
+            window_bytes = window_bytes.saturating_add(fits.saturating_mul(size));
             if (fits as u64) < u64::from(run.count()) {
                 break;
             }
         }
-        let kept = u32::try_from(kept).unwrap_or(u32::MAX);
-        Fit { count, kept }
+        let window_bytes = u32::try_from(window_bytes).unwrap_or(u32::MAX);
+        Fit {
+            count,
+            window_bytes,
+        }
     }
 }

@@ -1,6 +1,12 @@
 //! Read-only accessors of [`Raft`], and its `Clone`, `Eq`, `Hash` and `Debug`.
 //!
-//! The *window* holds the uncompacted log, and its *base* is the last compacted entry.
+//! Vocabulary:
+//!
+//! - The *window* holds the uncompacted log, and its *base* is the last compacted entry.
+//! - A `Seat` is a member of a configuration, and its `Standing` is its role, such as voter or
+//!   learner.
+//! - A *slot* is a member's row in the member table.
+//! - A *quiet* node is quiescent: its idle group has stopped heartbeats.
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
@@ -122,8 +128,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.identities(granted)
     }
 
-    /// On a candidate or pre-candidate: the voters that have refused it, ascending by node. A voter
-    /// refuses if its log is newer, if it has voted for another node, or if it still hears a
+    /// On a candidate or pre-candidate: the voters that have refused it, in order of node id. A
+    /// voter refuses if its log is newer, if it has voted for another node, or if it still hears a
     /// leader. Voters that are neither here nor in [`grants`](Raft::grants) have not answered.
     ///
     /// Each attempt asks all voters again, so the set is empty for one round trip per election
@@ -233,13 +239,13 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
             catching_up: match progress.flow {
                 Flow::Probe { .. } => CatchingUp::Probing,
                 Flow::Replicate(_) => CatchingUp::Replicating,
-                Flow::Lend { .. } => CatchingUp::Lending,
+                Flow::Fetch { .. } => CatchingUp::Lending,
                 Flow::Snapshot { index, offset, .. } => CatchingUp::Snapshot {
                     index,
                     stored: offset,
                 },
             },
-            contact: progress.contact,
+            contact: progress.heard_at,
         })
     }
 
@@ -278,8 +284,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.view().payload_bytes_max()
     }
 
-    /// Whether at least `percent` of the log window is used, or its longest entry would not fit
-    /// again. Compact at 50, on every member.
+    /// Whether at least `percent` of the log window is used, or another entry as long as its
+    /// longest would not fit. Every member should compact once this is true for 50.
     ///
     /// This also counts entries, because the window holds at most one per 32 bytes. Short commands
     /// reach that limit long before the [bytes](Raft::log_bytes) run out.
@@ -332,8 +338,9 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         self.view().check_without_log_scan()
     }
 
-    fn logical(&self) -> impl Iterator<Item = Entry<'_>> {
-        self.node.window.logical(self.memory.as_ref()).3
+    /// The entries in the window, independent of their positions in the buffer.
+    fn contents(&self) -> impl Iterator<Item = Entry<'_>> {
+        self.node.window.contents(self.memory.as_ref()).3
     }
 
     fn base_configuration(&self) -> &[u8] {
@@ -360,7 +367,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> PartialEq for Raft<B, N> {
     fn eq(&self, other: &Self) -> bool {
         self.node == other.node
             && self.base_configuration() == other.base_configuration()
-            && self.logical().eq(other.logical())
+            && self.contents().eq(other.contents())
     }
 }
 
@@ -370,7 +377,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Hash for Raft<B, N> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.node.hash(state);
         self.base_configuration().hash(state);
-        for entry in self.logical() {
+        for entry in self.contents() {
             entry.hash(state);
         }
     }

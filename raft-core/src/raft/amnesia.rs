@@ -1,4 +1,4 @@
-//! Detects a member that has lost entries which it had acknowledged.
+//! Detects amnesia: a member has lost entries which it had acknowledged.
 //!
 //! Such a member rejects every append, and its leader never goes back below the match index. So it
 //! stays behind, and may vote for a candidate that lacks committed entries.
@@ -34,8 +34,8 @@ pub struct Acknowledged {
 }
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// On a leader: checks whether a frame rejects an append for lack of an entry that its sender
-    /// has acknowledged.
+    /// On a leader: checks whether a frame contradicts an earlier acknowledgement. It does if its
+    /// sender rejects an append for lack of an entry that it had acknowledged.
     ///
     /// If so, send the result to that member, which passes it to [`has_lost`](Raft::has_lost). Call
     /// this with every frame, before [`handle_frame`](Raft::handle_frame). It reads only two bytes
@@ -43,7 +43,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     #[doc(alias = "amnesia")]
     #[inline(never)]
     pub fn disputed(&self, from: NodeId, frame: &[u8]) -> Option<Acknowledged> {
-        if !wire::is_refusal(frame) {
+        if !wire::is_rejection(frame) {
             return None;
         }
         let (matched, message) = (self.matched(from)?, wire::decode(frame).ok()?);
@@ -53,10 +53,10 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         if reject?.prev > matched || message.group != self.group() {
             return None;
         }
-        let seat = self.members().find(|seat| seat.identity.node == from)?;
+        let member = self.members().find(|member| member.identity.node == from)?;
         Some(Acknowledged {
             group: self.group(),
-            member: seat.identity,
+            member: member.identity,
             term: self.term(),
             entry: match matched == self.base().index {
                 true => self.base(),
@@ -69,13 +69,17 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// storage is an older copy, or has dropped its last record. Then stop the node for good, and
     /// let it [join](Raft::join) again with empty storage.
     #[doc(alias = "amnesia")]
-    pub fn has_lost(&self, told: &Acknowledged) -> bool {
-        let index = told.entry.index;
-        let is_for_this_node = told.group == self.group() && told.member == self.identity();
-        // Only the leader of a later term may replace the entry. What is compacted is committed.
+    pub fn has_lost(&self, statement: &Acknowledged) -> bool {
+        let index = statement.entry.index;
+        let is_for_this_node =
+            statement.group == self.group() && statement.member == self.identity();
+        // The entry may be absent for two valid reasons: the leader of a later term replaced it, or
+        // it was committed and compacted.
         is_for_this_node
-            && self.term() <= told.term
+            && self.term() <= statement.term
             && index > self.base().index
-            && self.entry(index).is_none_or(|it| it.id != told.entry)
+            && self
+                .entry(index)
+                .is_none_or(|entry| entry.id != statement.entry)
     }
 }

@@ -15,14 +15,14 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// [`wire::encode_broadcast`](crate::wire::encode_broadcast). It counts as sent to every member
     /// that it lists. A driver that never calls this sends everything by unicast.
     ///
-    /// `ready` selects the members that can hear it; leave out any that sleep or are on another
-    /// channel. A broadcast lists only caught-up members, which expect the same entry and have
-    /// acknowledged the previous heartbeat round. The others get unicast appends until they catch
-    /// up.
+    /// `ready` selects the members that can receive the broadcast; leave out any that sleep or are
+    /// on another channel. A broadcast lists only caught-up members, which expect the same entry
+    /// and have acknowledged the previous heartbeat round. The others get unicast appends until
+    /// they catch up.
     ///
     /// Takes O(members + message size).
     pub fn poll_broadcast(&mut self, now: Instant, ready: Ready<'_>) -> Option<Broadcast<'_>> {
-        let (node, memory) = self.parts();
+        let (node, memory) = self.node_and_memory();
         node.poll_broadcast(memory, now, ready)
     }
 
@@ -41,8 +41,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         from: NodeId,
         broadcast: Broadcast<'_>,
     ) -> Result<(), HandleError> {
-        let (node, memory) = self.parts();
-        let done = node.handle_broadcast(memory, now, from, &broadcast);
-        done.map_err(|fault| node.fail(fault).into())
+        let (node, memory) = self.node_and_memory();
+        let result = node.handle_broadcast(memory, now, from, &broadcast);
+        result.map_err(|fault| node.fail(fault).into())
     }
 }

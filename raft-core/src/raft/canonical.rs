@@ -1,11 +1,12 @@
-//! The canonical form of a [`Raft`] node.
+//! The canonical form of a [`Raft`] node: its state without the details that cannot affect the
+//! protocol, see [`crate::canonical`].
 
 use super::Raft;
 use crate::canonical::{Form, Names};
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// Writes this node's canonical form, one word at a time, for model checking and for comparing
-    /// nodes with different histories.
+    /// Writes this node's canonical form, by calling `word` with one `u64` at a time. The form is
+    /// meant for model checking and for comparing nodes with different histories.
     ///
     /// Nodes in equivalent states have equal forms, regardless of their clocks and counters, and of
     /// their ids if `names` renames them. Takes O(members² + log window).

@@ -1,4 +1,7 @@
 //! The API for membership changes and member capabilities.
+//!
+//! A member's `Capacity` is its capabilities: its versions and size limits. The *window* holds the
+//! uncompacted log.
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -19,12 +22,12 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// - Too few of the resulting voters have responded recently, or a new voter has not responded
     ///   yet.
     /// - A voter cannot hold the new configuration.
-    /// - It adds a member while a remaining voter has never reported its member limit. Bring that
-    ///   voter back, remove it, or declare that
+    /// - It adds a member while a remaining voter has never reported how many members it can hold.
+    ///   Bring that voter back, remove it, or declare that
     ///   [members are alike](crate::ConfigBuilder::members_alike).
     /// - A voter lacks an entry that is too long for some voter's window or frames
     ///   ([`ReconfigureError::Pending`](crate::error::ReconfigureError::Pending)). Retry after
-    ///   compacting the log, so that it gets the snapshot instead.
+    ///   compacting the log, so that the lagging voter gets the snapshot instead.
     ///
     /// Takes O(members² + entries in the window).
     ///
@@ -33,7 +36,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// [`ChangeError`]; nothing changed.
     #[doc(alias = "propose_conf_change")]
     pub fn change(&mut self, now: Instant, changes: &[Change]) -> Result<EntryId, ChangeError> {
-        let (node, memory) = self.parts();
+        let (node, memory) = self.node_and_memory();
         node.change(memory, now, changes)
     }
 
@@ -44,10 +47,10 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ///
     /// # Errors
     ///
-    /// [`ChangeError`], but never [`ChangeError::Unheard`] or [`ChangeError::Stranger`]; nothing
-    /// changed.
+    /// [`ChangeError`], but never the two for unresponsive voters, [`ChangeError::Unheard`] and
+    /// [`ChangeError::Stranger`]; nothing changed.
     pub fn force_change(&mut self, changes: &[Change]) -> Result<EntryId, ChangeError> {
-        let (node, memory) = self.parts();
+        let (node, memory) = self.node_and_memory();
         node.force_change(memory, changes)
     }
 
@@ -62,7 +65,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ///
     /// [`ChangeError`]; nothing changed.
     pub fn change_stickiness(&mut self, stickiness: Duration) -> Result<EntryId, ChangeError> {
-        let (node, memory) = self.parts();
+        let (node, memory) = self.node_and_memory();
         node.change_stickiness(memory, stickiness)
     }
 

@@ -1,4 +1,5 @@
-//! Constructors: bootstrapping a group, joining one, and restarting.
+//! Constructors: bootstrapping a group, joining one, and restarting. In their names, to *found* a
+//! group is to bootstrap it. `memory` is the buffer for the uncompacted log, the *log window*.
 
 use clocks::Instant;
 
@@ -47,7 +48,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         now: Instant,
     ) -> Result<Self, RestoreError> {
         let mut raft = Raft::found(config, memory, seed, now)?;
-        let (node, memory) = raft.parts();
+        let (node, memory) = raft.node_and_memory();
         node.continue_after(memory, snapshot)?;
         Ok(raft)
     }
@@ -88,7 +89,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         now: Instant,
     ) -> Result<Self, RestoreError> {
         let mut raft = Raft::vacant(recovered.memory);
-        let (node, memory) = raft.parts();
+        let (node, memory) = raft.node_and_memory();
         node.restore(memory, &recovered.stored, &config, applied, seed, now)?;
         Ok(raft)
     }
@@ -128,8 +129,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         seed: u64,
         now: Instant,
     ) -> Result<(), RestoreError> {
-        let (node, memory) = self.parts();
-        node.found(memory, &config, seed, now)
+        let (node, memory) = self.node_and_memory();
+        node.bootstrap(memory, &config, seed, now)
     }
 
     /// Joins in place: as [`join`](Raft::join), but it overwrites this node and reuses its memory.
@@ -144,7 +145,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         seed: u64,
         now: Instant,
     ) -> Result<(), RestoreError> {
-        let (node, memory) = self.parts();
+        let (node, memory) = self.node_and_memory();
         node.join(memory, &config, group, seed, now)
     }
 
@@ -165,7 +166,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         now: Instant,
     ) -> Result<(), RestoreError> {
         self.memory = recovered.memory;
-        let (node, memory) = self.parts();
+        let (node, memory) = self.node_and_memory();
         node.restore(memory, &recovered.stored, &config, applied, seed, now)
     }
 }

@@ -1,5 +1,6 @@
-//! Calls that guard against two driver mistakes: sending a chunk without its data, and losing a
-//! write's ticket.
+//! Calls that guard against two mistakes in a driver, the code that does a node's I/O. One is to
+//! send a snapshot chunk without its data. The other is to lose the ticket with which a write is
+//! reported as complete.
 
 use clocks::Instant;
 
@@ -10,8 +11,8 @@ use crate::node::outbox::{Draft, Ready};
 use crate::wire::EncodeError;
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// Encodes the next message into `buffer`. Call [`Draft::fill`] to add any snapshot data and
-    /// get the frame.
+    /// Encodes the next message into `buffer`, for one of the members that `ready` selects. Call
+    /// [`Draft::fill`] to add any snapshot data and get the frame.
     ///
     /// This combines [`poll_transmit`](Raft::poll_transmit) and
     /// [`encode_chunk`](crate::wire::encode_chunk), and also sends the handshakes in which members
@@ -44,7 +45,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// ready member, even an unresponsive one. Nothing changed, and no member is sent anything
     /// until you retry with the size in the error, or without that member in `ready`.
     ///
-    /// A buffer of `frame_bytes_max` bytes is never refused. Neither is one of at least
+    /// A buffer of `frame_bytes_max` bytes is never refused. Neither is a shorter one of at least
     /// [`FRAME_BYTES_MIN`](crate::wire::FRAME_BYTES_MIN) that can hold an append with the longest
     /// entry, and a chunk with the longest configuration.
     #[cfg_attr(
@@ -58,6 +59,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         buffer: &'f mut [u8],
     ) -> Result<Option<Draft<'f>>, EncodeError> {
         let node: &mut Node = &mut self.node;
+        // A cached flag says that nothing has become pending since the last poll.
         if node.sending.is_idle.0 {
             return Ok(None);
         }
@@ -83,6 +85,6 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// First make sure that no byte of the dropped write can still reach storage. If its record
     /// landed after a later one, it would bring back an old vote and old entries.
     pub fn handle_persist_abandoned(&mut self) {
-        self.parts().0.storage.abandon();
+        self.node_and_memory().0.storage.abandon();
     }
 }

@@ -1,4 +1,5 @@
-//! The API for serving compacted entries and older snapshots from the driver's storage.
+//! The API for serving compacted entries and older snapshots from the driver's storage. The driver
+//! *lends* them to the leader, which sends them to a lagging member without keeping them.
 //!
 //! The *window* is the fixed-size buffer that holds the uncompacted log.
 
@@ -35,7 +36,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         prev: EntryId,
         entries: &'m [u8],
     ) -> Result<Transmit<'m>, LendError> {
-        let (node, memory) = self.parts();
+        let (node, memory) = self.node_and_memory();
         node.lend(memory, now, fetch, prev, entries)
     }
 
@@ -69,7 +70,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         data: &[u8],
         buffer: &'f mut [u8],
     ) -> Option<&'f [u8]> {
-        let node = self.parts().0;
+        let node = self.node_and_memory().0;
         node.lend_chunk(to, snapshot, configuration, offset, data, buffer)
     }
 
@@ -78,16 +79,16 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ///
     /// Does nothing if the member has moved on. Takes O(members).
     pub fn decline(&mut self, fetch: &Fetch) {
-        self.parts().0.decline(fetch);
+        self.node_and_memory().0.decline(fetch);
     }
 
     /// The next request for compacted entries, on a leader with
     /// [`lending`](crate::ConfigBuilder::lending) enabled.
     ///
     /// Call it after [`poll_transmit`](Raft::poll_transmit). You can answer later: a request is
-    /// repeated with each heartbeat until it is met, and one answer is enough. Answer even for a
-    /// member with a full window, because the message tells it what it can compact. Takes
-    /// O(members).
+    /// repeated with each heartbeat until the member has the entries, and one answer is enough.
+    /// Answer even for a member with a full window, because the message carries the commit index,
+    /// which lets that member compact. Takes O(members).
     ///
     /// ```
     /// # use raft_core::{EntryId, LogIndex, Raft, Transmit};
@@ -111,6 +112,6 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// }
     /// ```
     pub fn poll_fetch(&mut self) -> Option<Fetch> {
-        self.parts().0.poll_fetch()
+        self.node_and_memory().0.poll_fetch()
     }
 }

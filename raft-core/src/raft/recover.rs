@@ -17,21 +17,23 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// Messages from the old group are ignored, so a majority that returns cannot commit under the
     /// new group id. It could still serve clients as the old group, so keep it switched off.
     ///
-    /// - **Choose the survivor.** Call [`survivor`](Recovered::survivor) on each, and recover one
-    ///   that no other [`is_better_than`](crate::Survivor::is_better_than). It has every committed
-    ///   entry that any of them has. Recover only one, or there will be two groups.
+    /// - **Choose the survivor.** Call [`survivor`](Recovered::survivor) on each surviving node,
+    ///   compare the results with [`is_better_than`](crate::Survivor::is_better_than), and recover
+    ///   the best. That node has every committed entry that any of them has. Recover only one, or
+    ///   there will be two groups.
     /// - **Committed entries that this node lacks are lost**, even if clients saw them acknowledged
     ///   or read them.
     /// - **Every entry in this node's log becomes committed**, even one that the old group never
     ///   committed or overwrote, and whose client got no reply or was told of a loss.
-    /// - Reads, tickets and leases of the old group are void, and its other members are not members
-    ///   of the new one.
+    /// - Pending reads, pending writes and leases of the old group are void, and its other members
+    ///   are not members of the new one.
     /// - Client sessions are part of the state and survive, unless their registration is lost. A
     ///   retry of a lost command is executed; a retry of a surviving one is not.
     ///
     /// `applied`, `seed` and `now` are as in [`restore`](Raft::restore). Nothing is sent or
-    /// delivered until the first write is durable. That is a full record, after which older records
-    /// may be deleted. A crash before then leaves the node in the old group, unchanged.
+    /// delivered until the first write is durable. That write holds the node's whole state, so
+    /// afterwards older records may be deleted. A crash before then leaves the node in the old
+    /// group, unchanged.
     ///
     /// # Errors
     ///
@@ -46,7 +48,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     ) -> Result<Self, RecoverError> {
         let survivor = recovered.survivor()?;
         let mut raft = Raft::vacant(recovered.memory);
-        let (node, memory) = raft.parts();
+        let (node, memory) = raft.node_and_memory();
         node.restore(memory, &recovered.stored, &config, applied, seed, now)?;
         node.force_new_group(memory, &survivor)?;
         Ok(raft)

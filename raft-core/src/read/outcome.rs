@@ -5,8 +5,8 @@ use clocks::Instant;
 use crate::error::Fault;
 use crate::types::LogIndex;
 
-/// Identifies one read. Tickets are never reused, even across restarts, as long as each start has a
-/// fresh seed.
+/// Identifies one read. Tickets are never reused, even across restarts, as long as the node is
+/// given a new random seed at each start.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
@@ -60,7 +60,8 @@ pub enum ReadFailure {
     LeaderChanged,
     /// The read was not confirmed, or its index not applied, within the longest election timeout.
     TimedOut,
-    /// The node has become a witness, which has no state to read: ask another member.
+    /// The node has become a witness, which votes but has no state machine to read: ask another
+    /// member.
     Witness,
     /// The node has stopped permanently.
     Faulted(Fault),

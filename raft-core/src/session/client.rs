@@ -75,7 +75,8 @@ impl fmt::Display for AnswerTooLong {
 
 impl core::error::Error for AnswerTooLong {}
 
-/// One client's session. Executed numbers are those below `first` and those with an answer.
+/// One client's session. The client numbers its commands. A command has been executed if its number
+/// is below `first_unacked`, or if an answer is stored for it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Session<const OUTSTANDING: usize, const ANSWER_BYTES: usize> {
@@ -83,10 +84,11 @@ pub(super) struct Session<const OUTSTANDING: usize, const ANSWER_BYTES: usize> {
     /// The nonce that the client registered with.
     pub(super) nonce: u64,
     /// The index of the last entry that used the session.
-    pub(super) used: LogIndex,
+    pub(super) last_used: LogIndex,
     /// The lowest number whose answer the client has not acknowledged.
-    pub(super) first: u64,
-    /// The answer to each executed number from `first` on, at the number modulo `OUTSTANDING`.
+    pub(super) first_unacked: u64,
+    /// The answer to each executed number from `first_unacked` on. Its index is the number modulo
+    /// `OUTSTANDING`.
     pub(super) answers: [Option<Answer<ANSWER_BYTES>>; OUTSTANDING],
 }
 
@@ -95,48 +97,51 @@ impl<const OUTSTANDING: usize, const ANSWER_BYTES: usize> Session<OUTSTANDING, A
         Session {
             id,
             nonce,
-            used: LogIndex::new(id.0),
-            first: 0,
+            last_used: LogIndex::new(id.0),
+            first_unacked: 0,
             answers: [None; OUTSTANDING],
         }
     }
 
     pub(super) fn mark_used(&mut self, index: LogIndex) {
-        self.used = self.used.max(index);
+        self.last_used = self.last_used.max(index);
     }
 
     /// Drops the replies below `first`. A delayed duplicate with a lower value has no effect.
     pub(super) fn acknowledge(&mut self, first: u64) {
-        let passed = first.saturating_sub(self.first).min(OUTSTANDING as u64);
-        for number in self.first..self.first.saturating_add(passed) {
+        let newly_acked = first
+            .saturating_sub(self.first_unacked)
+            .min(OUTSTANDING as u64);
+        for number in self.first_unacked..self.first_unacked.saturating_add(newly_acked) {
             if let Some(answer) = self.answers.get_mut(slot_of(number, OUTSTANDING)) {
                 *answer = None;
             }
         }
-        self.first = self.first.max(first);
+        self.first_unacked = self.first_unacked.max(first);
     }
 
-    /// Stores a reply that was at index `position` in a ring of `ring_len` slots, at most
-    /// `OUTSTANDING`. Returns `None` if its command number would overflow.
-    pub(super) fn put(
+    /// Restores a reply from a snapshot, in which it was at `position` in a ring of `ring_len`
+    /// slots. That ring may be smaller than `OUTSTANDING`, so the slot is computed again from the
+    /// command number. Returns `None` if that number would overflow.
+    pub(super) fn restore_answer(
         &mut self,
         position: usize,
         ring_len: usize,
         answer: Answer<ANSWER_BYTES>,
     ) -> Option<()> {
-        let first = slot_of(self.first, ring_len);
-        let ahead = match position.checked_sub(first) {
+        let first_slot = slot_of(self.first_unacked, ring_len);
+        let ahead = match position.checked_sub(first_slot) {
             Some(ahead) => ahead,
-            None => ring_len.saturating_sub(first).saturating_add(position),
+            None => ring_len.saturating_sub(first_slot).saturating_add(position),
         };
-        let number = self.first.checked_add(ahead as u64)?;
+        let number = self.first_unacked.checked_add(ahead as u64)?;
         *self.answers.get_mut(slot_of(number, OUTSTANDING))? = Some(answer);
         Some(())
     }
 
     /// Decides whether the command with this number is new, a retry, or out of range.
     pub(super) fn begin(&mut self, number: u64) -> Outcome<'_, ANSWER_BYTES> {
-        let Some(ahead) = number.checked_sub(self.first) else {
+        let Some(ahead) = number.checked_sub(self.first_unacked) else {
             return Outcome::Forgotten;
         };
         if ahead >= OUTSTANDING as u64 {

@@ -10,8 +10,9 @@
 //! ```
 //!
 //! Integers are little endian. Each table has exactly one encoding, which restores it exactly. The
-//! capacities are included, because a table with other capacities would evict other sessions.
-//! Enlarging a table keeps its sessions, and moves their replies to the new slots.
+//! three capacities (the const parameters of [`Sessions`]) are included, because a table with other
+//! capacities would evict other sessions. Enlarging a table keeps its sessions, and moves their
+//! replies to the new slots.
 
 use core::fmt;
 
@@ -104,10 +105,10 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
     /// [`BufferTooSmall`] if `bytes` is shorter than [`Sessions::encoded_len`].
     pub fn encode<'b>(&self, bytes: &'b mut [u8]) -> Result<&'b [u8], BufferTooSmall> {
         let needed = self.encoded_len();
-        let whole = bytes.get_mut(..needed);
-        let whole = whole.ok_or(BufferTooSmall { needed })?;
-        self.write(whole).ok_or(BufferTooSmall { needed })?;
-        Ok(whole)
+        let output = bytes.get_mut(..needed);
+        let output = output.ok_or(BufferTooSmall { needed })?;
+        self.write(output).ok_or(BufferTooSmall { needed })?;
+        Ok(output)
     }
 
     fn write(&self, bytes: &mut [u8]) -> Option<()> {
@@ -118,7 +119,7 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         }
         writer.put(&u16::try_from(self.sessions.len()).ok()?.to_le_bytes())?;
         for session in &self.sessions {
-            let (used, first) = (session.used.value(), session.first);
+            let (used, first) = (session.last_used.value(), session.first_unacked);
             for number in [session.id.value(), session.nonce, used, first] {
                 writer.put(&number.to_le_bytes())?;
             }
@@ -157,6 +158,8 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         self.replace(bytes, |written, own| written <= own)
     }
 
+    /// Replaces the table. `fits` says whether an encoded capacity is acceptable, given this
+    /// table's.
     fn replace(&mut self, bytes: &[u8], fits: fn(usize, usize) -> bool) -> Result<(), DecodeError> {
         // Validate first and then load, so that no second table is needed on the stack.
         Self::read(bytes, fits, |_| ())?;
@@ -167,10 +170,11 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         })
     }
 
+    /// Validates the encoded table, and passes each session to `on_session`.
     fn read(
         bytes: &[u8],
         fits: fn(usize, usize) -> bool,
-        mut take: impl FnMut(Session<OUTSTANDING, ANSWER_BYTES>),
+        mut on_session: impl FnMut(Session<OUTSTANDING, ANSWER_BYTES>),
     ) -> Result<(), DecodeError> {
         let (mut reader, written, count) = Reader::open(bytes)?;
         let own = [SESSIONS, OUTSTANDING, ANSWER_BYTES];
@@ -188,11 +192,11 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         let mut previous = None;
         for _ in 0..count {
             let session = reader.session(outstanding, answer_bytes)?;
-            if previous >= Some(session.id) || session.used.value() < session.id.value() {
+            if previous >= Some(session.id) || session.last_used.value() < session.id.value() {
                 return Err(DecodeError::Malformed);
             }
             previous = Some(session.id);
-            take(session);
+            on_session(session);
         }
         if reader.rest.is_empty() {
             Ok(())
@@ -204,11 +208,11 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
     /// Checks that all nonces differ. The input must be otherwise valid.
     fn check_nonces(bytes: &[u8]) -> Result<(), DecodeError> {
         let (mut reader, [_, outstanding, _], count) = Reader::open(bytes)?;
-        for behind in (0..count).rev() {
-            let nonce = reader.nonce(outstanding)?;
+        for remaining in (0..count).rev() {
+            let nonce = reader.skip_session(outstanding)?;
             let mut others = reader.clone();
-            for _ in 0..behind {
-                if others.nonce(outstanding)? == nonce {
+            for _ in 0..remaining {
+                if others.skip_session(outstanding)? == nonce {
                     return Err(DecodeError::NonceTwice(nonce));
                 }
             }
@@ -216,7 +220,8 @@ impl<const SESSIONS: usize, const OUTSTANDING: usize, const ANSWER_BYTES: usize>
         Ok(())
     }
 
-    /// Never truncates: [`Sessions::new`] does not compile for capacities beyond 16 bits.
+    /// The three capacities as they are encoded. The conversion cannot fail: [`Sessions::new`] does
+    /// not compile for capacities beyond 16 bits.
     fn capacities() -> [u16; 3] {
         [SESSIONS, OUTSTANDING, ANSWER_BYTES].map(|capacity| u16::try_from(capacity).unwrap_or(0))
     }
@@ -277,8 +282,8 @@ impl<'b> Reader<'b> {
         answer_bytes: usize,
     ) -> Result<Session<OUTSTANDING, ANSWER_BYTES>, DecodeError> {
         let mut session = Session::new(SessionId::new(self.u64()?), self.u64()?);
-        session.used = LogIndex::new(self.u64()?);
-        session.first = self.u64()?;
+        session.last_used = LogIndex::new(self.u64()?);
+        session.first_unacked = self.u64()?;
         for position in 0..outstanding {
             let Some(answer) = self.answer()? else {
                 continue;
@@ -288,15 +293,15 @@ impl<'b> Reader<'b> {
             }
             let answer = Answer::new(answer).ok_or(DecodeError::Malformed)?;
             session
-                .put(position, outstanding, answer)
+                .restore_answer(position, outstanding, answer)
                 .ok_or(DecodeError::Malformed)?;
         }
         Ok(session)
     }
 
     /// Skips a session, and returns its nonce.
-    fn nonce(&mut self, outstanding: usize) -> Result<u64, DecodeError> {
-        let (_name, nonce, _used, _first) = (self.u64()?, self.u64()?, self.u64()?, self.u64()?);
+    fn skip_session(&mut self, outstanding: usize) -> Result<u64, DecodeError> {
+        let (_id, nonce, _used, _first) = (self.u64()?, self.u64()?, self.u64()?, self.u64()?);
         for _ in 0..outstanding {
             self.answer()?;
         }

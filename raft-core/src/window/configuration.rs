@@ -1,7 +1,9 @@
 //! The two configurations stored after the entries: the one active at the base, and that of an
 //! incoming snapshot.
 //!
-//! The *window* holds the uncompacted log, and its *base* is the last compacted entry.
+//! The *window* holds the uncompacted log in the buffer `memory`, and its *base* is the last
+//! compacted entry. The incoming snapshot's configuration is *staged* until that snapshot is
+//! installed.
 
 use super::{NoRoom, Window};
 use crate::slices::copy;
@@ -10,16 +12,16 @@ use crate::types::{EntryId, LogIndex};
 impl Window {
     /// The part of the buffer that holds both configurations.
     fn configurations<'m>(&self, memory: &'m [u8]) -> &'m [u8] {
-        let start = self.data_at(self.data_len as usize);
+        let start = self.buffer_offset(self.data_len as usize);
         memory.get(start..).unwrap_or_default()
     }
 
     /// The encoded configuration at `base`. Empty until the node has joined.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(crate) fn base_configuration<'m>(&self, memory: &'m [u8]) -> &'m [u8] {
-        let both = self.configurations(memory);
+        let configurations = self.configurations(memory);
         let len = usize::from(self.base_configuration_len);
-        both.get(..len).unwrap_or_default()
+        configurations.get(..len).unwrap_or_default()
     }
 
     /// Stores `bytes` as the base configuration.
@@ -28,21 +30,21 @@ impl Window {
         memory: &mut [u8],
         bytes: &[u8],
     ) -> Result<(), NoRoom> {
-        let start = self.data_at(self.data_len as usize);
-        self.base_configuration_len = self.keep(memory, start, bytes)?;
+        let start = self.buffer_offset(self.data_len as usize);
+        self.base_configuration_len = self.store_configuration(memory, start, bytes)?;
         Ok(())
     }
 
     /// Copies the configuration in the entry at `index` to the base configuration.
-    pub(crate) fn keep_configuration(
+    pub(crate) fn copy_to_base_configuration(
         &mut self,
         memory: &mut [u8],
         index: LogIndex,
     ) -> Result<(), NoRoom> {
-        let start = self.data_at(self.data_len as usize);
-        let (log, both) = memory.split_at_mut_checked(start).ok_or(NoRoom)?;
+        let start = self.buffer_offset(self.data_len as usize);
+        let (log, configurations) = memory.split_at_mut_checked(start).ok_or(NoRoom)?;
         let entry = self.entry(log, index).ok_or(NoRoom)?;
-        self.base_configuration_len = self.keep(both, 0, entry.payload)?;
+        self.base_configuration_len = self.store_configuration(configurations, 0, entry.payload)?;
         Ok(())
     }
 
@@ -62,14 +64,14 @@ impl Window {
         memory: &mut [u8],
         bytes: &[u8],
     ) -> Result<(), NoRoom> {
-        let start = self.data_at(self.data_len as usize) + self.configuration_bytes as usize;
-        self.staged_configuration_len = self.keep(memory, start, bytes)?;
+        let start = self.buffer_offset(self.data_len as usize) + self.configuration_bytes as usize;
+        self.staged_configuration_len = self.store_configuration(memory, start, bytes)?;
         Ok(())
     }
 
     /// Drops all entries, and makes the staged configuration the base configuration.
     pub(crate) fn install(&mut self, memory: &mut [u8], base: EntryId) -> Result<(), NoRoom> {
-        let start = self.data_at(self.data_len as usize) + self.configuration_bytes as usize;
+        let start = self.buffer_offset(self.data_len as usize) + self.configuration_bytes as usize;
         let (before, staged) = memory.split_at_mut_checked(start).ok_or(NoRoom)?;
         let bytes = staged
             .get(..usize::from(self.staged_configuration_len))
@@ -80,7 +82,12 @@ impl Window {
     }
 
     /// Copies a configuration to `start`, and returns its length.
-    fn keep(&self, memory: &mut [u8], start: usize, bytes: &[u8]) -> Result<u16, NoRoom> {
+    fn store_configuration(
+        &self,
+        memory: &mut [u8],
+        start: usize,
+        bytes: &[u8],
+    ) -> Result<u16, NoRoom> {
         let dest = memory.get_mut(start..).ok_or(NoRoom)?;
         let dest = dest.get_mut(..self.configuration_bytes as usize);
         let dest = dest.and_then(|dest| dest.get_mut(..bytes.len()));

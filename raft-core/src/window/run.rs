@@ -1,4 +1,5 @@
-//! Bulk access to contiguous entries, for the fast path.
+//! Bulk access to a *run* of contiguous entries, for the replication fast path. The buffer `memory`
+//! starts with a table of four-byte entry offsets, followed by the ring of entries, see [`super`].
 
 use super::Window;
 use crate::entry::fast_entry_header;
@@ -18,17 +19,19 @@ impl Window {
         term_max: Term,
     ) -> Option<()> {
         let size = u32::try_from(run.len()).ok()?;
-        let end = if self.high == 0 {
+        // The free space ends at the end of the ring or, once the ring has wrapped, at the first
+        // entry.
+        let free_end = if self.wrap_end == 0 {
             self.data_len
         } else {
             self.head
         };
-        if size > end.checked_sub(self.tail)? {
+        if size > free_end.checked_sub(self.tail)? {
             return None;
         }
-        let (offsets, data) = memory.split_at_mut_checked(self.offsets as usize * 4)?;
+        let (offsets, data) = memory.split_at_mut_checked(self.offset_count as usize * 4)?;
         let offsets = offsets.as_chunks_mut::<4>().0;
-        let mut free_offsets = self.offsets.wrapping_sub(self.len());
+        let mut free_offsets = self.offset_count.wrapping_sub(self.len());
         let (mut last, mut largest, mut tail, mut rest) = (self.last, self.largest, self.tail, run);
         while !rest.is_empty() {
             let (term, size) = fast_entry_header(*rest.first_chunk()?)?;
@@ -36,7 +39,8 @@ impl Window {
                 return None;
             }
             last = EntryId::new(last.index.next(), term);
-            let slot = low_half(last.index.value()) & self.offsets.wrapping_sub(1);
+            // The table's length is a power of two, so the mask takes the index modulo that length.
+            let slot = low_half(last.index.value()) & self.offset_count.wrapping_sub(1);
             *offsets.get_mut(slot as usize)? = tail.to_le_bytes();
             rest = rest.get(size as usize..)?;
             (largest, tail, free_offsets) = (largest.max(size), tail + size, free_offsets - 1);
@@ -49,10 +53,10 @@ impl Window {
     /// The encoded entries after `after`, if there are any and they are contiguous.
     #[inline(always)]
     pub(crate) fn run_after<'m>(&self, memory: &'m [u8], after: LogIndex) -> Option<&'m [u8]> {
-        if !self.holds(after.next()) {
+        if !self.contains(after.next()) {
             return None;
         }
-        let start = self.data_at(self.offset(memory, after.next())?);
-        memory.get(start..self.data_at(self.tail as usize))
+        let start = self.buffer_offset(self.offset(memory, after.next())?);
+        memory.get(start..self.buffer_offset(self.tail as usize))
     }
 }

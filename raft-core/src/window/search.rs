@@ -1,6 +1,7 @@
 //! Searches in the log: the entries that fit in a frame, term boundaries, and configurations.
 //!
-//! The *window* holds the uncompacted log, and its *base* is the last compacted entry.
+//! The *window* holds the uncompacted log in the buffer `memory`, and its *base* is the last
+//! compacted entry.
 
 use super::Window;
 use crate::entry::{Entries, Entry, EntryKind};
@@ -9,7 +10,7 @@ use crate::types::{EntryId, LogIndex, Term};
 impl Window {
     /// The longest run of entries after `after` that fits in `bytes_max`, and its last index, which
     /// is `after` if none fits. Takes O(log n).
-    pub(crate) fn fit<'m>(
+    pub(crate) fn longest_run<'m>(
         &self,
         memory: &'m [u8],
         after: LogIndex,
@@ -19,17 +20,17 @@ impl Window {
         if all.len() <= bytes_max {
             return Some((self.last.index, all));
         }
-        let (mut fits, mut too_much) = ((after, Entries::EMPTY), self.last.index);
-        while fits.0.next() < too_much {
-            let middle = fits.0.plus(too_much.since(fits.0) / 2);
+        let (mut best, mut too_far) = ((after, Entries::EMPTY), self.last.index);
+        while best.0.next() < too_far {
+            let middle = best.0.plus(too_far.since(best.0) / 2);
             let entries = self.entries(memory, after, middle)?;
             if entries.len() <= bytes_max {
-                fits = (middle, entries);
+                best = (middle, entries);
             } else {
-                too_much = middle;
+                too_far = middle;
             }
         }
-        Some(fits)
+        Some(best)
     }
 
     /// The last entry at or before `index` whose term is at most `term`, or else `base`. Terms
@@ -40,21 +41,21 @@ impl Window {
         index: LogIndex,
         term: Term,
     ) -> Option<EntryId> {
-        let at = |index| {
+        let id_at = |index| {
             self.term(memory, index)
                 .map(|term| EntryId::new(index, term))
         };
-        let top = at(index.min(self.last.index).max(self.base.index))?;
-        if top.term <= term {
-            return Some(top);
+        let highest = id_at(index.min(self.last.index).max(self.base.index))?;
+        if highest.term <= term {
+            return Some(highest);
         }
-        let (mut low, mut above) = (self.base, top.index);
-        while low.index.next() < above {
-            let middle = at(low.index.plus(above.since(low.index) / 2))?;
+        let (mut low, mut high) = (self.base, highest.index);
+        while low.index.next() < high {
+            let middle = id_at(low.index.plus(high.since(low.index) / 2))?;
             if middle.term <= term {
                 low = middle;
             } else {
-                above = middle.index;
+                high = middle.index;
             }
         }
         Some(low)
@@ -75,7 +76,7 @@ impl Window {
 
     /// The logical contents, independent of ring positions: base, last entry, base configuration
     /// and entries.
-    pub(crate) fn logical<'m>(
+    pub(crate) fn contents<'m>(
         &self,
         memory: &'m [u8],
     ) -> (

@@ -33,8 +33,8 @@ impl Model {
     }
 
     fn entry(&self, index: u64) -> Option<&(Term, EntryKind, Vec<u8>)> {
-        let place = index.checked_sub(self.first())?;
-        self.entries.get(usize::try_from(place).ok()?)
+        let position = index.checked_sub(self.first())?;
+        self.entries.get(usize::try_from(position).ok()?)
     }
 
     fn first(&self) -> u64 {
@@ -76,14 +76,14 @@ enum Operation {
     Burst(u8),
     /// Appends an entry that is this many bytes shorter than the largest that fits.
     Fill(u32),
-    /// Adds a command if that leaves the reserve.
+    /// Adds a command, if that leaves the space reserved for no-ops and configurations.
     Propose(usize),
     /// Truncates this fraction of the log, in 256ths.
     Truncate(u8),
     /// Compacts this fraction of the log, in 256ths.
     Compact(u8),
     /// Restarts the log at a later index.
-    Reset { further: u64, term: u32 },
+    Reset { skip: u64, term: u32 },
 }
 
 fn operation() -> impl Strategy<Value = Operation> {
@@ -106,18 +106,18 @@ fn operation() -> impl Strategy<Value = Operation> {
         4 => (0..300_usize).prop_map(Operation::Propose),
         2 => any::<u8>().prop_map(Operation::Truncate),
         4 => any::<u8>().prop_map(Operation::Compact),
-        1 => (0..100_u64, 0..3_u32).prop_map(|(further, term)| Operation::Reset { further, term }),
+        1 => (0..100_u64, 0..3_u32).prop_map(|(skip, term)| Operation::Reset { skip, term }),
     ]
 }
 
 /// Counts how often each edge case was reached.
 #[derive(Default)]
-struct Reached {
+struct Coverage {
     wrapped: Cell<u32>,
     two_slices: Cell<u32>,
     full: Cell<u32>,
-    no_offsets: Cell<u32>,
-    cut_over_the_end: Cell<u32>,
+    out_of_offsets: Cell<u32>,
+    truncated_across_wrap: Cell<u32>,
     reserve_at_the_limit: Cell<u32>,
 }
 
@@ -125,15 +125,16 @@ fn count(cell: &Cell<u32>, is_reached: bool) {
     cell.set(cell.get() + u32::from(is_reached));
 }
 
-struct Pair {
+/// A window with its buffer, and the model that it must match.
+struct WindowAndModel {
     window: Window,
     memory: Vec<u8>,
     model: Model,
 }
 
-impl Pair {
+impl WindowAndModel {
     fn new(memory_len: usize) -> Self {
-        Pair {
+        WindowAndModel {
             window: Window::new(memory_len, MEMBERS).expect("large enough"),
             memory: vec![0xee; memory_len],
             model: Model {
@@ -151,16 +152,16 @@ impl Pair {
         let (term, kind, payload) = &entry;
         let (window, memory) = (&mut self.window, &mut self.memory);
         match is_encoded {
-            true => window.append_one(memory, *term, &encode(&entry))?,
+            true => window.append_encoded(memory, *term, &encode(&entry))?,
             false => window.append(memory, *term, *kind, payload)?,
         }
         self.model.entries.push(entry);
         Ok(())
     }
 
-    fn operate(&mut self, operation: &Operation, reached: &Reached) {
+    fn operate(&mut self, operation: &Operation, coverage: &Coverage) {
         let (window, model) = (&mut self.window, &mut self.model);
-        let was_wrapped = window.high != 0;
+        let was_wrapped = window.wrap_end != 0;
         let room = window.room();
         let len = model.entries.len() as u64;
         let last_term = model.id(model.last()).expect("the last").term;
@@ -171,8 +172,8 @@ impl Pair {
             } => {
                 let term = Term::new(last_term.value() + term);
                 let fits = room as usize >= ENTRY_HEADER_BYTES + payload.len();
-                let done = self.append((term, *kind, payload.clone()), *is_encoded);
-                assert_eq!(done.is_ok(), fits, "room is {room}");
+                let result = self.append((term, *kind, payload.clone()), *is_encoded);
+                assert_eq!(result.is_ok(), fits, "room is {room}");
             }
             Operation::Burst(count) => {
                 for _ in 0..*count {
@@ -181,22 +182,23 @@ impl Pair {
                     assert_eq!(self.append(entry, true).is_ok(), fits);
                 }
             }
-            Operation::Fill(less) => {
-                let size = room.saturating_sub(*less) as usize;
+            Operation::Fill(spare) => {
+                let size = room.saturating_sub(*spare) as usize;
                 if let Some(payload_len) = size.checked_sub(ENTRY_HEADER_BYTES) {
                     let entry = (last_term, EntryKind::Command, vec![7; payload_len]);
-                    self.append(entry, true).expect("room said so");
+                    self.append(entry, true).expect("`room` reported this much");
                 }
             }
             Operation::Propose(payload_len) => {
                 if window.has_room_for_proposal(ENTRY_HEADER_BYTES + payload_len) {
                     let entry = (last_term, EntryKind::Command, vec![9; *payload_len]);
-                    self.append(entry, false).expect("there was room and more");
-                    self.check_reserve(reached);
+                    self.append(entry, false)
+                        .expect("a proposal leaves the reserve");
+                    self.check_reserve(coverage);
                 }
             }
-            Operation::Truncate(part) => {
-                let last = model.last() - len * u64::from(*part) / 256;
+            Operation::Truncate(fraction) => {
+                let last = model.last() - len * u64::from(*fraction) / 256;
                 model
                     .entries
                     .truncate((last - model.base.index.value()) as usize);
@@ -205,12 +207,12 @@ impl Pair {
                     .expect("in the log");
                 assert!(window.room() >= room, "less room after cutting at the back");
                 count(
-                    &reached.cut_over_the_end,
-                    was_wrapped && window.high == 0 && window.len() > 0,
+                    &coverage.truncated_across_wrap,
+                    was_wrapped && window.wrap_end == 0 && window.len() > 0,
                 );
             }
-            Operation::Compact(part) => {
-                let index = model.base.index.value() + len * u64::from(*part) / 256;
+            Operation::Compact(fraction) => {
+                let index = model.base.index.value() + len * u64::from(*fraction) / 256;
                 let base = model.id(index).expect("in the log");
                 model
                     .entries
@@ -224,46 +226,52 @@ impl Pair {
                     "less room after cutting at the front"
                 );
             }
-            Operation::Reset { further, term } => {
-                let index = LogIndex::new(model.last() + further);
+            Operation::Reset { skip, term } => {
+                let index = LogIndex::new(model.last() + skip);
                 model.base = EntryId::new(index, Term::new(last_term.value() + term));
                 model.entries.clear();
                 window.reset(model.base);
             }
         }
-        count(&reached.wrapped, !was_wrapped && self.window.high != 0);
+        count(&coverage.wrapped, !was_wrapped && self.window.wrap_end != 0);
     }
 
     /// The reserve holds 16 no-op entries and two configurations, in any order.
-    fn check_reserve(&self, reached: &Reached) {
+    fn check_reserve(&self, coverage: &Coverage) {
         let configuration = vec![3; configuration_bytes_max(MEMBERS)];
-        for place in 0..=RESERVED_ENTRIES {
+        for position in 0..=RESERVED_ENTRIES {
             let (mut window, mut memory) = (self.window.clone(), self.memory.clone());
             let term = window.last().term;
             for number in 0..=RESERVED_ENTRIES {
-                if number == place {
+                if number == position {
                     for _ in 0..RESERVED_CONFIGURATIONS {
                         let kind = EntryKind::Configuration;
-                        let done = window.append(&mut memory, term, kind, &configuration);
-                        assert_eq!(done, Ok(()), "configurations after {number} entries");
+                        let result = window.append(&mut memory, term, kind, &configuration);
+                        assert_eq!(result, Ok(()), "configurations after {number} entries");
                     }
                 }
                 if number < RESERVED_ENTRIES {
-                    let done = window.append(&mut memory, term, EntryKind::NoOp, &[]);
-                    assert_eq!(done, Ok(()), "entry {number}, configurations at {place}");
+                    let result = window.append(&mut memory, term, EntryKind::NoOp, &[]);
+                    assert_eq!(
+                        result,
+                        Ok(()),
+                        "entry {number}, configurations at {position}"
+                    );
                 }
             }
-            count(&reached.reserve_at_the_limit, window.room() < 16);
+            count(&coverage.reserve_at_the_limit, window.room() < 16);
         }
     }
 
     /// `room` is exact: that many bytes fit, and one more does not.
-    fn check_room(&self, reached: &Reached) {
+    fn check_room(&self, coverage: &Coverage) {
         let room = self.window.room() as usize;
         let fits = |size: usize| {
             let (mut window, mut memory) = (self.window.clone(), self.memory.clone());
             let bytes = vec![0; size];
-            window.append_one(&mut memory, Term::ZERO, &bytes).is_ok()
+            window
+                .append_encoded(&mut memory, Term::ZERO, &bytes)
+                .is_ok()
         };
         if room >= ENTRY_HEADER_BYTES {
             assert!(fits(room), "{room} bytes do not fit");
@@ -272,15 +280,15 @@ impl Pair {
             !fits((room + 1).max(ENTRY_HEADER_BYTES)),
             "more than {room} bytes fit"
         );
-        count(&reached.full, room < ENTRY_HEADER_BYTES);
+        count(&coverage.full, room < ENTRY_HEADER_BYTES);
         count(
-            &reached.no_offsets,
-            self.window.len() == self.window.offsets,
+            &coverage.out_of_offsets,
+            self.window.len() == self.window.offset_count,
         );
     }
 
     /// Compares all queries with the model. `seed` picks their arguments.
-    fn check(&self, seed: u64, reached: &Reached) {
+    fn check(&self, seed: u64, coverage: &Coverage) {
         let (window, memory, model) = (&self.window, &self.memory[..], &self.model);
         let at = LogIndex::new;
         let (base, last) = (model.base.index.value(), model.last());
@@ -299,7 +307,7 @@ impl Pair {
                 model.id(index).map(|id| id.term)
             );
         }
-        let logical = window.logical(memory).3;
+        let logical = window.contents(memory).3;
         assert!(
             logical
                 .map(|entry| entry.id)
@@ -316,7 +324,7 @@ impl Pair {
                 model.encoded(after, end),
                 "({after}, {end}]"
             );
-            count(&reached.two_slices, !entries.slices()[1].is_empty());
+            count(&coverage.two_slices, !entries.slices()[1].is_empty());
         }
         assert_eq!(window.entries(memory, at(after), at(last + 1)), None);
         if base > 0 && last > base {
@@ -332,9 +340,9 @@ impl Pair {
         let expected = (after..=model.last())
             .take_while(fits)
             .last()
-            .expect("nothing fits anywhere");
+            .expect("the empty run always fits");
         let (end, entries) = window
-            .fit(&self.memory, LogIndex::new(after), bytes_max)
+            .longest_run(&self.memory, LogIndex::new(after), bytes_max)
             .expect("in the log");
         assert_eq!(end.value(), expected, "{bytes_max} bytes after {after}");
         assert_eq!(entries.slices().concat(), model.encoded(after, expected));
@@ -342,10 +350,10 @@ impl Pair {
 
     fn check_searches(&self, index: u64) {
         let (window, memory, model) = (&self.window, &self.memory[..], &self.model);
-        let places = || (model.base.index.value()..=index).rev();
+        let indexes = || (model.base.index.value()..=index).rev();
         let last_term = window.last().term.value();
         for term in model.base.term.value().saturating_sub(1)..=last_term + 1 {
-            let ids = places().filter_map(|index| model.id(index));
+            let ids = indexes().filter_map(|index| model.id(index));
             let expected = ids
                 .into_iter()
                 .find(|id| id.term.value() <= term)
@@ -359,13 +367,13 @@ impl Pair {
             entry.is_some_and(|(_, kind, _)| *kind == EntryKind::Configuration)
         };
         let found = window.last_configuration(memory, LogIndex::new(index));
-        assert_eq!(found.map(LogIndex::value), places().find(is_configuration));
+        assert_eq!(found.map(LogIndex::value), indexes().find(is_configuration));
     }
 }
 
 #[test]
 fn ring_buffer_matches_the_model() {
-    let reached = Reached::default();
+    let coverage = Coverage::default();
     let smallest = Window::bytes_min(MEMBERS);
     let history = (
         smallest..smallest + 700,
@@ -379,29 +387,29 @@ fn ring_buffer_matches_the_model() {
     // A fixed seed, because the coverage counters are asserted below.
     let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
     let mut runner = TestRunner::new_with_rng(config, rng);
-    let done = runner.run(&history, |(memory_len, operations)| {
-        let mut pair = Pair::new(memory_len);
+    let result = runner.run(&history, |(memory_len, operations)| {
+        let mut pair = WindowAndModel::new(memory_len);
         for (operation, seed) in &operations {
-            pair.operate(operation, &reached);
-            pair.check(*seed, &reached);
-            pair.check_room(&reached);
+            pair.operate(operation, &coverage);
+            pair.check(*seed, &coverage);
+            pair.check_room(&coverage);
         }
         Ok(())
     });
-    if let Err(error) = done {
+    if let Err(error) = result {
         panic!("{error}");
     }
-    let Reached {
+    let Coverage {
         wrapped,
         two_slices,
         full,
-        no_offsets,
-        cut_over_the_end,
+        out_of_offsets,
+        truncated_across_wrap,
         reserve_at_the_limit,
-    } = reached;
+    } = coverage;
     assert!(
         wrapped.get() > 100,
-        "the ring came round {} times",
+        "the ring wrapped {} times",
         wrapped.get()
     );
     assert!(
@@ -411,14 +419,14 @@ fn ring_buffer_matches_the_model() {
     );
     assert!(full.get() > 10, "{} full windows", full.get());
     assert!(
-        no_offsets.get() > 10,
+        out_of_offsets.get() > 10,
         "{} windows out of offsets",
-        no_offsets.get()
+        out_of_offsets.get()
     );
     assert!(
-        cut_over_the_end.get() > 10,
-        "{} cuts over the end",
-        cut_over_the_end.get()
+        truncated_across_wrap.get() > 10,
+        "{} truncations across the wrap",
+        truncated_across_wrap.get()
     );
     assert!(
         reserve_at_the_limit.get() > 0,

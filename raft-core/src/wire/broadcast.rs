@@ -8,7 +8,7 @@
 //! ```
 
 use super::codec::{read, write};
-use super::fields::blank_append;
+use super::fields::empty_append;
 use super::*;
 use crate::message::{Body, Broadcast, Message};
 use quorum::MemberSet;
@@ -27,7 +27,7 @@ pub enum Frame<'a> {
 }
 
 /// The encoded size of a member set: enough bytes for its highest bit.
-const fn set_bytes(members: MemberSet) -> usize {
+const fn member_set_bytes(members: MemberSet) -> usize {
     let bits = u64::BITS - members.bits().leading_zeros();
     bits.div_ceil(8) as usize
 }
@@ -35,12 +35,12 @@ const fn set_bytes(members: MemberSet) -> usize {
 /// The size of an empty broadcast to these members: an append header, plus one byte per eight
 /// positions up to the highest.
 pub const fn broadcast_header_bytes(members: MemberSet) -> usize {
-    APPEND_HEADER_BYTES + set_bytes(members)
+    APPEND_HEADER_BYTES + member_set_bytes(members)
 }
 
 /// The number of bytes that [`encode_broadcast`] writes.
 pub fn encoded_broadcast_len(broadcast: &Broadcast<'_>) -> usize {
-    encoded_len(&broadcast.message).saturating_add(set_bytes(broadcast.members))
+    encoded_len(&broadcast.message).saturating_add(member_set_bytes(broadcast.members))
 }
 
 /// Encodes a broadcast into `frame`, and returns the bytes to send.
@@ -62,14 +62,14 @@ pub fn encode_broadcast<'f>(
     }
     let mut append = *append;
     let version_kind = (VERSION << 4) | KIND_BROADCAST;
-    let filled = write(frame, version_kind, message.sender(), |codec| {
+    let encoded = write(frame, version_kind, message.sender(), |codec| {
         let bytes = set.bits().to_le_bytes();
-        let bytes = bytes.get(..set_bytes(set)).unwrap_or_default();
+        let bytes = bytes.get(..member_set_bytes(set)).unwrap_or_default();
         codec.flags = u8::try_from(bytes.len()).unwrap_or_default();
         codec.put(bytes);
         codec.append(&mut append);
     });
-    filled.map(|bytes| &*bytes)
+    encoded.map(|bytes| &*bytes)
 }
 
 /// As [`decode()`], but also accepts broadcasts.
@@ -84,22 +84,22 @@ pub fn decode_frame(frame: &[u8]) -> Result<Frame<'_>, DecodeError> {
     }
     let (version_kind, sender, mut codec) = read(frame)?;
     let unknown = DecodeError::UnknownKind(version_kind);
-    let count = usize::from(core::mem::take(&mut codec.flags));
-    if !(1..=8).contains(&count) {
+    let set_len = usize::from(core::mem::take(&mut codec.flags));
+    if !(1..=8).contains(&set_len) {
         return Err(unknown);
     }
     let mut bits = [0; 8];
-    for (place, byte) in bits.iter_mut().zip(codec.part(count)) {
-        *place = *byte;
+    for (dest, byte) in bits.iter_mut().zip(codec.take_bytes(set_len)) {
+        *dest = *byte;
     }
     let members = MemberSet::from_bits(u64::from_le_bytes(bits));
     if codec.is_truncated {
         return Err(DecodeError::Truncated);
     }
-    if set_bytes(members) != count {
+    if member_set_bytes(members) != set_len {
         return Err(unknown);
     }
-    let mut append = blank_append();
+    let mut append = empty_append();
     codec.append(&mut append);
     codec.finish(version_kind)?;
     let message = sender.with_body(Body::Append(append));

@@ -1,5 +1,7 @@
 //! The encoding of the handshake in which members exchange their versions and size limits. It is
 //! the only frame with format version 2.
+//!
+//! A member's `Capacity` is its capabilities: its versions and size limits.
 
 use super::codec::{Codec, read, write};
 use super::*;
@@ -25,6 +27,7 @@ pub(crate) fn is_handshake(frame: &[u8]) -> bool {
 }
 
 impl Codec<'_, '_> {
+    /// Encodes or decodes the fields, depending on the codec's direction.
     fn handshake(&mut self, handshake: &mut Handshake) {
         let capacity = &mut handshake.capacity;
         let (version, commands) = (capacity.version, capacity.commands_version);

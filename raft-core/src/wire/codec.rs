@@ -9,9 +9,12 @@ use crate::message::Sender;
 use crate::slices::copy;
 use crate::types::{EntryId, GroupId, Incarnation, LogIndex, Round, Term, low_half};
 
-/// Version and kind, flags, and the round's high bits. They are written last, once they are known.
+/// The size of a frame's first fields: version and kind, flags, and the round's high bits. They are
+/// written last, once they are known.
 const TAG_BYTES: usize = 4;
 
+/// Encodes or decodes one frame. Each method takes a field by `&mut`: it reads the field when
+/// encoding, and overwrites it when decoding.
 pub(super) struct Codec<'f, 'b> {
     pub(super) is_reading: bool,
     /// When decoding: the remaining input.
@@ -24,6 +27,7 @@ pub(super) struct Codec<'f, 'b> {
     pub(super) is_truncated: bool,
     /// When decoding, the flags not consumed yet. When encoding, the flags set so far.
     pub(super) flags: u8,
+    /// Bits 32 to 47 of the round, which are stored in the header.
     round_high: u32,
 }
 
@@ -106,7 +110,7 @@ impl<'f> Codec<'f, '_> {
         }
     }
 
-    /// Encodes raw bytes. The decoder reads them with [`part`](Self::part) or [`rest`](Self::rest).
+    /// Encodes raw bytes. The decoder reads them with `take_bytes` or `rest`.
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn put(&mut self, bytes: &[u8]) {
         let dest = self.output.get_mut(self.len..);
@@ -122,7 +126,7 @@ impl<'f> Codec<'f, '_> {
     }
 
     /// Borrows the next `len` bytes of the input.
-    pub(super) fn part(&mut self, len: usize) -> &'f [u8] {
+    pub(super) fn take_bytes(&mut self, len: usize) -> &'f [u8] {
         let (part, rest) = self.input.split_at_checked(len).unwrap_or_else(|| {
             self.is_truncated = true;
             (&[], &[])
@@ -190,16 +194,16 @@ impl<'f> Codec<'f, '_> {
         }
     }
 
-    /// An optional field, marked by a flag. `blank` is the value to decode into.
+    /// An optional field, marked by a flag. `initial` is the value to decode into.
     pub(super) fn option<'v, T>(
         &mut self,
         value: &'v mut Option<T>,
         mask: u8,
-        blank: T,
+        initial: T,
     ) -> Option<&'v mut T> {
         let mut is_some = value.is_some();
         self.flag(&mut is_some, mask);
-        is_some.then(|| value.get_or_insert(blank))
+        is_some.then(|| value.get_or_insert(initial))
     }
 
     fn sender(&mut self, sender: &mut Sender) {

@@ -1,7 +1,8 @@
 //! Fixed-offset encoding and decoding of the two messages on the fast path.
 //!
-//! It covers an append with a commit index, and an acknowledgement without a rejection or snapshot
-//! progress, both with a round below 2^32. All other frames go through `fields.rs`.
+//! One is an append that states its commit index. The other is an acknowledgement without a
+//! rejection or snapshot progress. Both must have a round below 2^32. All other frames go through
+//! `fields.rs`.
 //!
 //! A *round* is a numbered heartbeat, whose number followers echo.
 
@@ -24,18 +25,21 @@ pub(crate) struct FastAppend<'f> {
 /// An acknowledgement.
 pub(crate) struct FastAck {
     pub(crate) sender: Sender,
+    /// The free space in the follower's in-memory log, in bytes.
     pub(crate) room: u32,
+    /// The follower's durable log matches the leader's up to this index.
     pub(crate) verified: LogIndex,
     pub(crate) round: Round,
 }
 
-/// Version and kind; no flags, and the high bits of the round are zero.
+/// The first four bytes of a frame: version and kind, no flags, and zero for the high bits of the
+/// round.
 const fn tag(kind: u8) -> u32 {
     u32::from_le_bytes([(VERSION << 4) | kind, 0, 0, 0])
 }
 
 #[inline(always)]
-fn sender(frame: &[u8]) -> Sender {
+fn read_sender(frame: &[u8]) -> Sender {
     Sender {
         group: GroupId::new(u64_at(frame, 8)),
         incarnation: Incarnation::new(u32_at(frame, 4)),
@@ -45,7 +49,7 @@ fn sender(frame: &[u8]) -> Sender {
 
 /// Writes the common header.
 #[inline(always)]
-fn put_head(frame: &mut [u8], kind: u8, sender: Sender) {
+fn put_header(frame: &mut [u8], kind: u8, sender: Sender) {
     put_at(frame, 0, tag(kind).to_le_bytes());
     put_at(frame, 4, sender.incarnation.value().to_le_bytes());
     put_at(frame, 8, sender.group.value().to_le_bytes());
@@ -60,17 +64,17 @@ const fn fits_32_bits(round: Round) -> bool {
 impl<'f> FastAppend<'f> {
     #[inline(always)]
     pub(crate) fn read(frame: &'f [u8]) -> Option<Self> {
-        let (fixed, entries) = frame.split_first_chunk::<APPEND_HEADER_BYTES>()?;
-        let commit_after_prev = u32_at(fixed, 32).cast_signed();
-        (u32_at(fixed, 0) == tag(KIND_APPEND) && commit_after_prev != COMMIT_UNSTATED).then(|| {
+        let (header, entries) = frame.split_first_chunk::<APPEND_HEADER_BYTES>()?;
+        let commit_after_prev = u32_at(header, 32).cast_signed();
+        (u32_at(header, 0) == tag(KIND_APPEND) && commit_after_prev != COMMIT_UNSTATED).then(|| {
             FastAppend {
-                sender: sender(fixed),
+                sender: read_sender(header),
                 prev: EntryId::new(
-                    LogIndex::new(u64_at(fixed, 24)),
-                    Term::new(u32_at(fixed, 20)),
+                    LogIndex::new(u64_at(header, 24)),
+                    Term::new(u32_at(header, 20)),
                 ),
                 commit_after_prev,
-                round: Round::new(u64::from(u32_at(fixed, 36))),
+                round: Round::new(u64::from(u32_at(header, 36))),
                 entries,
             }
         })
@@ -80,15 +84,15 @@ impl<'f> FastAppend<'f> {
     #[cfg_attr(target_pointer_width = "32", inline(never))]
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     pub(crate) fn write(&self, frame: &mut [u8]) -> Option<usize> {
-        let (fixed, rest) = frame.split_first_chunk_mut::<APPEND_HEADER_BYTES>()?;
+        let (header, rest) = frame.split_first_chunk_mut::<APPEND_HEADER_BYTES>()?;
         if !fits_32_bits(self.round) {
             return None;
         }
-        put_head(fixed, KIND_APPEND, self.sender);
-        put_at(fixed, 20, self.prev.term.value().to_le_bytes());
-        put_at(fixed, 24, self.prev.index.value().to_le_bytes());
-        put_at(fixed, 32, self.commit_after_prev.to_le_bytes());
-        put_at(fixed, 36, low_half(self.round.value()).to_le_bytes());
+        put_header(header, KIND_APPEND, self.sender);
+        put_at(header, 20, self.prev.term.value().to_le_bytes());
+        put_at(header, 24, self.prev.index.value().to_le_bytes());
+        put_at(header, 32, self.commit_after_prev.to_le_bytes());
+        put_at(header, 36, low_half(self.round.value()).to_le_bytes());
         copy(rest.get_mut(..self.entries.len())?, self.entries)?;
         Some(APPEND_HEADER_BYTES + self.entries.len())
     }
@@ -97,12 +101,12 @@ impl<'f> FastAppend<'f> {
 impl FastAck {
     #[inline(always)]
     pub(crate) fn read(frame: &[u8]) -> Option<Self> {
-        let fixed: &[u8; ACK_BYTES_MIN] = frame.try_into().ok()?;
-        (u32_at(fixed, 0) == tag(KIND_ACK)).then(|| FastAck {
-            sender: sender(fixed),
-            room: u32_at(fixed, 20),
-            verified: LogIndex::new(u64_at(fixed, 24)),
-            round: Round::new(u64::from(u32_at(fixed, 32))),
+        let header: &[u8; ACK_BYTES_MIN] = frame.try_into().ok()?;
+        (u32_at(header, 0) == tag(KIND_ACK)).then(|| FastAck {
+            sender: read_sender(header),
+            room: u32_at(header, 20),
+            verified: LogIndex::new(u64_at(header, 24)),
+            round: Round::new(u64::from(u32_at(header, 32))),
         })
     }
 
@@ -116,14 +120,14 @@ impl FastAck {
         round: Round,
         frame: &mut [u8],
     ) -> Option<usize> {
-        let fixed = frame.first_chunk_mut::<ACK_BYTES_MIN>()?;
+        let header = frame.first_chunk_mut::<ACK_BYTES_MIN>()?;
         if !fits_32_bits(round) {
             return None;
         }
-        put_head(fixed, KIND_ACK, sender);
-        put_at(fixed, 20, room.to_le_bytes());
-        put_at(fixed, 24, verified.get().value().to_le_bytes());
-        put_at(fixed, 32, low_half(round.value()).to_le_bytes());
+        put_header(header, KIND_ACK, sender);
+        put_at(header, 20, room.to_le_bytes());
+        put_at(header, 24, verified.get().value().to_le_bytes());
+        put_at(header, 32, low_half(round.value()).to_le_bytes());
         Some(ACK_BYTES_MIN)
     }
 }

@@ -1,4 +1,7 @@
 //! The field layout of each message type, used for both encoding and decoding.
+//!
+//! *Hollow* means without payloads, as sent to a witness (a voter that stores none). A *round* is a
+//! numbered heartbeat, whose number followers echo.
 
 use super::codec::{Codec, read, write};
 use super::*;
@@ -27,7 +30,7 @@ pub fn encoded_len(message: &Message<'_>) -> usize {
 /// [`EncodeError::BufferTooSmall`] if `frame` is shorter than [`encoded_len`];
 /// [`EncodeError::ChunkData`] for a chunk whose data the driver has yet to supply.
 pub fn encode<'f>(message: &Message<'_>, frame: &'f mut [u8]) -> Result<&'f [u8], EncodeError> {
-    match wanted(message) {
+    match missing_bytes(message) {
         wanted @ 1.. => Err(EncodeError::ChunkData { wanted }),
         0 => Ok(encode_without_chunk_data(&mut { *message }, frame)?),
     }
@@ -38,7 +41,8 @@ pub fn encode<'f>(message: &Message<'_>, frame: &'f mut [u8]) -> Result<&'f [u8]
 ///
 /// # Errors
 ///
-/// As [`encode()`]; [`EncodeError::ChunkData`] if `data` is not as long as the chunk wants.
+/// As [`encode()`]; [`EncodeError::ChunkData`] if `data` does not have the length in
+/// [`ChunkData::Wanted`].
 pub fn encode_chunk<'f>(
     message: &Message<'_>,
     data: &[u8],
@@ -51,7 +55,7 @@ pub fn encode_chunk<'f>(
     else {
         return encode(message, frame);
     };
-    let wanted = wanted(message);
+    let wanted = missing_bytes(message);
     let wrong = EncodeError::ChunkData { wanted };
     if data.len() != wanted {
         return Err(wrong);
@@ -64,7 +68,7 @@ pub fn encode_chunk<'f>(
 }
 
 /// The number of snapshot bytes that the driver has yet to supply.
-const fn wanted(message: &Message<'_>) -> usize {
+const fn missing_bytes(message: &Message<'_>) -> usize {
     match &message.body {
         Body::Chunk(Chunk {
             data: ChunkData::Wanted(len),
@@ -74,7 +78,8 @@ const fn wanted(message: &Message<'_>) -> usize {
     }
 }
 
-/// Encodes a message, leaving the space for wanted chunk data at the end untouched.
+/// Encodes a message, and leaves space at the end for any snapshot data that the driver has yet to
+/// supply.
 ///
 /// `message` is mutable because decoding shares this code. The only change is that an omitted
 /// commit index becomes zero.
@@ -97,7 +102,7 @@ pub(crate) fn encode_without_chunk_data<'f>(
 /// [`DecodeError`]: the sender uses another version, or the frame is corrupt. Drop it and count it;
 /// a bad frame is never fatal.
 pub fn decode(frame: &[u8]) -> Result<Message<'_>, DecodeError> {
-    let mut message = Sender::default().blank();
+    let mut message = Sender::default().placeholder();
     decode_into(frame, &mut message)?;
     Ok(message)
 }
@@ -113,7 +118,7 @@ pub(crate) fn decode_into<'f>(
     if version_kind >> 4 != VERSION {
         return Err(DecodeError::UnknownVersion(version_kind >> 4));
     }
-    let body = blank(version_kind & 0x0f).ok_or(DecodeError::UnknownKind(version_kind))?;
+    let body = empty_body(version_kind & 0x0f).ok_or(DecodeError::UnknownKind(version_kind))?;
     *message = sender.with_body(body);
     codec.body(&mut message.body);
     codec.finish(version_kind)
@@ -146,7 +151,7 @@ const NO_CHUNK: ChunkAck = ChunkAck {
     stored: 0,
 };
 
-pub(super) const fn blank_append() -> Append<'static> {
+pub(super) const fn empty_append() -> Append<'static> {
     Append {
         prev: EntryId::ZERO,
         commit: LogIndex::ZERO,
@@ -156,11 +161,11 @@ pub(super) const fn blank_append() -> Append<'static> {
 }
 
 /// A zeroed body of this kind, to decode into.
-fn blank(kind: u8) -> Option<Body<'static>> {
-    let (none, index, round) = (EntryId::ZERO, LogIndex::ZERO, Round::ZERO);
+fn empty_body(kind: u8) -> Option<Body<'static>> {
+    let (no_entry, index, round) = (EntryId::ZERO, LogIndex::ZERO, Round::ZERO);
     Some(match kind {
         KIND_PRE_VOTE => Body::PreVote(PreVote {
-            last: none,
+            last: no_entry,
             attempt: 0,
         }),
         KIND_PRE_VOTE_REPLY => Body::PreVoteReply(PreVoteReply {
@@ -169,11 +174,11 @@ fn blank(kind: u8) -> Option<Body<'static>> {
             removed_at: None,
         }),
         KIND_VOTE => Body::Vote(Vote {
-            last: none,
+            last: no_entry,
             is_transfer: false,
         }),
         KIND_VOTE_REPLY => Body::VoteReply(VoteReply { is_granted: false }),
-        KIND_APPEND => Body::Append(blank_append()),
+        KIND_APPEND => Body::Append(empty_append()),
         KIND_ACK => Body::Ack(Ack {
             verified: index,
             round,
@@ -198,7 +203,7 @@ fn blank(kind: u8) -> Option<Body<'static>> {
             index,
         }),
         KIND_HOLLOW => Body::Hollow(Hollow {
-            prev: none,
+            prev: no_entry,
             commit: index,
             round,
             entries: HollowEntries::EMPTY,
@@ -221,46 +226,47 @@ impl<'f> Codec<'f, '_> {
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn body(&mut self, body: &mut Body<'f>) {
         match body {
-            Body::PreVote(it) => {
-                self.entry_id(&mut it.last);
-                self.u32(&mut it.attempt);
+            Body::PreVote(fields) => {
+                self.entry_id(&mut fields.last);
+                self.u32(&mut fields.attempt);
             }
-            Body::PreVoteReply(it) => {
-                self.u32(&mut it.attempt);
-                self.flag(&mut it.is_granted, FLAG_GRANTED);
+            Body::PreVoteReply(fields) => {
+                self.u32(&mut fields.attempt);
+                self.flag(&mut fields.is_granted, FLAG_GRANTED);
                 // A grant never carries a removal notice.
-                if (!it.is_granted || it.removed_at.is_some())
-                    && let Some(at) = self.option(&mut it.removed_at, FLAG_REMOVED, EntryId::ZERO)
+                if (!fields.is_granted || fields.removed_at.is_some())
+                    && let Some(at) =
+                        self.option(&mut fields.removed_at, FLAG_REMOVED, EntryId::ZERO)
                 {
                     self.entry_id(at);
                 }
             }
-            Body::Vote(it) => {
-                self.entry_id(&mut it.last);
-                self.flag(&mut it.is_transfer, FLAG_TRANSFER);
+            Body::Vote(fields) => {
+                self.entry_id(&mut fields.last);
+                self.flag(&mut fields.is_transfer, FLAG_TRANSFER);
             }
-            Body::VoteReply(it) => self.flag(&mut it.is_granted, FLAG_GRANTED),
-            Body::Append(it) => self.append(it),
-            Body::Ack(it) => self.ack(it),
-            Body::Chunk(it) => self.chunk(it),
-            Body::ReadRequest(it) => {
-                self.u64(&mut it.nonce);
-                self.u64(&mut it.number);
+            Body::VoteReply(fields) => self.flag(&mut fields.is_granted, FLAG_GRANTED),
+            Body::Append(fields) => self.append(fields),
+            Body::Ack(fields) => self.ack(fields),
+            Body::Chunk(fields) => self.chunk(fields),
+            Body::ReadRequest(fields) => {
+                self.u64(&mut fields.nonce);
+                self.u64(&mut fields.number);
             }
-            Body::ReadReply(it) => {
-                self.u64(&mut it.nonce);
-                self.u64(&mut it.number);
-                self.index(&mut it.index);
+            Body::ReadReply(fields) => {
+                self.u64(&mut fields.nonce);
+                self.u64(&mut fields.number);
+                self.index(&mut fields.index);
             }
-            Body::Hollow(it) => self.hollow(it),
+            Body::Hollow(fields) => self.hollow(fields),
             Body::TimeoutNow => {}
-            Body::Quiet(it) => {
-                self.index(&mut it.commit);
-                self.round(&mut it.round);
+            Body::Quiet(fields) => {
+                self.index(&mut fields.commit);
+                self.round(&mut fields.round);
             }
-            Body::QuietReply(it) => {
-                self.round(&mut it.round);
-                self.flag(&mut it.is_quiet, FLAG_QUIET);
+            Body::QuietReply(fields) => {
+                self.round(&mut fields.round);
+                self.flag(&mut fields.is_quiet, FLAG_QUIET);
             }
         }
     }
@@ -270,13 +276,13 @@ impl<'f> Codec<'f, '_> {
     #[cfg_attr(not(target_pointer_width = "32"), inline(always))]
     fn append_prefix(&mut self, prev: &mut EntryId, commit: &mut LogIndex, round: &mut Round) {
         self.entry_id(prev);
-        let ahead = commit.value().checked_signed_diff(prev.index.value());
-        let ahead = ahead.and_then(|ahead| i32::try_from(ahead).ok());
-        let mut ahead = ahead.unwrap_or(COMMIT_UNSTATED).cast_unsigned();
-        self.u32(&mut ahead);
-        *commit = match ahead.cast_signed() {
+        let distance = commit.value().checked_signed_diff(prev.index.value());
+        let distance = distance.and_then(|distance| i32::try_from(distance).ok());
+        let mut distance = distance.unwrap_or(COMMIT_UNSTATED).cast_unsigned();
+        self.u32(&mut distance);
+        *commit = match distance.cast_signed() {
             COMMIT_UNSTATED => LogIndex::ZERO,
-            ahead => LogIndex::new(prev.index.value().saturating_add_signed(ahead.into())),
+            distance => LogIndex::new(prev.index.value().saturating_add_signed(distance.into())),
         };
         self.round(round);
     }
@@ -335,7 +341,7 @@ impl<'f> Codec<'f, '_> {
         let mut is_hollow = chunk.data == ChunkData::Hollow;
         self.flag(&mut is_hollow, FLAG_HOLLOW);
         if self.is_reading {
-            chunk.configuration = self.part(len as usize);
+            chunk.configuration = self.take_bytes(len as usize);
             if !is_hollow {
                 chunk.data = ChunkData::Received(self.rest());
             }

@@ -1,15 +1,16 @@
-//! The second stage of the program: minimises the cost subject to a load limit.
+//! The second stage of the linear program in [`super`]: it minimises the cost subject to a load
+//! limit. A *side* is either the reads or the writes, and *prices* are the values of the dual.
 //!
-//! It starts from the load-optimal basis, which satisfies any feasible limit. The load then becomes
-//! a bounded variable, and the same pivots continue with the cost as the objective.
+//! It starts from the load-optimal basis, which meets the load limit if any basis does. The load
+//! then becomes a bounded variable, and the same pivots continue with the cost as the objective.
 
-use super::{Entry, PIVOTS_MAX, Program, SCALE, Side};
+use super::{PIVOTS_MAX, Program, SCALE, Side, Variable};
 use crate::analysis::Strategy;
 use crate::analysis::simplex::{Basis, Vector};
 use crate::{Member, MemberSet};
 
-/// The most load that rounding the probabilities of 21 quorums per side can add. The lower bound on
-/// the cost allows for it.
+/// The most load that rounding can add: one part per billion for each of up to 21 read and 21 write
+/// quorums. The lower bound on the cost allows for it.
 const ROUNDING_PPB: i64 = 42;
 
 impl<const ROWS: usize> Program<'_, ROWS> {
@@ -24,10 +25,10 @@ impl<const ROWS: usize> Program<'_, ROWS> {
         // Add one, so that perturbing the capacity constraints cannot make a feasible load
         // infeasible.
         let load_max_ppb = i64::from(load_max_ppb) + 1;
-        let (mut basis, _) = self.least_loads();
-        let is_load = |entry: Option<Entry>| matches!(entry, Some(Entry::Load(_)));
+        let (mut basis, _) = self.minimise_load();
+        let is_load = |variable: Option<Variable>| matches!(variable, Some(Variable::Load(_)));
         let load = basis.rows().iter().position(|row| is_load(row.column))?;
-        basis.bound(Entry::Spare, load, load_max_ppb * SCALE)?;
+        basis.bound(Variable::LoadSlack, load, load_max_ppb * SCALE)?;
         let mut lower_ppb = 0;
         for _ in 0..PIVOTS_MAX {
             let reduced = self.reduce_cost(&mut basis, load_max_ppb, cost, &mut lower_ppb);
@@ -41,7 +42,7 @@ impl<const ROWS: usize> Program<'_, ROWS> {
     /// One pivot that reduces the cost. Returns `None` at the optimum, or on overflow.
     fn reduce_cost(
         &self,
-        basis: &mut Basis<Entry, ROWS>,
+        basis: &mut Basis<Variable, ROWS>,
         load_max_ppb: i64,
         cost: &impl Fn(MemberSet) -> u32,
         lower_ppb: &mut u64,
@@ -51,44 +52,47 @@ impl<const ROWS: usize> Program<'_, ROWS> {
         let mut prices = [0i64; ROWS];
         for row in basis.rows() {
             let cost = match row.column {
-                Some(Entry::Read(quorum)) => i64::from(cost(quorum)) * read_unit,
-                Some(Entry::Write(quorum)) => i64::from(cost(quorum)) * write_unit,
-                Some(Entry::Load(_) | Entry::Spare | Entry::Idle(_)) | None => continue,
+                Some(Variable::Read(quorum)) => i64::from(cost(quorum)) * read_unit,
+                Some(Variable::Write(quorum)) => i64::from(cost(quorum)) * write_unit,
+                Some(Variable::Load(_) | Variable::LoadSlack | Variable::Slack(_)) | None => {
+                    continue;
+                }
             };
-            for (price, part) in prices.iter_mut().zip(row.inverse) {
-                *price = price.checked_add(part.checked_mul(cost)?)?;
+            for (price, coefficient) in prices.iter_mut().zip(row.inverse) {
+                *price = price.checked_add(coefficient.checked_mul(cost)?)?;
             }
         }
-        let entry = if let Some(limit) = self.negative_price(&prices) {
-            Entry::Idle(limit)
+        let variable = if let Some(constraint) = self.negative_price(&prices) {
+            Variable::Slack(constraint)
         } else {
             let determinant = basis.determinant();
-            let least =
-                |side, unit| self.least(side, &prices, determinant.checked_mul(unit)?, cost);
-            let read = least(&self.reads, read_unit)?;
-            let write = least(&self.writes, write_unit)?;
+            let cheapest_on = |side, unit| {
+                self.cheapest_quorum(side, &prices, determinant.checked_mul(unit)?, cost)
+            };
+            let read = cheapest_on(&self.reads, read_unit)?;
+            let write = cheapest_on(&self.writes, write_unit)?;
 
             // The dual bound: the price of the necessary work, minus that of the allowed capacity.
-            let spent = i128::from(read.1) * i128::from(self.reads.share)
+            let work_price = i128::from(read.1) * i128::from(self.reads.share)
                 + i128::from(write.1) * i128::from(self.writes.share);
-            let allowed: i128 = (prices.iter().zip(self.limits()))
+            let capacity_price: i128 = (prices.iter().zip(self.capacities()))
                 .map(|(price, capacity)| {
                     i128::from(*price) * i128::from(capacity * (load_max_ppb + ROUNDING_PPB))
                 })
                 .sum();
             let unit = i128::from(determinant) * i128::from(read_unit * write_unit);
-            let bound = (spent - allowed).checked_div(unit)?;
+            let bound = (work_price - capacity_price).checked_div(unit)?;
             *lower_ppb = u64::try_from(bound).map_or(*lower_ppb, |bound| bound.max(*lower_ppb));
-            self.cheaper(&prices, read, write)?
+            self.improving_quorum(&prices, read, write)?
         };
-        let column = self.column(entry);
+        let column = self.column(variable);
         let leaving = basis.leaving(&column)?;
-        basis.exchange(entry, &column, leaving)
+        basis.exchange(variable, &column, leaving)
     }
 
     /// The quorum with the least sum of its own cost, in the given unit, and the prices of its
     /// members.
-    fn least(
+    fn cheapest_quorum(
         &self,
         side: &Side<'_, ROWS>,
         prices: &Vector<ROWS>,
@@ -102,11 +106,11 @@ impl<const ROWS: usize> Program<'_, ROWS> {
             }
         }
         let price = |quorum: MemberSet| {
-            let own = i64::from(cost(quorum)).saturating_mul(unit);
+            let own_cost = i64::from(cost(quorum)).saturating_mul(unit);
             let members = quorum
                 .iter()
                 .filter_map(|member| by_member.get(member.index()));
-            let price = members.fold(own, |sum, price| sum.saturating_add(*price));
+            let price = members.fold(own_cost, |sum, price| sum.saturating_add(*price));
             (quorum, price)
         };
         let all = side.quorums.iter().map(price);

@@ -15,24 +15,25 @@ use crate::node::{Node, Timer};
 use crate::raft::Raft;
 use crate::{Config, Event, Term, compiled};
 
-type Machine = Raft<Vec<u8>, 3>;
+type TestNode = Raft<Vec<u8>, 3>;
 
 const FRAME_BYTES: usize = 160;
 
 /// Three nodes, and the frames in flight as (sender, receiver, bytes).
 struct Group {
-    nodes: Vec<Machine>,
+    nodes: Vec<TestNode>,
     frames: Vec<(NodeId, NodeId, Vec<u8>)>,
     now: Instant,
     rng: Jitter,
     /// The number of frames received and sent on the fast path.
-    fast: [u32; 2],
+    fast_frames: [u32; 2],
 }
 
-/// If lending is compiled out, enabling it must have no effect: this driver never answers a fetch.
+/// If catch-up from storage ("lending") is compiled out, this enables it, which must have no
+/// effect. This driver serves no stored entries, so a member would otherwise stay behind.
 fn config(id: u64) -> Config {
     let builder = Config::builder(NodeId::new(id)).frame_bytes_max(FRAME_BYTES);
-    let builder = if compiled::LENDING {
+    let builder = if compiled::CATCH_UP {
         builder
     } else {
         builder.lending()
@@ -43,18 +44,18 @@ fn config(id: u64) -> Config {
 impl Group {
     fn new(seed: u64) -> Self {
         let now = Instant::from_micros(1);
-        let first_node = Machine::found(config(1), vec![0; 2048], seed, now).expect("room");
+        let first_node = TestNode::found(config(1), vec![0; 2048], seed, now).expect("room");
         let mut group = Group {
             nodes: vec![first_node],
             frames: Vec::new(),
             now,
             rng: Jitter::new(seed),
-            fast: [0; 2],
+            fast_frames: [0; 2],
         };
         group.settle();
         for id in 2..=3 {
-            let name = group.nodes[0].group();
-            let joiner = Machine::join(config(id), name, vec![0; 2048], seed + id, now);
+            let group_id = group.nodes[0].group();
+            let joiner = TestNode::join(config(id), group_id, vec![0; 2048], seed + id, now);
             let joiner = joiner.expect("room");
             let identity = joiner.identity();
             group.nodes.push(joiner);
@@ -69,7 +70,7 @@ impl Group {
         group
     }
 
-    fn below(&mut self, limit: u64) -> usize {
+    fn random_below(&mut self, limit: u64) -> usize {
         usize::try_from(self.rng.next_u64() % limit).expect("a small number")
     }
 
@@ -77,13 +78,13 @@ impl Group {
     fn settle(&mut self) {
         for _ in 0..20 {
             self.now = self.now.saturating_add(Duration::from_millis(40));
-            for at in 0..self.nodes.len() {
-                self.nodes[at]
+            for node_index in 0..self.nodes.len() {
+                self.nodes[node_index]
                     .handle_timeout(self.now)
                     .expect("a live node");
             }
             for _ in 0..30 {
-                (0..self.nodes.len()).for_each(|at| self.serve(at));
+                (0..self.nodes.len()).for_each(|node_index| self.drive(node_index));
                 while !self.frames.is_empty() {
                     self.deliver(0);
                 }
@@ -91,11 +92,11 @@ impl Group {
         }
     }
 
-    /// What a driver does after an input.
-    fn serve(&mut self, at: usize) {
-        self.persist(at);
-        while self.send_next(at) {}
-        let node = &mut self.nodes[at];
+    /// Persists, sends and drains all output of one node, as a driver does after an input.
+    fn drive(&mut self, node_index: usize) {
+        self.persist(node_index);
+        while self.send_next(node_index) {}
+        let node = &mut self.nodes[node_index];
         while let Some(committed) = node.poll_committed() {
             assert!(matches!(
                 committed,
@@ -106,8 +107,8 @@ impl Group {
         while node.poll_event().is_some() {}
     }
 
-    fn persist(&mut self, at: usize) {
-        let node = &mut self.nodes[at];
+    fn persist(&mut self, node_index: usize) {
+        let node = &mut self.nodes[node_index];
         while let Some(write) = node.poll_persist() {
             let ticket = write.into_ticket();
             node.handle_persisted(self.now, ticket)
@@ -116,36 +117,37 @@ impl Group {
     }
 
     /// Polls the next frame on both paths and compares the results.
-    fn send_next(&mut self, at: usize) -> bool {
-        let some = [NodeId::new(1 + self.rng.next_u64() % 3)];
-        let ready = match self.below(8) {
-            0 => Ready::Only(&some),
-            1 => Ready::Except(&some),
+    fn send_next(&mut self, node_index: usize) -> bool {
+        let one_node = [NodeId::new(1 + self.rng.next_u64() % 3)];
+        let ready = match self.random_below(8) {
+            0 => Ready::Only(&one_node),
+            1 => Ready::Except(&one_node),
             _ => Ready::All,
         };
-        let node = &mut self.nodes[at];
-        let (mut general, was_silent) = (node.clone(), node.node.sending.is_idle.0);
-        let (mut buffer, mut other) = ([0; FRAME_BYTES], [0; FRAME_BYTES]);
+        let node = &mut self.nodes[node_index];
+        let (mut general, was_idle) = (node.clone(), node.node.sending.is_idle.0);
+        let (mut buffer, mut general_buffer) = ([0; FRAME_BYTES], [0; FRAME_BYTES]);
         let mut probe = node.clone();
-        let (twin, memory) = probe.parts();
-        let fast = twin
-            .try_fast_send(memory, self.now, ready, &mut other)
+        let (probe_node, memory) = probe.node_and_memory();
+        let fast = probe_node
+            .try_fast_send(memory, self.now, ready, &mut general_buffer)
             .is_some();
-        self.fast[1] += u32::from(fast && !was_silent);
+        self.fast_frames[1] += u32::from(fast && !was_idle);
         let draft = node.poll_draft(self.now, ready, &mut buffer).expect("room");
         let frame = draft.map(|draft| draft.fill(0, &[]).expect("an empty snapshot"));
         let expected = {
-            let (node, memory) = general.parts();
-            node.write_next(memory, self.now, ready, &mut other)
+            let (node, memory) = general.node_and_memory();
+            node.write_next(memory, self.now, ready, &mut general_buffer)
         };
-        let expected = expected.map(|written| written.map(|it| Draft(it.in_buffer(&mut other))));
+        let expected =
+            expected.map(|written| written.map(|it| Draft(it.in_buffer(&mut general_buffer))));
         let expected = expected
             .expect("room")
             .map(|draft| draft.fill(0, &[]).expect("an empty snapshot"));
-        assert_eq!(frame, expected, "silent: {was_silent}");
+        assert_eq!(frame, expected, "idle: {was_idle}");
         let frame = frame.map(|frame| (frame.to, frame.bytes.to_vec()));
         // A node that knows it has nothing to send does not record the time.
-        assert!(was_silent || *node == general, "{node:#?}\n{general:#?}");
+        assert!(was_idle || *node == general, "{node:#?}\n{general:#?}");
         let from = node.identity().node;
         let Some((to, bytes)) = frame else {
             return false;
@@ -166,58 +168,65 @@ impl Group {
         };
         let mut general = node.clone();
         let mut probe = node.clone();
-        let (twin, memory) = probe.parts();
-        let fast = twin.try_fast_receive(memory, self.now, from, &frame);
-        self.fast[0] += u32::from(fast.is_some());
-        let piece = node.handle_frame(self.now, from, &frame);
+        let (probe_node, memory) = probe.node_and_memory();
+        let fast = probe_node.try_fast_receive(memory, self.now, from, &frame);
+        self.fast_frames[0] += u32::from(fast.is_some());
+        let chunk = node.handle_frame(self.now, from, &frame);
         let mut expected = None;
-        let done = general.handle_any_frame(self.now, from, &frame, &mut expected);
-        assert_eq!(piece, done.map(|()| expected));
+        let result = general.handle_frame_slow_path(self.now, from, &frame, &mut expected);
+        assert_eq!(chunk, result.map(|()| expected));
         assert!(*node == general, "{node:#?}\n{general:#?}");
         let view: &Node = &node.node;
-        let counted = view.quorum_max(&|slot| slot.progress.matched.value());
-        assert_eq!(view.matched_by_quorum().value(), counted);
-        if let Ok(Some(piece)) = piece {
-            let receipt = piece.into_receipt();
+        let by_general_path = view.quorum_max(&|slot| slot.progress.matched.value());
+        assert_eq!(view.matched_by_quorum().value(), by_general_path);
+        if let Ok(Some(chunk)) = chunk {
+            let receipt = chunk.into_receipt();
             node.handle_stored(self.now, receipt).expect("a live node");
         }
     }
 
     /// Performs one random action on a random node.
     fn step(&mut self) {
-        let at = self.below(self.nodes.len() as u64);
+        let node_index = self.random_below(self.nodes.len() as u64);
         let now = self.now;
-        match self.below(40) {
+        match self.random_below(40) {
             0..12 => {
-                let payload = vec![7; self.below(60)];
+                let payload = vec![7; self.random_below(60)];
                 for node in &mut self.nodes {
                     // Followers refuse it, and so does a leader whose log is full.
                     let _ = node.propose(&payload);
                 }
             }
             12..16 => {
-                self.send_next(at);
+                self.send_next(node_index);
             }
-            16..20 => self.persist(at),
-            20..28 => self.serve(at),
+            16..20 => self.persist(node_index),
+            20..28 => self.drive(node_index),
             28..34 if !self.frames.is_empty() => {
-                let position = self.below(self.frames.len() as u64);
+                let position = self.random_below(self.frames.len() as u64);
                 self.deliver(position);
             }
             34 if !self.frames.is_empty() => drop(self.frames.remove(0)),
-            35 => self.now = now.saturating_add(Duration::from_millis(self.below(90) as u64)),
-            36 => self.nodes[at].handle_timeout(now).expect("a live node"),
+            35 => {
+                self.now = now.saturating_add(Duration::from_millis(self.random_below(90) as u64));
+            }
+            36 => self.nodes[node_index]
+                .handle_timeout(now)
+                .expect("a live node"),
             37 => {
-                let index = self.nodes[at].delivered();
-                let _ = self.nodes[at].compact(index, 0, 0);
+                let index = self.nodes[node_index].delivered();
+                let _ = self.nodes[node_index].compact(index, 0, 0);
             }
             38 => {
-                let _ = self.nodes[at].read(now);
+                let _ = self.nodes[node_index].read(now);
             }
-            39 => match self.below(4) {
-                0 => drop(self.nodes[at].transfer(now, NodeId::new(1 + now.as_micros() % 3))),
-                1 => drop(self.nodes[at].campaign(now)),
-                2 => drop(self.nodes[at].handle_unreachable(now, NodeId::new(2))),
+            39 => match self.random_below(4) {
+                0 => {
+                    let target = NodeId::new(1 + now.as_micros() % 3);
+                    let _ = self.nodes[node_index].transfer(now, target);
+                }
+                1 => drop(self.nodes[node_index].campaign(now)),
+                2 => drop(self.nodes[node_index].handle_unreachable(now, NodeId::new(2))),
                 _ => self.settle(),
             },
             _ => {}
@@ -235,13 +244,14 @@ fn fast_path_matches_the_general_path() {
         }
         group.settle();
         assert!(group.nodes.iter().all(|node| node.term() > Term::ZERO));
-        let counted = fast.iter_mut().zip(group.fast);
+        let counted = fast.iter_mut().zip(group.fast_frames);
         counted.for_each(|(all, one)| *all += one);
     }
     assert!(fast.iter().all(|count| *count > 1000), "{fast:?}");
 }
 
-/// The general path does the same, so only this test notices a fast path that is never taken.
+/// Both paths give the same results, so no other test would notice if the fast path were never
+/// taken.
 #[test]
 fn every_frame_of_a_steady_group_takes_the_fast_path() {
     let mut group = Group::new(1);
@@ -260,11 +270,11 @@ fn every_frame_of_a_steady_group_takes_the_fast_path() {
             }
         }
         let (now, mut frames) = (group.now, 0);
-        for at in [0, 1, 2, 0, 1, 2] {
-            group.persist(at);
-            let (from, mut buffer) = (group.nodes[at].identity().node, [0; FRAME_BYTES]);
+        for node_index in [0, 1, 2, 0, 1, 2] {
+            group.persist(node_index);
+            let (from, mut buffer) = (group.nodes[node_index].identity().node, [0; FRAME_BYTES]);
             loop {
-                let (node, memory) = group.nodes[at].parts();
+                let (node, memory) = group.nodes[node_index].node_and_memory();
                 let Some(written) = node.try_fast_send(memory, now, Ready::All, &mut buffer) else {
                     break;
                 };
@@ -272,7 +282,7 @@ fn every_frame_of_a_steady_group_takes_the_fast_path() {
                 let frame = frame.expect("no snapshot");
                 let mut nodes = group.nodes.iter_mut();
                 let receiver = nodes.find(|node| node.identity().node == frame.to);
-                let (node, memory) = receiver.expect("a member").parts();
+                let (node, memory) = receiver.expect("a member").node_and_memory();
                 assert_eq!(
                     node.try_fast_receive(memory, now, from, frame.bytes),
                     Some(())
@@ -291,20 +301,20 @@ fn group_works_with_and_without_optional_parts() {
     let (now, successor) = (group.now, NodeId::new(2));
     group.nodes[0].transfer(now, successor).expect("a voter");
     let failed = Event::TransferFailed { to: successor };
-    let is_told = compiled::EVENTS && !compiled::TRANSFER;
-    assert_eq!(group.nodes[0].poll_event(), is_told.then_some(failed));
+    let expects_event = compiled::EVENTS && !compiled::TRANSFER;
+    assert_eq!(group.nodes[0].poll_event(), expects_event.then_some(failed));
     group.settle();
     let leader = usize::from(compiled::TRANSFER);
     assert!(group.nodes[leader].is_leader());
 
     // The third node misses an entry that is compacted.
-    let away = group.nodes.pop().expect("three nodes");
+    let offline = group.nodes.pop().expect("three nodes");
     let id = group.nodes[leader].propose(b"missed").expect("room");
     group.settle();
     group.nodes[leader]
         .compact(id.index, 0, 0)
         .expect("applied");
-    group.nodes.push(away);
+    group.nodes.push(offline);
     group.settle();
     assert_eq!(group.nodes[2].snapshot().last, id);
 

@@ -1,4 +1,6 @@
-//! Tests of the window's size limits and equality.
+//! Tests of the size limits and equality of the window, the ring buffer that holds the uncompacted
+//! log. Its *reserve* is the space that proposals leave for no-ops and configurations. It needs one
+//! *offset* per entry.
 
 use std::vec;
 
@@ -12,8 +14,8 @@ fn empty_window_accepts_exactly_its_largest_entry() {
         assert_eq!(Window::new(smallest - 1, members).err(), Some(smallest));
         for memory_len in (smallest..smallest * 4).step_by(7) {
             let window = Window::new(memory_len, members).expect("large enough");
-            let end =
-                window.data_at(window.data_len as usize) + 2 * window.configuration_bytes as usize;
+            let end = window.buffer_offset(window.data_len as usize)
+                + 2 * window.configuration_bytes as usize;
             assert_eq!(end, memory_len, "all of the memory is used");
             let largest = window.entry_bytes_max();
             assert!(
@@ -41,7 +43,7 @@ fn configurations_are_kept_beside_the_entries() {
         .append(&mut memory, Term::new(1), kind, &longest)
         .expect("fits");
     window
-        .keep_configuration(&mut memory, LogIndex::new(1))
+        .copy_to_base_configuration(&mut memory, LogIndex::new(1))
         .expect("it is there");
     window
         .compact(&memory, LogIndex::new(1))
@@ -53,7 +55,7 @@ fn configurations_are_kept_beside_the_entries() {
     assert_eq!(
         window.base_configuration(&memory),
         longest,
-        "staged is not in force"
+        "a staged configuration is not active yet"
     );
     let base = EntryId::new(LogIndex::new(50), Term::new(3));
     window.install(&mut memory, base).expect("staged");
@@ -77,7 +79,7 @@ fn the_smallest_window_has_nothing_to_spare() {
         let smallest = Window::bytes_min(members);
         let window = Window::new(smallest, members).expect("large enough");
         assert_eq!(window.data_len, 2 * window.reserve);
-        assert_eq!(window.offsets, 32);
+        assert_eq!(window.offset_count, 32);
     }
 }
 
@@ -86,10 +88,10 @@ fn the_smallest_window_has_nothing_to_spare() {
 fn room_to_lead_is_exact_in_an_unwrapped_window() {
     let longest = vec![3; configuration_bytes_max(MEMBERS)];
     let (mut has_room, mut has_none) = (0, 0);
-    for less in 0..100 {
-        let mut pair = Pair::new(Window::bytes_min(MEMBERS));
-        let reached = Reached::default();
-        pair.operate(&Operation::Fill(less), &reached);
+    for spare in 0..100 {
+        let mut pair = WindowAndModel::new(Window::bytes_min(MEMBERS));
+        let coverage = Coverage::default();
+        pair.operate(&Operation::Fill(spare), &coverage);
         let (mut window, mut memory) = (pair.window, pair.memory);
         let reported = window.has_room_to_lead();
         let term = Term::new(1);
@@ -97,7 +99,7 @@ fn room_to_lead_is_exact_in_an_unwrapped_window() {
             .append(&mut memory, term, EntryKind::NoOp, &[])
             .and_then(|()| window.append(&mut memory, term, EntryKind::Configuration, &longest))
             .is_ok();
-        assert_eq!(reported, fits, "{less} bytes are free");
+        assert_eq!(reported, fits, "{spare} bytes are free");
         (has_room, has_none) = (
             has_room + u32::from(reported),
             has_none + u32::from(!reported),
@@ -105,16 +107,21 @@ fn room_to_lead_is_exact_in_an_unwrapped_window() {
     }
     assert!(has_room > 0 && has_none > 0);
     // The same holds when offsets run out.
-    let mut pair = Pair::new(Window::bytes_min(MEMBERS));
-    for used in 1..=pair.window.offsets {
+    let mut pair = WindowAndModel::new(Window::bytes_min(MEMBERS));
+    for used in 1..=pair.window.offset_count {
         let entry = (Term::new(1), EntryKind::NoOp, Vec::new());
         pair.append(entry, false).expect("there is room");
-        let places = pair.window.offsets - used;
-        assert_eq!(pair.window.has_room_to_lead(), places >= 2, "{places}");
+        let free_offsets = pair.window.offset_count - used;
+        assert_eq!(
+            pair.window.has_room_to_lead(),
+            free_offsets >= 2,
+            "{free_offsets}"
+        );
     }
 }
 
-/// Windows with the same ends are equal and have equal hashes; others differ in both.
+/// Windows with the same base and last entry are equal and have equal hashes; others differ in
+/// both.
 #[test]
 fn windows_are_compared_by_their_ends() {
     use core::hash::BuildHasher as _;
