@@ -247,7 +247,10 @@ fn the_engine_keeps_its_invariants_under_faults() {
         match catch_unwind(|| run::run(seed, &options)) {
             Ok(reached) => (reached.0.into_iter()).for_each(|(case, n)| coverage.add(case, n)),
             Err(_) => {
-                eprintln!("replay: SEED={seed} cargo test -p raft-driver the_engine_keeps\n");
+                eprintln!(
+                    "replay: SEED={seed} cargo test -p raft-driver --test {} the_engine_keeps\n",
+                    env!("CARGO_CRATE_NAME")
+                );
                 failed.push(seed);
             }
         }

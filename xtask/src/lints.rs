@@ -26,7 +26,9 @@ const RUSTDOC: &str =
 pub(crate) fn clippy(context: &Context) -> Result<()> {
     warning_fails_the_check(context)?;
     let check = |words: &[&str]| cargo(context, &[&["check"], words].concat());
-    context.run(check(&["--all-targets", "--all-features"]).args(selection(context)?))?;
+    // `--all-targets` leaves out the test programs that have `test = false`.
+    let everything = ["--all-targets", "--test", "*", "--all-features"];
+    context.run(check(&everything).args(selection(context)?))?;
     context.run(&mut check(&["-p", "conformance"]))?;
     // With default features. Apart from the core crates, no other crate would differ.
     context.run(&mut check(&["--lib", "-p", "raft-driver", "-p", "device"]))?;

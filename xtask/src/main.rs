@@ -184,7 +184,8 @@ fn main() -> ExitCode {
 }
 
 fn long_steps() -> String {
-    steps::LONG.map(shown_name).join(", ")
+    let names: Vec<_> = steps::LONG.iter().map(|word| shown_name(word)).collect();
+    names.join(", ")
 }
 
 /// The steps that the words name, in the order of the table; `None` when a word is unknown or there is none.

@@ -1,9 +1,9 @@
 //! Runs three steps at a time, because many steps wait or use only one CPU.
 //!
 //! Each step is a process whose output is printed when it ends, so outputs never interleave. The
-//! first lane builds in the workspace's target folder, which cargo locks for one build at a time,
-//! and runs the tests with deadlines. The other lanes have their own folders and successively lower
-//! priorities. A lane with no steps left takes steps from another.
+//! first lane runs the tests with deadlines, and the other lanes have successively lower priorities.
+//! Steps that share a target folder build one at a time, because cargo locks it. A lane with no
+//! steps left takes steps from another.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -22,10 +22,15 @@ pub(crate) const ONE_OF_SEVERAL: &str = "--one-of-several";
 
 /// The steps of the other lanes, in order, with each lane's `nice` level.
 ///
-/// `simulate`, `proof` and `boards` need programs of the first lane, so they come when those are built. `bare-metal` is the last
-/// of all, because its many small programs keep every processor busy.
+/// These only compute, so they fill the time in which the tests of the first lane wait. `bare-metal`
+/// is the last of all, because its many small programs keep every processor busy.
 const APART: [(&str, &[&str]); 2] = [
-    ("5", &["museum", "simulate", "proof", "boards"]),
+    (
+        "5",
+        &[
+            "clippy", "doc", "promises", "museum", "simulate", "proof", "boards",
+        ],
+    ),
     (
         "15",
         &[
@@ -186,7 +191,7 @@ mod tests {
         let [first, apart @ ..] = lanes(&steps).map(words);
         assert_eq!(apart, APART.map(|(_, words)| words));
         assert_eq!(first.len() + apart.concat().len(), steps.len());
-        assert!(first.starts_with(&["fmt", "style", "clippy", "unit"]));
+        assert!(first.starts_with(&["fmt", "style", "unit", "integration"]));
     }
 
     #[test]

@@ -54,8 +54,18 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "unit",
-        what: "`cargo test`: all tests, with all features",
+        what: "`cargo test`, with all features",
         run: unit::step,
+    },
+    Step {
+        word: "integration",
+        what: "the long test programs of raft-driver, the simulator, kv and mesh",
+        run: unit::integration,
+    },
+    Step {
+        word: "on-paxos",
+        what: "raft-driver's tests, on paxos-driver",
+        run: unit::on_paxos,
     },
     Step {
         word: "features",
@@ -174,12 +184,17 @@ pub(crate) const STEPS: &[Step] = &[
     },
 ];
 
-/// The steps whose builds do not fit into CI's time. The soak test runs them.
-pub(crate) const LONG: [&str; 7] = [
+/// The steps that do not fit into the time of `.ci/run`. The workflows and the soak test run them.
+pub(crate) const LONG: &[&str] = &[
+    "on-paxos",
     "features",
+    "clients",
+    "course",
     "templates",
     "big-endian",
     "boards",
+    "playground",
+    "simulate",
     "museum",
     "fuzz",
     "outside",
@@ -203,9 +218,12 @@ pub(crate) const CORE_CRATES: [&str; 10] = [
 const ASYNC_CRATES: [&str; 3] = ["links", "raft-driver", "replication-driver"];
 
 /// Workspaces of their own, in which cargo has to be called separately.
-const OTHER_WORKSPACES: [&str; 4] = ["examples/firmware", TEMPLATE, templates::FOLDER, "fuzz"];
-/// The board template of the `device` crate. It is only compiled.
-const TEMPLATE: &str = "examples/nrf52840";
+const OTHER_WORKSPACES: [&str; 4] = [
+    "examples/firmware",
+    templates::SUPERSEDED,
+    templates::FOLDER,
+    "fuzz",
+];
 
 const SIMULATOR_BINARY: &str = "simulator/src/main.rs";
 /// Short runs of the simulator's checks. `soak` runs them for hours.
@@ -298,9 +316,6 @@ fn bare_metal(context: &Context) -> Result<()> {
         libraries.len(),
         sysroot::KINDS.join(", ")
     );
-    let mut cargo = check(&["--target", sysroot::CORTEX_M4]);
-    context.run(cargo.current_dir(context.root.join(TEMPLATE)))?;
-    println!("   and so does the board template of `device`");
     alloc_is_absent(context, &sysroot)?;
     size_report::compare_memory(context, &sysroot)
 }

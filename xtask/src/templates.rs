@@ -12,6 +12,8 @@ use crate::sysroot::{CORTEX_M0, CORTEX_M4, Sysroot};
 use crate::tools::{self, Context, Scratch};
 
 pub(crate) const FOLDER: &str = "examples/templates";
+/// The board template of the `device` crate. It is only compiled.
+pub(crate) const SUPERSEDED: &str = "examples/nrf52840";
 /// Each template has its own copy of these, so that it stands alone.
 const SHARED_FILES: [&str; 4] = [".gitignore", "build.rs", "src/board.rs", "src/lamp.rs"];
 
@@ -79,7 +81,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
             bad_identities_are_refused(&copy, build)?;
         }
     }
-    Ok(())
+    let mut check = sysroot.cargo(context, &["check", "--release", "--target", CORTEX_M4]);
+    context.run(check.current_dir(context.root.join(SUPERSEDED)))
 }
 
 /// The README's first block of commands, without those that need the network or a board.

@@ -1,9 +1,10 @@
-//! The CI steps `unit` and `features`, and the programs that `cargo test` has built.
+//! The CI steps that run the workspace's tests, and the programs that `cargo test` has built.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
+use serde_json::Value;
 
 use crate::tools::Context;
 
@@ -13,6 +14,50 @@ pub(crate) const SMALL_EXAMPLE: &str = "append_header";
 /// The README's test command. `test-support/all-features` turns every feature on for it.
 pub(crate) fn step(context: &Context) -> Result<()> {
     context.stream(&mut context.cargo(&["test"]))
+}
+
+/// The test programs named `all` that have `test = false`, so that a plain `cargo test` leaves them
+/// out. They run without cargo, whose lock on the target folder other steps need meanwhile.
+pub(crate) fn integration(context: &Context) -> Result<()> {
+    let mut cargo = context.cargo(&["test", "--test", "all"]);
+    let programs = test_programs(&mut cargo, |artifact| artifact["target"]["test"] == false)?;
+    ensure!(!programs.is_empty(), "no test program has `test = false`");
+    let failures: Vec<_> = programs
+        .into_iter()
+        .filter_map(|mut program| context.stream(&mut program).err())
+        .map(|error| error.to_string())
+        .collect();
+    ensure!(failures.is_empty(), "{}", failures.join("; "));
+    Ok(())
+}
+
+/// raft-driver's tests, compiled against paxos-driver.
+pub(crate) fn on_paxos(context: &Context) -> Result<()> {
+    context.stream(&mut context.cargo(&["test", "--test", "on_paxos"]))
+}
+
+/// Builds the test programs of a `cargo test` command, and returns those whose artifact message is
+/// accepted. Selecting them with `-p` would choose other features, and build everything again.
+pub(crate) fn test_programs(
+    cargo: &mut Command,
+    is_wanted: impl Fn(&Value) -> bool,
+) -> Result<Vec<Command>> {
+    let output = cargo
+        .args(["--no-run", "--message-format=json-render-diagnostics"])
+        .output()?;
+    let errors = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "the tests do not build:\n{errors}");
+    let program = |line: &str| {
+        let artifact: Value = serde_json::from_str(line).ok()?;
+        let home = Path::new(artifact["manifest_path"].as_str()?).parent()?;
+        let mut command = Command::new(artifact["executable"].as_str()?);
+        command.current_dir(home).env("CARGO_MANIFEST_DIR", home);
+        (artifact["profile"]["test"] == true && is_wanted(&artifact)).then_some(command)
+    };
+    Ok(String::from_utf8(output.stdout)?
+        .lines()
+        .filter_map(program)
+        .collect())
 }
 
 /// Tests the crates whose behaviour depends on features without them. They are selected alone,
@@ -58,6 +103,19 @@ mod tests {
 
     /// `defmt` links only with a firmware's logger, and `_quorate` turns nothing on.
     const LEFT_OUT: [&str; 3] = ["default", "defmt", "_quorate"];
+
+    #[test]
+    fn every_test_program_that_cargo_test_leaves_out_has_a_step() {
+        let context = Context::from_environment(false).unwrap();
+        for package in workspace::packages(&context).unwrap() {
+            for target in package.metadata["targets"].as_array().unwrap() {
+                let name = target["name"].as_str().unwrap();
+                let is_left_out = target["kind"][0] == "test" && target["test"] == false;
+                let has_step = ["all", "on_paxos"].contains(&name);
+                assert!(has_step || !is_left_out, "{}: {name}", package.name);
+            }
+        }
+    }
 
     #[test]
     fn cargo_test_turns_on_every_feature_of_every_library() {

@@ -79,7 +79,13 @@ fn crate_of(mutant: &Mutant) -> &str {
 /// Runs the tests that the mutant names on the copy as it is now, and returns their output.
 fn test(context: &Context, copy: &Copy, mutant: &Mutant) -> Result<String> {
     let mut cargo = copy.debug_cargo(context, &["test", "--package", crate_of(mutant)]);
-    cargo.args(["--all-features", "--tests", "--no-fail-fast", "--"]);
+    cargo.args([
+        "--all-features",
+        "--tests",
+        "--test=*",
+        "--no-fail-fast",
+        "--",
+    ]);
     let (_, output) = tools::capture(cargo.args(&mutant.expected))?;
     Ok(output)
 }

@@ -3,16 +3,14 @@
 //! Each library and server gets a station as soon as it is a member of the workspace, and each fuzz
 //! target and column of the mishap table runs as soon as it exists.
 
-use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
-use serde_json::Value;
+use anyhow::Result;
 
 use super::simulator;
 use crate::tools::Context;
 use crate::workspace::{self, Package};
-use crate::{files, fuzz, mishaps, steps, upgrade};
+use crate::{files, fuzz, mishaps, steps, unit, upgrade};
 
 /// Builds what the slice with this number needs. `None` means that there are no more slices.
 type Prepare = dyn Fn(&Context, u64) -> Result<Option<Slice>>;
@@ -131,7 +129,7 @@ fn tests(context: &Context, package: &Package, number: u64) -> Result<Slice> {
         command.env("SOAK", number.to_string());
     }
     let line = format!(
-        "SOAK={number} cargo test -p {} --all-features",
+        "SOAK={number} cargo test -p {} --all-features --tests --test '*'",
         package.name
     );
     Ok(Slice { line, commands })
@@ -166,30 +164,16 @@ fn models(context: &Context, number: u64) -> Result<Option<Slice>> {
     Ok((!commands.is_empty()).then_some(Slice { line, commands }))
 }
 
-/// The test programs of the package in a folder. They come from the build of the whole workspace,
-/// because `cargo test -p` would choose other features and build everything again.
+/// The test programs of the package in a folder, also those that a plain `cargo test` leaves out.
 fn test_programs(context: &Context, folder: &str) -> Result<Vec<Command>> {
     let mut cargo = match folder {
         "servers/files" => files::test(context)?,
-        _ => context.cargo(&["test"]),
+        _ => context.cargo(&["test", "--tests", "--test", "*"]),
     };
-    let output = cargo
-        .args(["--no-run", "--message-format=json-render-diagnostics"])
-        .output()?;
-    let errors = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "the tests do not build:\n{errors}");
-    let folder = context.root.join(folder);
-    let program = |line: &str| {
-        let artifact: Value = serde_json::from_str(line).ok()?;
-        let home = Path::new(artifact["manifest_path"].as_str()?).parent()?;
-        let mut command = Command::new(artifact["executable"].as_str()?);
-        command.current_dir(home).env("CARGO_MANIFEST_DIR", home);
-        (home == folder && artifact["profile"]["test"] == true).then_some(command)
-    };
-    Ok(String::from_utf8(output.stdout)?
-        .lines()
-        .filter_map(program)
-        .collect())
+    let manifest = context.root.join(folder).join("Cargo.toml");
+    unit::test_programs(&mut cargo, |artifact| {
+        artifact["manifest_path"].as_str() == manifest.to_str()
+    })
 }
 
 /// Every target. The inputs that one slice finds are the corpus of the next.
