@@ -27,8 +27,9 @@ pub(crate) fn clippy(context: &Context) -> Result<()> {
     warning_fails_the_check(context)?;
     let check = |words: &[&str]| cargo(context, &[&["check"], words].concat());
     // `--all-targets` leaves out the test programs that have `test = false`.
-    let everything = ["--all-targets", "--test", "*", "--all-features"];
-    context.run(check(&everything).args(selection(context)?))?;
+    for targets in ["--all-targets", "--test=*"] {
+        context.run(check(&[targets, "--all-features"]).args(selection(context)?))?;
+    }
     context.run(&mut check(&["-p", "conformance"]))?;
     // With default features. Apart from the core crates, no other crate would differ.
     context.run(&mut check(&["--lib", "-p", "raft-driver", "-p", "device"]))?;

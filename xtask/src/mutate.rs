@@ -33,7 +33,7 @@ const fn whole(name: &'static str) -> Subject {
     Subject {
         name,
         files: &["**/*.rs"],
-        tests: &["--tests", "--test=*"],
+        tests: &["--lib", "--test=*"],
     }
 }
 

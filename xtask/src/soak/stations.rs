@@ -129,7 +129,7 @@ fn tests(context: &Context, package: &Package, number: u64) -> Result<Slice> {
         command.env("SOAK", number.to_string());
     }
     let line = format!(
-        "SOAK={number} cargo test -p {} --all-features --tests --test '*'",
+        "SOAK={number} cargo test -p {} --all-features --lib --test '*'",
         package.name
     );
     Ok(Slice { line, commands })
@@ -168,7 +168,7 @@ fn models(context: &Context, number: u64) -> Result<Option<Slice>> {
 fn test_programs(context: &Context, folder: &str) -> Result<Vec<Command>> {
     let mut cargo = match folder {
         "servers/files" => files::test(context)?,
-        _ => context.cargo(&["test", "--tests", "--test", "*"]),
+        _ => context.cargo(&["test", "--lib", "--bins", "--test=*"]),
     };
     let manifest = context.root.join(folder).join("Cargo.toml");
     unit::test_programs(&mut cargo, |artifact| {
