@@ -81,7 +81,7 @@ fn test(context: &Context, copy: &Copy, mutant: &Mutant) -> Result<String> {
     let mut cargo = copy.debug_cargo(context, &["test", "--package", crate_of(mutant)]);
     cargo.args([
         "--all-features",
-        "--tests",
+        "--lib",
         "--test=*",
         "--no-fail-fast",
         "--",
