@@ -85,12 +85,40 @@ pub fn signal(id: u32, signal: Signal) -> io::Result<()> {
 }
 
 /// Whether `SIGSTOP` has reached every thread, which happens only when one of them is scheduled.
-/// Without Linux's `/proc` the answer is always yes.
+///
+/// While a thread is exiting the answer is no, so ask again. A process that has ended is not
+/// paused. On other systems than Linux the answer is always yes.
 #[must_use]
 pub fn is_paused(id: u32) -> bool {
-    let threads = fs::read_dir(format!("/proc/{id}/task"))
-        .into_iter()
-        .flatten();
-    let mut states = threads.filter_map(|it| fs::read_to_string(it.ok()?.path().join("stat")).ok());
-    states.all(|state| ![") R ", ") S ", ") D "].iter().any(|it| state.contains(it)))
+    let is_stopped = |thread: io::Result<fs::DirEntry>| {
+        let stat = thread.and_then(|it| fs::read_to_string(it.path().join("stat")));
+        // The state follows the thread's name, which may contain parentheses itself.
+        stat.is_ok_and(|it| {
+            it.rsplit(')')
+                .next()
+                .is_some_and(|it| it.starts_with(" T "))
+        })
+    };
+    let threads = fs::read_dir(format!("/proc/{id}/task"));
+    !cfg!(target_os = "linux") || threads.is_ok_and(|mut threads| threads.all(is_stopped))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_that_had_ended_counted_as_paused() {
+        let (mut process, _) = Process::spawn_piped(&mut Command::new("cat")).unwrap();
+        let (id, stat) = (process.id(), format!("/proc/{}/stat", process.id()));
+        for (sent, state) in [(Signal::STOP, ") T "), (Signal::KILL, ") Z ")] {
+            signal(id, sent).unwrap();
+            while !fs::read_to_string(&stat).unwrap().contains(state) {
+                thread::yield_now();
+            }
+            assert_eq!(is_paused(id), sent == Signal::STOP);
+        }
+        process.crash();
+        assert!(!is_paused(id));
+    }
 }
