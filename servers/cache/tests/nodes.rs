@@ -12,6 +12,7 @@ use std::process::{Child, Command, Stdio};
 use cache::demo::client::Client;
 use cache::demo::cluster::Cluster;
 use cache::demo::load::Load;
+use loopback::process::{Signal, signal};
 use tokio::runtime::Builder;
 use tokio::task::LocalSet;
 use tokio::time::sleep;
@@ -242,9 +243,7 @@ fn sighup_ends_no_node() {
     let mut output = BufReader::new(node.stdout.take().unwrap());
     output.read_line(&mut line).unwrap();
     // A fatal signal would have been delivered before the end of the input is.
-    let command = format!("kill -HUP {}", node.id());
-    let sent = Command::new("sh").args(["-c", &command]).status();
-    assert!(sent.unwrap().success());
+    signal(node.id(), Signal::HUP).unwrap();
     assert!(node.wait().unwrap().success(), "{line}");
 }
 

@@ -8,9 +8,10 @@ use std::time::Duration;
 use anyhow::Result;
 use files::client::Client;
 use files::local::{Cluster, Server, damage};
+use loopback::process::{Signal, signal};
 use proof_kit::linear::{Timed, search};
 use proof_kit::{Random, random::Stream};
-use rustix::process::{Resource, Rlimit, Signal, kill_process, prlimit};
+use rustix::process::{Resource, Rlimit};
 use tokio::io::AsyncWriteExt as _;
 
 use crate::model::{Operation, Write};
@@ -18,15 +19,8 @@ use crate::support::*;
 
 /// With a limit, writes to files fail as on a full disk.
 fn limit_files(server: &Server, current: Option<u64>) -> Result<()> {
-    Ok(prlimit(
-        Some(pid(server)),
-        Resource::Fsize,
-        Rlimit {
-            current,
-            maximum: None,
-        },
-    )
-    .map(drop)?)
+    let maximum = None;
+    limit(server, Resource::Fsize, Rlimit { current, maximum })
 }
 
 /// One random operation; `None` if it has certainly had no effect and shown nothing.
@@ -216,11 +210,11 @@ async fn a_delete_during_a_cut_frees_the_space_afterwards() -> Result<()> {
     let cluster = start(3, "--shift-time 2s").await?;
     put(&cluster.servers[&1], "a", "bytes").await?;
     await_files(&cluster, 3).await?;
-    kill_process(pid(&cluster.servers[&3]), Signal::STOP)?;
+    signal(pid(&cluster.servers[&3]), Signal::STOP)?;
     call(&cluster.servers[&1].client, "DELETE /bucket/a", &[], "").await?;
     cluster.until(async || cluster.run("purge").await).await?;
     await_files(&cluster, 1).await?;
-    kill_process(pid(&cluster.servers[&3]), Signal::CONT)?;
+    signal(pid(&cluster.servers[&3]), Signal::CONT)?;
     await_files(&cluster, 0).await
 }
 

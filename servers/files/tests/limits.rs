@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures::future::try_join_all;
-use rustix::process::{Resource, Rlimit, prlimit};
+use rustix::process::{Resource, Rlimit};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::support::*;
@@ -17,14 +17,8 @@ async fn more_uploads_than_memory_wait_for_buffers_under_a_cap() -> Result<()> {
     let (server, bytes) = (&cluster.servers[&1], random(8 * MIB));
     // The cap also counts the stacks of threads, and Raft's window.
     let cap = Some(512 * MIB as u64);
-    prlimit(
-        Some(pid(server)),
-        Resource::Data,
-        Rlimit {
-            current: cap,
-            maximum: cap,
-        },
-    )?;
+    let (current, maximum) = (cap, cap);
+    limit(server, Resource::Data, Rlimit { current, maximum })?;
     let (go, told) = tokio::sync::watch::channel(());
     let uploads = (0..72).map(async |_| {
         let mut upload = begin(server, "PUT /bucket/large", bytes.len(), "").await?;
@@ -44,7 +38,7 @@ async fn more_uploads_than_memory_wait_for_buffers_under_a_cap() -> Result<()> {
     for response in tokio::try_join!(try_join_all(uploads), others)?.0 {
         assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     }
-    let peak = peak_mib(pid(server).as_raw_pid() as u32);
+    let peak = peak_mib(pid(server));
     assert!(peak < 256, "{peak} MiB");
     cluster
         .until(async || holds(metric(server, FREE).await? == 256 * MIB))

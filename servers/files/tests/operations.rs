@@ -7,8 +7,8 @@ use files::client::{Client, Key};
 use files::local::{Cluster, Role, damage};
 use files::names::{AccessKey, Rights};
 use harness::secrets::assert_hidden;
+use loopback::process::{Signal, signal};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::*;
 
@@ -257,8 +257,7 @@ async fn with_a_certificate_all_ports_speak_tls() -> Result<()> {
         "no answer",
     );
 
-    let process = Pid::from_raw(processes[0].id().unwrap().try_into()?).unwrap();
-    kill_process(process, Signal::HUP)?;
+    signal(processes[0].id().unwrap(), Signal::HUP)?;
     let logged = async |line: &str| {
         let is_logged = || cluster.servers[&1].log().contains(line);
         let look = async || is_logged().then_some(()).context(line.to_owned());

@@ -7,8 +7,8 @@ use anyhow::Result;
 use files::client::{Client, sha256};
 use files::local::{Cluster, Server};
 use harness::secrets::assert_hidden;
+use loopback::process::{Signal, signal};
 use rcgen::{CertificateParams, KeyPair};
-use rustix::process::{Signal, kill_process};
 use tokio::io::AsyncWriteExt as _;
 
 use crate::support::*;
@@ -322,7 +322,7 @@ async fn the_s3_port_has_a_certificate_of_its_own_that_is_renewed_and_names_its_
     };
     logged("a certificate in s3.pem has expired").await?;
     logged("answers S3 at https").await?;
-    kill_process(pid(server), Signal::HUP)?;
+    signal(pid(server), Signal::HUP)?;
     logged("read the certificates again").await?;
     fs::write(
         root.join("s3.key"),

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use files::client::{Client, elements};
 use files::local::{Cluster, Server};
-use rustix::process::Pid;
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -152,8 +152,14 @@ pub(crate) async fn await_files(cluster: &Cluster, wanted: usize) -> Result<()> 
     cluster.until(compare).await
 }
 
-pub(crate) fn pid(server: &Server) -> Pid {
-    Pid::from_raw(server.process.as_ref().unwrap().id().unwrap() as i32).unwrap()
+pub(crate) fn pid(server: &Server) -> u32 {
+    server.process.as_ref().unwrap().id().unwrap()
+}
+
+/// Sets a resource limit of a running server.
+pub(crate) fn limit(server: &Server, resource: Resource, limit: Rlimit) -> Result<()> {
+    let id = Pid::from_raw(pid(server).try_into()?).context("no process")?;
+    Ok(prlimit(Some(id), resource, limit).map(drop)?)
 }
 
 pub(crate) fn peak_mib(process: u32) -> usize {

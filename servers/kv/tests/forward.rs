@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use crate::support::{Client, Node, ask_leader, for_both, leader, signal, trio_with, wait_for};
+use crate::support::{
+    Client, Node, Signal, ask_leader, for_both, leader, signal, trio_with, wait_for,
+};
 
 for_both! {
     a_follower_answers_as_the_leader_does;
@@ -159,7 +161,7 @@ fn a_lost_answer_is_uncertain_and_the_connection_goes_on(protocol: &str) {
         "XREADGROUP GROUP g c BLOCK 0 STREAMS jobs >",
     );
     // Its connections stay open, as in a partition.
-    signal(&nodes[0], "STOP");
+    signal(&nodes[0], Signal::STOP);
     assert!(writer.answer().starts_with("-UNCERTAIN "));
     ask_leader(&nodes[1..], &["XADD", "jobs", "1-1", "do", "this"]);
     assert_eq!(reader.answer(), "jobs\n1-1\ndo\nthis");

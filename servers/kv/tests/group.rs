@@ -5,7 +5,9 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::support::{Client, Node, ask_leader, for_both, leader, run, signal, trio, wait_for};
+use crate::support::{
+    Client, Node, Signal, ask_leader, for_both, leader, run, signal, trio, wait_for,
+};
 
 for_both! {
     three_processes_agree_and_survive_their_leader_and_a_restart;
@@ -185,14 +187,14 @@ fn a_leader_that_was_asleep_does_not_answer_with_old_values(protocol: &str) {
     let first = leader(&nodes).unwrap();
     let mut asleep = nodes[first].connect();
     assert_eq!(asleep.call(&["SET", "a", "old"]), "+OK");
-    signal(&nodes[first], "STOP");
+    signal(&nodes[first], Signal::STOP);
     let others = nodes.iter().filter(|node| node.id != nodes[first].id);
     wait_for_answer(others, &["SET", "a", "new"], "+OK");
 
     // When it wakes up, these are there before it can hear of its successor.
     asleep.push(&["GET", "a"]);
     asleep.push(&["SET", "a", "older"]);
-    signal(&nodes[first], "CONT");
+    signal(&nodes[first], Signal::CONT);
     let answers = [asleep.answer(), asleep.answer()];
     let is_safe = |answer: &String| answer.starts_with('-');
     assert!(answers.iter().all(is_safe), "{answers:?}");

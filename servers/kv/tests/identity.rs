@@ -6,8 +6,8 @@ use std::net::TcpStream;
 use std::path::Path;
 
 use crate::support::{
-    Client, Node, ask_leader, copy_directory, for_both, free_addresses, refusal, run, signal, trio,
-    wait_for,
+    Client, Node, Signal, ask_leader, copy_directory, for_both, free_addresses, refusal, run,
+    signal, trio, wait_for,
 };
 
 for_both! {
@@ -55,9 +55,9 @@ fn a_copy_of_a_running_member_stops_and_the_original_stays(protocol: &str) {
     assert!(said.contains("run `kv join` with another id"), "{said}");
 
     fs::create_dir_all(root.path().join("second")).unwrap();
-    signal(&nodes[2], "STOP");
+    signal(&nodes[2], Signal::STOP);
     copy_directory(&nodes[2].directory, &second.directory);
-    signal(&nodes[2], "CONT");
+    signal(&nodes[2], Signal::CONT);
     insist_on_addresses(&mut second);
     second.start();
     let said = second.last_words();

@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::support::{
-    Client, Node, ask_leader, copy_directory, for_both, leader, refusal, run, signal, trio,
+    Client, Node, Signal, ask_leader, copy_directory, for_both, leader, refusal, run, signal, trio,
     wait_for,
 };
 
@@ -92,9 +92,9 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
         let leading = leader(&nodes)?;
         let index = (leading + 1) % 3;
         write(&nodes, index);
-        signal(&nodes[index], "STOP");
+        signal(&nodes[index], Signal::STOP);
         copy_directory(&nodes[index].directory, &image);
-        signal(&nodes[index], "CONT");
+        signal(&nodes[index], Signal::CONT);
         (0..5).for_each(|_| write(&nodes, index));
         nodes[index].kill();
         fs::remove_dir_all(&nodes[index].directory).unwrap();

@@ -6,7 +6,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::support::{
-    Client, Node, for_both, is_excuse, leader, settled_leader, signal, trio, trio_with, wait_for,
+    Client, Node, Signal, for_both, is_excuse, leader, settled_leader, signal, trio, trio_with,
+    wait_for,
 };
 
 for_both! {
@@ -48,10 +49,10 @@ fn answers_alone(nodes: &[Node]) -> bool {
     });
     assert_eq!(answer, "+OK");
     let others = || (0..nodes.len()).filter(|index| *index != first);
-    others().for_each(|index| signal(&nodes[index], "STOP"));
+    others().for_each(|index| signal(&nodes[index], Signal::STOP));
     client.push(&["GET", "alone"]);
     let is_answered = client.is_answered_within(Duration::from_secs(1));
-    others().for_each(|index| signal(&nodes[index], "CONT"));
+    others().for_each(|index| signal(&nodes[index], Signal::CONT));
     let answer = client.answer();
     assert!(answer == "yes" || answer.starts_with('-'), "{answer}");
     is_answered && answer == "yes"
@@ -99,7 +100,7 @@ fn reads_by_lease_are_right_across_changes_of_leader(protocol: &str) {
 
     // A leader sleeps past its lease, and wakes up without having heard of another.
     assert_eq!(next.call(&["SET", "n", "old"]), "+OK");
-    signal(&nodes[second], "STOP");
+    signal(&nodes[second], Signal::STOP);
     let others = [first, (second + 1) % 3];
     let third = wait_for("another leader", || {
         let is_it = |index: &usize| nodes[*index].leads();
@@ -110,7 +111,7 @@ fn reads_by_lease_are_right_across_changes_of_leader(protocol: &str) {
         (client.call(&["SET", "n", "new"]) == "+OK").then_some(())
     });
     next.push(&["GET", "n"]);
-    signal(&nodes[second], "CONT");
+    signal(&nodes[second], Signal::CONT);
     let answer = next.answer();
     assert!(answer.starts_with('-'), "{answer}");
     count(&mut client, 300, 400);

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Client, Node, for_both, leader, signal, trio, wait_for};
+use crate::support::{Client, Node, Signal, for_both, leader, signal, trio, wait_for};
 
 for_both! {
     what_was_taken_is_answered_and_kept;
@@ -24,7 +24,7 @@ fn what_was_taken_is_answered_and_kept(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut node = Node::new(root.path(), 1);
     node.found(protocol);
-    for name in ["TERM", "INT"] {
+    for (name, sent) in [("TERM", Signal::TERM), ("INT", Signal::INT)] {
         node.start();
         wait_for("a leader", || node.leads().then_some(()));
         let mut idle = node.connect();
@@ -34,7 +34,7 @@ fn what_was_taken_is_answered_and_kept(protocol: &str) {
         for number in 0..2000 {
             client.push(&["SET", &format!("{name}{number}"), "x"]);
         }
-        signal(&node, name);
+        signal(&node, sent);
         let mut answers = 0;
         loop {
             match client.answer().as_str() {
@@ -64,7 +64,7 @@ fn a_leader_that_ends_hands_over_and_nobody_waits_for_an_election(protocol: &str
     let first = leader(&nodes).unwrap();
     let mut client = nodes[first].connect();
     assert_eq!(client.call(&["SET", "a", "1"]), "+OK");
-    signal(&nodes[first], "TERM");
+    signal(&nodes[first], Signal::TERM);
     assert_eq!(end(&mut nodes[first]).0, Some(0), "{}", nodes[first].log());
     let log = nodes[first].log();
     // It knew the next leader before it ended.
@@ -107,7 +107,7 @@ fn who_cannot_be_answered_is_told_so_in_time(protocol: &str) {
     let value = "v".repeat(100_000);
     (0..20).for_each(|_| deaf.push(&["ECHO", &value]));
     std::thread::sleep(Duration::from_millis(100));
-    signal(&nodes[first], "TERM");
+    signal(&nodes[first], Signal::TERM);
     let address = nodes[first].client;
     wait_for("no new clients", || {
         Client::connect(address).is_none().then_some(())
@@ -130,12 +130,12 @@ fn a_second_signal_ends_at_once() {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio("raft", root.path());
     let (first, mut client) = stranded(&mut nodes);
-    signal(&nodes[first], "TERM");
+    signal(&nodes[first], Signal::TERM);
     wait_for("the first signal", || {
         nodes[first].log().contains("SIGTERM: ending").then_some(())
     });
     let start = Instant::now();
-    signal(&nodes[first], "TERM");
+    signal(&nodes[first], Signal::TERM);
     let (code, at) = end(&mut nodes[first]);
     assert_eq!(code, Some(1));
     assert!(at - start < Duration::from_secs(3));

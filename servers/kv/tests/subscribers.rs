@@ -2,7 +2,7 @@
 
 use crate::metrics::sample;
 use crate::support::{
-    Client, Node, for_both, form_group, free_addresses, leader, signal, trio, wait_for,
+    Client, Node, Signal, for_both, form_group, free_addresses, leader, signal, trio, wait_for,
 };
 
 for_both! {
@@ -114,7 +114,7 @@ fn a_watcher_is_told_when_the_history_does_not_reach_so_far(protocol: &str) {
     let mut watcher = subscribe(&stopped, "subscribe", "__changes@now__:key");
     let mut listener = subscribe(&stopped, "subscribe", "news");
     let (start, _) = hear(&mut watcher);
-    signal(&stopped, "STOP");
+    signal(&stopped, Signal::STOP);
     let long = "k".repeat(256 * 1024);
     for _ in 0..96 {
         ask(&nodes, &["SET", &long, "1"]);
@@ -123,7 +123,7 @@ fn a_watcher_is_told_when_the_history_does_not_reach_so_far(protocol: &str) {
     assert_eq!(hear(&mut late).1, "key missed");
     // The log does not reach back to this node either, so it gets a snapshot.
     crate::growth::drop_log(&nodes, &stopped);
-    signal(&stopped, "CONT");
+    signal(&stopped, Signal::CONT);
     assert_eq!(hear(&mut watcher).1, "key missed");
     assert_eq!(listener.answer(), "", "cut off");
     nodes.push(stopped);

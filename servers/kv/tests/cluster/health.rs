@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::{add, cluster, group};
 use crate::forward::talk;
-use crate::support::{Node, ask_leader, for_both, form_group, leader, signal, wait_for};
+use crate::support::{Node, Signal, ask_leader, for_both, form_group, leader, signal, wait_for};
 
 for_both! {
     hung_and_dead_nodes_were_listed_as_healthy;
@@ -58,13 +58,13 @@ fn hung_and_dead_nodes_were_listed_as_healthy(protocol: &str) {
     await_verdict(&a, &b[2], ONLINE);
     let leading = wait_for("a leader", || leader(&a));
     a.rotate_left(leading);
-    signal(&a[2], "STOP");
+    signal(&a[2], Signal::STOP);
     await_verdict(a[..2].iter().chain(&b), &a[2], FAILED);
     wait_for("one replica", || {
         let count = a[leader(&a[..2])?].field("connected_slaves");
         count.filter(|it| it == "1")
     });
-    signal(&a[2], "CONT");
+    signal(&a[2], Signal::CONT);
     await_verdict(a.iter().chain(&b), &a[2], ONLINE);
 
     drop(b);
@@ -90,7 +90,7 @@ fn an_empty_node_answered_reads(protocol: &str) {
     new.join(&first[0]);
     let is_listed = wait_for("its address", || verdict(&first[0], &new));
     assert!(is_listed.starts_with("false"), "{is_listed}");
-    signal(&first[0], "STOP");
+    signal(&first[0], Signal::STOP);
     // A restart does not fill it either.
     for _ in 0..2 {
         new.kill();
@@ -108,7 +108,7 @@ fn an_empty_node_answered_reads(protocol: &str) {
         }
         assert_eq!(new.field("loading").unwrap(), "1");
     }
-    signal(&first[0], "CONT");
+    signal(&first[0], Signal::CONT);
     await_verdict(&first, &new, ONLINE);
     assert_eq!(talk(&mut new.connect(), "READONLY; GET a"), "+OK; $1 1");
 }

@@ -3,7 +3,7 @@
 use super::health::shards;
 use super::{add, cluster, group};
 use crate::subscribers::subscribe;
-use crate::support::{Client, Node, ask_leader, for_both, leader, signal, wait_for};
+use crate::support::{Client, Node, Signal, ask_leader, for_both, leader, signal, wait_for};
 
 for_both! {
     messages_were_lost_when_a_leader_of_either_shard_failed;
@@ -46,7 +46,7 @@ fn a_burst_overflowed_the_queue_of_a_slow_shard() {
     let messages = || (0..150).map(|number| format!("{number}{}", "x".repeat(100_000)));
     wait_for("a whole burst", || {
         let (mut listener, mut client) = (listen(&b[0], a), a[0].connect());
-        signal(&b[0], "STOP");
+        signal(&b[0], Signal::STOP);
         let mut rest = messages();
         // The publisher is made to wait.
         let has_waited = rest.any(|message| {
@@ -54,7 +54,7 @@ fn a_burst_overflowed_the_queue_of_a_slow_shard() {
             let is_answered = client.is_answered_within(core::time::Duration::from_secs(1));
             !(is_answered && client.answer() == ":0")
         });
-        signal(&b[0], "CONT");
+        signal(&b[0], Signal::CONT);
         rest.for_each(|message| client.push(&["PUBLISH", "news", &message]));
         (hears(&mut listener, messages()) && has_waited).then_some(())
     });
@@ -96,13 +96,13 @@ fn a_subscriber_that_missed_messages_stayed_connected() {
     let [a, b] = &["a", "b"].map(|name| [group(root.path(), name, "raft")]);
     unite(&a[0], &b[0]);
     let mut listener = listen(&b[0], a);
-    signal(&b[0], "STOP");
+    signal(&b[0], Signal::STOP);
     // The last ones are answered once the shard is given up.
     for _ in 0..24 {
         ask_leader(a, &["PUBLISH", "other", &"x".repeat(400_000)]);
     }
     assert_ne!(a[0].field("shard_lost_messages_total").unwrap(), "0");
-    signal(&b[0], "CONT");
+    signal(&b[0], Signal::CONT);
     assert_eq!(listener.answer(), "");
     listen(&b[0], a);
 }
@@ -117,7 +117,7 @@ fn a_restart_lost_the_first_message_silently() {
     a[0].connect();
     unite(&a[0], &b[0]);
     let mut listener = subscribe(&b[0], "subscribe", "news");
-    signal(&b[0], "STOP");
+    signal(&b[0], Signal::STOP);
     ask_leader(&a, &["PUBLISH", "news", "first"]);
     // The message leaves the window, so the next start does not find it.
     for _ in 0..40 {
@@ -125,6 +125,6 @@ fn a_restart_lost_the_first_message_silently() {
     }
     a[0].end();
     a[0].start();
-    signal(&b[0], "CONT");
+    signal(&b[0], Signal::CONT);
     assert_eq!(listener.answer(), "");
 }

@@ -10,6 +10,7 @@ use std::process::{Command, Output, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+pub use loopback::process::Signal;
 use loopback::process::{Process, is_paused};
 use resp::encode;
 use resp::reply;
@@ -270,12 +271,10 @@ pub fn copy_directory(from: &Path, to: &Path) {
 }
 
 /// Sends a signal to the process of a node.
-pub fn signal(node: &Node, name: &str) {
+pub fn signal(node: &Node, signal: Signal) {
     let process = node.process.as_ref().unwrap().id();
-    let command = format!("kill -{name} {process}");
-    let sent = Command::new("sh").args(["-c", &command]).status();
-    assert!(sent.unwrap().success());
-    if name == "STOP" {
+    loopback::process::signal(process, signal).unwrap();
+    if signal == Signal::STOP {
         wait_for("the pause", || is_paused(process).then_some(()));
     }
 }

@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use harness::secrets::assert_hidden;
 
 use super::*;
-use crate::support::signal;
+use crate::support::{Signal, signal};
 
 fn expiry_metric(address: SocketAddr, authority: &Authority) -> Option<u64> {
     let connector = client(&authority.certificate()).unwrap();
@@ -41,7 +41,7 @@ fn a_bad_renewal_keeps_the_old_certificate_and_no_secret_reaches_the_log() {
         wait_for("metrics", || expiry_metric(metrics, &old)),
         seconds
     );
-    signal(&node, "HUP");
+    signal(&node, Signal::HUP);
     wait_for_line(&node, "read the certificates again");
 
     let trusted = fs::read_to_string(&used.authority).unwrap();
