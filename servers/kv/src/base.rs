@@ -19,7 +19,14 @@ pub mod tls;
 pub mod version;
 pub mod watch;
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 pub use server_kit::glob;
 
 /// The name of this program in data directories, handshakes and certificates.
 pub const PROGRAM: &str = "kv";
+
+/// Locks a mutex, even if a thread has panicked while it held the lock.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

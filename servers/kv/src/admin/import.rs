@@ -29,11 +29,12 @@ use std::time::Instant;
 
 use anyhow::{Result, bail, ensure};
 
+use crate::base::lock;
 use crate::state::store::slot_of;
 use changes::{Names, Tracker};
 use check::Findings;
 pub use client::Server;
-use client::{Client, End, Side, lock};
+use client::{Client, End, Side};
 pub use key::Rename;
 use key::{Key, examples, now};
 use marker::{MARKER, Marker};

@@ -29,7 +29,7 @@ use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicBool, AtomicU64};
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -37,6 +37,7 @@ use node_io::journal::Position;
 use raft_core::{EntryId, Snapshot};
 use tokio::sync::mpsc as channel;
 
+use crate::base::lock;
 use crate::state::store::{Frozen, Store};
 pub use data::{DataDirectory, NewDirectory, Opened, identity};
 pub use index::{Base, CUT_SIZE, Format, Index, Plan};
@@ -134,10 +135,6 @@ impl Usage {
     fn follow(&self, journal: &Journal) {
         self.is_on_reserve.store(journal.is_on_reserve(), Relaxed);
     }
-}
-
-fn lock(journal: &Mutex<Journal>) -> MutexGuard<'_, Journal> {
-    journal.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {

@@ -19,7 +19,7 @@ use super::engine::readiness::{Readiness, STORING_TIME_MAX};
 use super::gate::Gate;
 use super::handover::Handover;
 use super::health::{Monitor, Start};
-use super::info::{Facts, RaftFacts};
+use super::info::{Facts, PeerFacts, RaftFacts};
 use super::log::Log;
 use super::long::Long;
 use super::metrics::Metrics;
@@ -269,6 +269,27 @@ impl Common {
             write_error: self.trouble.refusal(&self.storage).map(str::to_owned),
             is_loading: self.is_loading || self.is_unfilled(),
             raft,
+        }
+    }
+
+    /// What is known of another member, except its vote and progress, which the engine adds.
+    pub(super) fn peer_facts(&self, node: NodeId) -> PeerFacts {
+        let link = self.links.find(node);
+        PeerFacts {
+            id: node.value(),
+            client: self.store.address(node.value()).map(|known| {
+                let (host, port) = known.client_host_and_port();
+                (host.into(), port)
+            }),
+            is_connected: link.is_some_and(|link| link.is_connected()),
+            health: self.health.of(node.value()),
+            connected: link.and_then(|link| link.connected()),
+            connections: link.map_or(0, |link| link.connections()),
+            failures: link.map_or(0, |link| link.failures()),
+            queued: link.map_or(0, |link| link.queued()),
+            contact: link.and_then(|link| link.contact()),
+            reads: link.and_then(|link| link.reads()),
+            ..PeerFacts::default()
         }
     }
 }

@@ -379,7 +379,7 @@ fn take_byte(rest: &mut &[u8]) -> Result<u8, DecodeError> {
     take_array(rest).map(|[byte]| byte)
 }
 
-fn take_array<const LEN: usize>(rest: &mut &[u8]) -> Result<[u8; LEN], DecodeError> {
+pub(super) fn take_array<const LEN: usize>(rest: &mut &[u8]) -> Result<[u8; LEN], DecodeError> {
     let (bytes, tail) = rest.split_first_chunk().ok_or(DecodeError::Truncated)?;
     *rest = tail;
     Ok(*bytes)

@@ -10,7 +10,8 @@ use std::thread;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::client::{Client, Map, Side, bytes, field, figure, items, lock};
+use super::client::{Client, Map, Side, bytes, field, figure, items};
+use crate::base::lock;
 use crate::io::client::Lost;
 
 /// Notifications are read this often, so that they do not pile up in the source's memory.

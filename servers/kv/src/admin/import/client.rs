@@ -7,7 +7,7 @@
 use core::mem::take;
 use core::ops::Range;
 use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use hashring::interop::redis::SLOTS;
@@ -15,6 +15,7 @@ use resp::reply::Reply;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::base::endpoint::Endpoint;
+use crate::base::lock;
 use crate::base::protection::Trust;
 use crate::io::access::Access;
 use crate::io::client::{Connection, Lost};
@@ -76,10 +77,6 @@ pub(super) struct Client {
     words: Vec<Range<usize>>,
     text: Vec<u8>,
     runtime: Runtime,
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 pub(super) fn bytes<'a>(reply: &Reply<'a>) -> Option<&'a [u8]> {

@@ -8,9 +8,10 @@ use std::time::Instant;
 
 use anyhow::Result;
 
-use super::client::{Client, End, Side, lock};
+use super::client::{Client, End, Side};
 use super::key::Key;
 use super::read::{PAGE_BYTES, measure};
+use crate::base::lock;
 use crate::io::client::Lost;
 
 /// Each has one batch in flight, so the source and the target's shards work at the same time.

@@ -8,7 +8,7 @@ use core::net::SocketAddr;
 use core::sync::atomic::{AtomicUsize, Ordering};
 use core::time::Duration;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
 use tokio::task::JoinSet;
@@ -16,6 +16,7 @@ use tokio::time::sleep;
 
 use super::input::Input;
 use super::ledger::{Ledger, Pending};
+use crate::base::lock;
 use crate::io::client::{Connection, Lost};
 use resp::reply::Reply;
 
@@ -133,7 +134,7 @@ impl Load {
     /// The ledger, locked; not to be held across an await.
     pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
         // Only a failed assertion poisons it, and then the writer's task reports that.
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.ledger)
     }
 
     async fn write(self: Arc<Self>) {

@@ -3,7 +3,7 @@
 use core::net::SocketAddr;
 use core::sync::atomic::{AtomicUsize, Ordering};
 use core::time::Duration;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
 use proof_kit::Random;
@@ -19,6 +19,7 @@ use super::model::{Request, Together};
 use super::requests::Wish;
 use super::shards::TAGS;
 use super::verdict::{Judgement, judge};
+use crate::base::lock;
 use crate::chaos::demo::group::NODES;
 use crate::io::client::{Connection, Lost};
 
@@ -103,14 +104,12 @@ impl Clients {
 
     /// The histories, locked; not to be held across an await.
     pub fn histories(&self) -> MutexGuard<'_, Histories> {
-        self.histories
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.histories)
     }
 
     /// What happened so far.
     pub fn tally(&self) -> MutexGuard<'_, Tally> {
-        self.tally.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.tally)
     }
 
     /// Nanoseconds since the run began.

@@ -11,11 +11,13 @@ use core::panic::AssertUnwindSafe;
 use std::collections::BTreeMap;
 use std::io;
 use std::panic::{catch_unwind, set_hook, take_hook};
-use std::sync::{Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Mutex, MutexGuard, Once};
 
 use anyhow::{anyhow, bail, ensure};
 use node_io::{Directory, Error};
 use redb::{Builder, Database, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
+
+use crate::base::lock;
 
 /// The name of the database in the data directory.
 pub(super) const FILE: &str = "kv.redb";
@@ -169,7 +171,7 @@ impl Pages {
 
 impl Overlay {
     fn pages(&self) -> MutexGuard<'_, Pages> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -12,7 +12,7 @@
 //! client address as it comes, so two words may follow that: the dialer's start number in
 //! hexadecimal, and `moved`. A dialer that is told a start number confirms it with an empty frame.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use node_io::ClusterId;
 use node_io::peer::{Greeting, Legacy, Parsed, Sighting};
@@ -20,6 +20,7 @@ use quorum::NodeId;
 
 use super::handshake::{Hello, Welcome, push_text, take, take_text};
 use crate::base::PROGRAM;
+use crate::base::lock;
 
 /// The magic bytes and the version.
 const PREFIX: &[u8] = b"kv-peer\n\x01";
@@ -43,7 +44,7 @@ impl Released {
     }
 
     fn presumed(&self) -> MutexGuard<'_, Option<String>> {
-        self.presumed.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.presumed)
     }
 
     fn decode(&self, mut body: &[u8]) -> Option<Greeting> {

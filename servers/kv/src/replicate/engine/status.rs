@@ -87,24 +87,11 @@ impl Engine {
         let others = others.filter(move |seat| seat.identity.node != own);
         others.map(|seat| {
             let id = seat.identity.node;
-            let link = self.common.links.find(id);
-            let address = self.common.store.address(id.value());
+            let is_voter = seat.standing != Standing::Learner;
             PeerFacts {
-                id: id.value(),
-                is_voter: seat.standing != Standing::Learner,
-                client: address.map(|known| {
-                    let (host, port) = known.client_host_and_port();
-                    (host.into(), port)
-                }),
-                is_connected: link.is_some_and(|link| link.is_connected()),
-                health: self.common.health.of(id.value()),
-                connected: link.and_then(|link| link.connected()),
-                connections: link.map_or(0, |link| link.connections()),
-                failures: link.map_or(0, |link| link.failures()),
-                queued: link.map_or(0, |link| link.queued()),
-                contact: link.and_then(|link| link.contact()),
-                reads: link.and_then(|link| link.reads()),
+                is_voter,
                 progress: self.progress(id),
+                ..self.common.peer_facts(id)
             }
         })
     }

@@ -81,26 +81,10 @@ impl Engine {
     fn peers(&self) -> Vec<PeerFacts> {
         let others = self.state.seats.iter();
         let others = others.filter(|seat| seat.node != self.own.node);
-        let peer = |seat: &Seat| {
-            let (node, link) = (seat.node, self.common.links.find(seat.node));
-            let address = self.common.store.address(node.value());
-            PeerFacts {
-                id: node.value(),
-                is_voter: seat.standing == Standing::Voter,
-                client: address.map(|known| {
-                    let (host, port) = known.client_host_and_port();
-                    (host.into(), port)
-                }),
-                is_connected: link.is_some_and(|link| link.is_connected()),
-                health: self.common.health.of(node.value()),
-                connected: link.and_then(|link| link.connected()),
-                connections: link.map_or(0, |link| link.connections()),
-                failures: link.map_or(0, |link| link.failures()),
-                queued: link.map_or(0, |link| link.queued()),
-                contact: link.and_then(|link| link.contact()),
-                reads: link.and_then(|link| link.reads()),
-                progress: self.leadership.and_then(|_| self.progress(node)),
-            }
+        let peer = |seat: &Seat| PeerFacts {
+            is_voter: seat.standing == Standing::Voter,
+            progress: self.leadership.and_then(|_| self.progress(seat.node)),
+            ..self.common.peer_facts(seat.node)
         };
         others.map(peer).collect()
     }

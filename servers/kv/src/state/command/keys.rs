@@ -386,6 +386,19 @@ pub(crate) fn scan_count(words: &mut Words<'_>) -> Result<u64, CommandError> {
         .ok_or(CommandError::Syntax)
 }
 
+/// The cursor, `COUNT` and `MATCH` of `SSCAN` or `ZSCAN`.
+pub(crate) fn member_scan(mut words: Words<'_>) -> Result<(u64, u64, &[u8]), CommandError> {
+    let (cursor, mut count, mut pattern) = (cursor(&mut words)?, SCAN_COUNT, &b"*"[..]);
+    while let Some(option) = words.next() {
+        match option.to_ascii_uppercase().as_slice() {
+            b"COUNT" => count = scan_count(&mut words)?,
+            b"MATCH" => pattern = words.word()?,
+            _ => return Err(CommandError::Syntax),
+        }
+    }
+    Ok((cursor, count, pattern))
+}
+
 pub(super) fn scan(mut words: Words<'_>) -> Parsed<'_> {
     let cursor = cursor(&mut words)?;
     let (mut count, mut pattern, mut type_name) = (SCAN_COUNT, None, None);

@@ -45,7 +45,7 @@ use super::watch::Watches;
 use super::{Address, Shard, Store};
 use crate::base::timestamp::Timestamp;
 use crate::base::version::Version;
-use crate::state::operation::{DecodeError, Layout};
+use crate::state::operation::{DecodeError, Layout, take_array};
 use crate::state::types::Collection;
 
 const MAGIC: &[u8; 7] = b"kv-map\n";
@@ -226,7 +226,7 @@ fn read<T>(
     let mut input = Input::new(&head, source, unread);
     let operations = match version {
         VERSION => Ok(Version::FIRST),
-        _ => input.item(take).map(|[number]| Version::new(number)),
+        _ => input.item(take_array).map(|[number]| Version::new(number)),
     };
     let parsed = match operations {
         Ok(later) if later > Version::LATEST => Err(LoadError::Operations(later)),
@@ -340,16 +340,16 @@ fn parse_collection(input: &mut Input<'_>) -> Result<Entry, DecodeError> {
 }
 
 fn parse_string(rest: &mut &[u8]) -> Result<Entry, DecodeError> {
-    let key_len = u32::from_le_bytes(take(rest)?);
-    let value_len = u32::from_le_bytes(take(rest)?);
-    let expiry = Timestamp(u64::from_le_bytes(take(rest)?));
+    let key_len = u32::from_le_bytes(take_array(rest)?);
+    let value_len = u32::from_le_bytes(take_array(rest)?);
+    let expiry = Timestamp(u64::from_le_bytes(take_array(rest)?));
     let (key, value) = (take_slice(rest, key_len)?, take_slice(rest, value_len)?);
     Ok(Entry::new(key, value, (expiry.0 != 0).then_some(expiry)))
 }
 
 fn parse_address(rest: &mut &[u8]) -> Result<Address, DecodeError> {
-    let peer_len = u16::from_le_bytes(take(rest)?);
-    let client_len = u16::from_le_bytes(take(rest)?);
+    let peer_len = u16::from_le_bytes(take_array(rest)?);
+    let client_len = u16::from_le_bytes(take_array(rest)?);
     Ok(Address {
         is_learner: Layout::take(rest)?,
         peer: text(take_slice(rest, peer_len.into())?)?,
@@ -376,7 +376,7 @@ fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Stor
         store.entries = Table::by_slot();
     }
     let (clock, entries_len): (Timestamp, u64) = input.take().ok()?;
-    let addresses_len = u32::from_le_bytes(input.item(take).ok()?);
+    let addresses_len = u32::from_le_bytes(input.item(take_array).ok()?);
     // Nothing is saved that has expired, and no key twice.
     let mut add = |entry: Entry| entry.is_live(clock).then(|| store.insert_entry(entry));
     let mut last_key = Vec::new();
@@ -410,12 +410,6 @@ fn parse(input: &mut Input<'_>, version: u8, operations: Version) -> Option<Stor
     }
     (store.clock, store.addresses) = (clock, addresses);
     (input.is_empty() && store.entries.is_distinct()).then_some(store)
-}
-
-fn take<const LEN: usize>(rest: &mut &[u8]) -> Result<[u8; LEN], DecodeError> {
-    let (bytes, tail) = rest.split_first_chunk().ok_or(DecodeError::Truncated)?;
-    *rest = tail;
-    Ok(*bytes)
 }
 
 fn take_slice<'a>(rest: &mut &'a [u8], len: u32) -> Result<&'a [u8], DecodeError> {

@@ -73,15 +73,8 @@ fn sample(mut words: Words<'_>) -> Parsed<'_> {
 }
 
 fn scan(mut words: Words<'_>) -> Parsed<'_> {
-    let (key, cursor) = (words.word()?, keys::cursor(&mut words)?);
-    let (mut count, mut pattern) = (keys::SCAN_COUNT, &b"*"[..]);
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
-            b"COUNT" => count = keys::scan_count(&mut words)?,
-            b"MATCH" => pattern = words.word()?,
-            _ => return Err(CommandError::Syntax),
-        }
-    }
+    let key = words.word()?;
+    let (cursor, count, pattern) = keys::member_scan(words)?;
     Set::read(key, SetRead::Scan(cursor, count, pattern))
 }
 
