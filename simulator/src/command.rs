@@ -33,8 +33,7 @@ mod script;
 pub(crate) mod search;
 pub(crate) mod shrink;
 pub(crate) mod topologies;
-pub(crate) mod trace_paxos;
-pub(crate) mod trace_raft;
+pub(crate) mod trace;
 
 /// Which part of the work, of how many: `I/N`, counted from zero.
 fn shard(text: &str) -> Result<(u64, u64), String> {

@@ -53,13 +53,13 @@ enum Word {
     /// Merges the reports of a soak test's slices.
     Report(command::report::Arguments),
     /// Writes the steps of simulated Multi-Paxos nodes, for the checker in `proof/`.
-    TracePaxos(command::trace_paxos::Arguments),
+    TracePaxos(command::trace::Arguments),
     /// Minimises the trace of a failing seed.
     Shrink(command::shrink::Arguments),
     /// Runs groups on every link graph of three, four and five nodes.
     Topologies(command::topologies::Arguments),
     /// Writes the steps of simulated Raft nodes, for the checker of the proved model.
-    TraceRaft(command::trace_raft::Arguments),
+    TraceRaft(command::trace::RaftArguments),
     /// Measures how many of a bounded model's states the simulations visit.
     Coverage(command::coverage::Arguments),
     /// Bounded model checking of raft-core's production code.
@@ -84,10 +84,10 @@ fn main() -> ExitCode {
         Word::PaxosHistories(arguments) => command::paxos_histories::main(&arguments),
         Word::Prove(arguments) => command::prove::main(&arguments),
         Word::Report(arguments) => command::report::main(&arguments),
-        Word::TracePaxos(arguments) => command::trace_paxos::main(&arguments),
+        Word::TracePaxos(arguments) => command::trace::paxos(&arguments),
         Word::Shrink(arguments) => command::shrink::main(&arguments),
         Word::Topologies(arguments) => command::topologies::main(&arguments),
-        Word::TraceRaft(arguments) => command::trace_raft::main(&arguments),
+        Word::TraceRaft(arguments) => command::trace::raft(&arguments),
         Word::Coverage(arguments) => command::coverage::main(&arguments),
         Word::Search(arguments) => command::search::main(&arguments),
     }
