@@ -2,11 +2,11 @@
 //! and checkers.
 
 use core::mem::take;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::fingerprint::Print;
 use crate::group::{Event, Group};
 use crate::law::{Court, Judge, Law};
+use crate::panics;
 use crate::process::Process;
 use crate::storm::{Options, Storm};
 use crate::world::World;
@@ -17,7 +17,8 @@ pub fn tell<P: Process, J: Judge<P>>(seed: u64, options: Options, say: fn(&str))
         keeps_story: true,
         ..options
     };
-    let play = AssertUnwindSafe(|| {
+    // A normal run of the seed reports a panic.
+    let _ = panics::catch(|| {
         let mut storm = Storm::<P, J>::new(seed, options);
         let (members, plan) = (storm.world.hosts.len(), storm.world.plan.clone());
         say(&format!("{plan:#?}"));
@@ -35,8 +36,6 @@ pub fn tell<P: Process, J: Judge<P>>(seed: u64, options: Options, say: fn(&str))
             }
         }
     });
-    // A normal run of the seed reports the panic.
-    let _ = catch_unwind(play);
 }
 
 #[derive(Clone, Default)]
