@@ -110,7 +110,7 @@ fn each_has_a_list(libraries: &[Package], lists: &BTreeSet<String>) -> Result<()
 fn usable_alone(context: &Context, libraries: &[Package]) -> Result<()> {
     let mut controls = context.cargo(&["test", "--bins", "usable::", "--", "--ignored"]);
     ensure!(
-        tools::passed_tests(&mut controls)? > 0,
+        !tools::passed_tests(&mut controls)?.is_empty(),
         "no test of the rules ran"
     );
     let conformance = fs::read_to_string(context.root.join(usable::CONFORMANCE))?;

@@ -31,7 +31,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     let targets = targets(&context.root)?;
     ensure!(!targets.is_empty(), "no fuzz targets");
     for target in targets {
-        if needs_kv(&target) && std::env::var_os("FUZZ_KV").is_none() {
+        if kv_targets(context)?.contains(&target) && std::env::var_os("FUZZ_KV").is_none() {
             continue;
         }
         // New inputs go to a git-ignored directory that starts empty, so runs are reproducible. The
@@ -47,11 +47,16 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     Ok(())
 }
 
-/// kv's targets, except that of its protocol, need an instrumented build of kv, which
-/// takes minutes. So they run here only with `FUZZ_KV=1`. The soak test runs them, and so do kv's
-/// tests, without guidance.
-fn needs_kv(target: &str) -> bool {
-    target.starts_with("kv_") && target != "kv_resp"
+/// The targets that require the feature `kv`. They need an instrumented build of kv, which takes
+/// minutes, so they run here only with `FUZZ_KV=1`. The soak test runs them, and so do kv's tests,
+/// without guidance.
+fn kv_targets(context: &Context) -> Result<Vec<String>> {
+    let manifest = fs::read_to_string(context.root.join(MANIFEST))?;
+    let programs = manifest.split("[[bin]]\nname = \"").skip(1);
+    let of_kv = programs.filter(|it| it.contains("required-features = [\"kv\"]"));
+    Ok(of_kv
+        .filter_map(|it| Some(it.split_once('"')?.0.into()))
+        .collect())
 }
 
 fn cargo(context: &Context, word: &str, flags: &str) -> Command {
@@ -67,16 +72,11 @@ fn cargo(context: &Context, word: &str, flags: &str) -> Command {
 pub(crate) fn build_all(context: &Context) -> Result<()> {
     tools::program("c++", "g++")?;
     context.run(&mut cargo(context, "build", FLAGS))?;
-    let targets = targets(&context.root)?;
-    let of_kv = targets
-        .iter()
-        .filter(|target| needs_kv(target))
-        .flat_map(|target| ["--bin", target]);
-    context.run(
-        cargo(context, "build", FLAGS)
-            .arg("--features=kv")
-            .args(of_kv),
-    )
+    let of_kv = kv_targets(context)?
+        .into_iter()
+        .map(|it| format!("--bin={it}"));
+    let mut build = cargo(context, "build", FLAGS);
+    context.run(build.arg("--features=kv").args(of_kv))
 }
 
 /// Fuzzes a target, which writes new inputs to the folder `found`. Further arguments go to libFuzzer.
@@ -86,7 +86,8 @@ pub(crate) fn command(context: &Context, target: &str, found: &str) -> Result<Co
         fs::create_dir_all(context.root.join(folder))?;
     }
     let mut run = cargo(context, "run", FLAGS);
-    run.args(needs_kv(target).then_some("--features=kv"));
+    let needs_kv = kv_targets(context)?.iter().any(|it| it == target);
+    run.args(needs_kv.then_some("--features=kv"));
     run.args(["--bin", target, "--", found]);
     run.arg(format!("fuzz/corpus/{target}"));
     run.arg(format!("-artifact_prefix={failing}"));

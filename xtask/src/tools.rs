@@ -157,14 +157,14 @@ pub(crate) fn capture(command: &mut Command) -> Result<(bool, String)> {
     Ok((success, String::from_utf8_lossy(&output).into_owned()))
 }
 
-/// Runs `cargo test` and counts the tests that passed, because a filter may match none.
-pub(crate) fn passed_tests(cargo: &mut Command) -> Result<usize> {
+/// Runs `cargo test` and names the tests that passed, because a filter may match none.
+pub(crate) fn passed_tests(cargo: &mut Command) -> Result<Vec<String>> {
     let (success, output) = capture(cargo)?;
     if !success {
         bail!("{}\n`{}` failed", shortened(&output), line(cargo));
     }
-    let is_passed = |line: &&str| line.starts_with("test ") && line.ends_with(" ... ok");
-    Ok(output.lines().filter(is_passed).count())
+    let name = |line: &str| Some(line.strip_prefix("test ")?.strip_suffix(" ... ok")?.into());
+    Ok(output.lines().filter_map(name).collect())
 }
 
 /// Whether a command can be started and succeeds. Its output is of no interest.

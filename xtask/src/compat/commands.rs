@@ -43,7 +43,7 @@ pub(super) fn check(context: &Context) -> Result<()> {
     }
     let mut passed = 0;
     for mut cargo in tests(context)? {
-        passed += tools::passed_tests(&mut cargo)?;
+        passed += tools::passed_tests(&mut cargo)?.len();
     }
     ensure!(
         passed == lists.len(),
@@ -53,7 +53,7 @@ pub(super) fn check(context: &Context) -> Result<()> {
     println!("   {passed} command lines are as promised");
     // Here, because no other step builds `bench`.
     let passed = tools::passed_tests(&mut bench_tests(context, "charts::"))?;
-    ensure!(passed > 0, "the tests of the charts are gone");
+    ensure!(!passed.is_empty(), "the tests of the charts are gone");
     println!("   the charts match their tables");
     Ok(())
 }

@@ -3,7 +3,7 @@
 //! `cargo test --doc` builds today's crates and starts rustdoc on their sources. A script that
 //! stands in for rustdoc passes the released sources instead.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 
 use crate::tools::{self, Context, Scratch};
 use crate::upgrade::{self, RELEASES};
@@ -43,13 +43,12 @@ pub(super) fn run(context: &Context, libraries: &[Package], since: usize) -> Res
         let rustdoc = scratch.script("rustdoc", &RUSTDOC.replace("CASES", &cases.join("\n")))?;
         let mut cargo = context.cargo(&["test", "--doc"]);
         cargo.env("RUSTDOC", rustdoc).env("RELEASED", released);
-        let (success, output) = tools::capture(&mut cargo)?;
-        ensure!(success, "an example of {release:.8} fails:\n{output}");
-        let is_passed = |line: &&str| line.contains("/released/") && line.ends_with(" ... ok");
-        let passed = output.lines().filter(is_passed).count();
+        let names = tools::passed_tests(&mut cargo)
+            .with_context(|| format!("an example of {release:.8} fails"))?;
+        let passed = names.iter().filter(|it| it.contains("/released/")).count();
         ensure!(
             passed == expected,
-            "{passed} examples of {release:.8} ran, of {expected}:\n{output}"
+            "{passed} examples of {release:.8} ran, of {expected}: {names:#?}"
         );
         println!("   the {expected} examples of {release:.8} run");
     }
