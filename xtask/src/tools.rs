@@ -47,13 +47,8 @@ impl Context {
     pub(crate) fn cargo(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("cargo");
         command.args(arguments).current_dir(&self.root);
-        // Cargo set these for xtask itself. Build scripts watch them, so passing them on would
-        // rebuild what a plain `cargo test` has built.
-        for (name, _) in std::env::vars_os() {
-            let text = name.to_string_lossy();
-            if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
-                command.env_remove(&name);
-            }
+        for name in loopback::process::package_variables() {
+            command.env_remove(name);
         }
         // Other steps keep the cores busy, so tests get fewer threads than .cargo/config.toml gives.
         if let Ok(cores) = std::thread::available_parallelism() {

@@ -4,7 +4,7 @@ use std::io::{self, BufRead as _, BufReader, Read};
 use std::ops::{Deref, DerefMut};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::{fs, thread};
+use std::{env, fs, thread};
 
 #[cfg(unix)]
 pub use rustix::process::Signal;
@@ -58,6 +58,13 @@ impl Drop for Process {
     fn drop(&mut self) {
         self.crash();
     }
+}
+
+/// The variables that cargo has set for this program's package. Remove them when you start cargo:
+/// build scripts watch them, so the next build would start over.
+pub fn package_variables() -> impl Iterator<Item = String> {
+    let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    names.filter(|it| it.starts_with("CARGO_PKG_") || it.starts_with("CARGO_MANIFEST_"))
 }
 
 /// Reads a pipe on another thread, so that its writer never blocks and its reader can time out.

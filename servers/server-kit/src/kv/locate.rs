@@ -73,12 +73,8 @@ fn build_command(program: &Path, package: &Path) -> Option<Command> {
         .arg(workspace.join("Cargo.toml"))
         .stdin(Stdio::null())
         .kill_on_drop(true);
-    // Build scripts watch these variables, so inheriting them would make the next build start over.
-    for (name, _) in env::vars_os() {
-        let text = name.to_string_lossy();
-        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
-            command.env_remove(&name);
-        }
+    for name in loopback::process::package_variables() {
+        command.env_remove(name);
     }
     Some(command)
 }
