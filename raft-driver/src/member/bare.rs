@@ -8,7 +8,7 @@ use raft_core::{Entry, EntryId};
 
 use crate::State;
 use crate::disk::low_half;
-use crate::server::applier::{App, Content, Export, Format, Loaded};
+use crate::server::applier::{App, Content, Export, Extent, Format, Loaded};
 use crate::server::call::{Reply, answer};
 use crate::server::prelude::*;
 use crate::server::{SnapshotReader, Stop};
@@ -69,7 +69,7 @@ where
 fn load<S: State + Send + 'static>(
     mut reader: SnapshotReader,
     checksum: Option<u32>,
-    _applied: Option<u64>,
+    _: Extent,
 ) -> io::Result<Loaded> {
     let invalid = |why| io::Error::new(ErrorKind::InvalidData, why);
     let mut bytes = Vec::new();

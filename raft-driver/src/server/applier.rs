@@ -81,9 +81,18 @@ pub(crate) struct Format {
     pub(crate) has_exact_digest: bool,
     /// As [`State::checksum`](crate::State::checksum).
     pub(crate) checksum: fn(Option<u64>, &[u8]) -> u64,
-    /// The second argument is the name's checksum. The state is left out if one with this
-    /// [`App::applied_index`] has all of it, which `u64::MAX` always has.
-    pub(crate) load: fn(SnapshotReader, Option<u32>, Option<u64>) -> io::Result<Loaded>,
+    /// The second argument is the name's checksum.
+    pub(crate) load: fn(SnapshotReader, Option<u32>, Extent) -> io::Result<Loaded>,
+}
+
+/// How much of a snapshot is to be read.
+#[derive(Clone, Copy)]
+pub(crate) enum Extent {
+    Header,
+    /// The state too, unless one with this [`App::applied_index`] has all of it.
+    State {
+        applied: Option<u64>,
+    },
 }
 
 type Read = Box<dyn FnOnce(&dyn Any) + Send>;

@@ -158,6 +158,18 @@ pub(super) fn note(note: Note, readers: Readers) -> Vec<u8> {
     postcard::to_extend(&note, payload).unwrap_or_default()
 }
 
+/// A membership change, with its cluster and whether the leader has refused it.
+pub(super) fn change_in(payload: &[u8]) -> Option<(Change, GroupId, bool)> {
+    match Envelope::read(payload)?.body {
+        Body::Change {
+            group,
+            is_refused,
+            change,
+        } => Some((change, group, is_refused)),
+        Body::Command { .. } | Body::Note(_) => None,
+    }
+}
+
 pub(super) fn note_in(payload: &[u8]) -> Option<Note> {
     match Envelope::read(payload)?.body {
         Body::Note(note) => Some(note),

@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime};
 use raft_core::{Entry, EntryId, GroupId, LogIndex, Term};
 use serde::{Deserialize, Serialize};
 
-use super::applier::{App, Content, Export, Format, Hasher, Loaded};
+use super::applier::{App, Content, Export, Extent, Format, Hasher, Loaded};
 use super::call::{Reply, answer};
 use super::envelope::{Body, Envelope, Note};
 use super::keys::{Keys, Seen, read_array, read_section, write_section};
@@ -280,7 +280,7 @@ fn checksum(before: Option<u64>, bytes: &[u8]) -> u64 {
 fn load<S: StateMachine>(
     mut reader: SnapshotReader,
     _checksum: Option<u32>,
-    applied: Option<u64>,
+    extent: Extent,
 ) -> io::Result<Loaded> {
     let unsupported = |why: String| Err(io::Error::new(ErrorKind::Unsupported, why));
     let [format, version] = read_array(&mut reader)?;
@@ -302,11 +302,11 @@ fn load<S: StateMachine>(
     header.roster.floor = floor.first().copied().unwrap_or(0);
     let keys = Keys::read(&mut reader)?;
     reader.version = version;
-    let state = match applied.zip(header.applied) {
-        _ if applied == Some(u64::MAX) => None,
-        Some((has, needs)) if has >= needs => None,
-        None if !header.has_state => None,
-        _ if !header.has_state => {
+    let state = match (extent, header.applied) {
+        (Extent::Header, _) => None,
+        (Extent::State { applied: Some(has) }, Some(needs)) if has >= needs => None,
+        (Extent::State { applied: None }, _) | (_, None) if !header.has_state => None,
+        (Extent::State { applied }, _) if !header.has_state => {
             return unsupported(format!(
                 "the log was dropped for a state on disk with the commands up to index {}, and the \
                  state has those up to {}; put the right state back, or remove the state and this \

@@ -8,7 +8,7 @@ use raft_core::{EntryId, LogIndex, Snapshot, Term};
 
 use crate::disk::low_half;
 use crate::files::snapshots::{RECEIVED, file_of};
-use crate::server::applier::{Content, Format};
+use crate::server::applier::{Content, Extent, Format};
 use crate::server::prelude::*;
 use crate::server::storage::{Storage, saver};
 
@@ -29,8 +29,7 @@ pub(super) fn read(
         return Err(io::Error::new(ErrorKind::NotFound, "there is no such file"));
     }
     let source = Storage::new(folder);
-    // A state that has applied everything needs only the header.
-    let header = (format.load)(source.open_snapshot(file)?.0, None, Some(u64::MAX))?;
+    let header = (format.load)(source.open_snapshot(file)?.0, None, Extent::Header)?;
     if header.content != Content::Full {
         let why = "it is a checkpoint, and holds no state";
         return Err(io::Error::new(ErrorKind::InvalidData, why));

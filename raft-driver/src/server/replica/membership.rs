@@ -18,7 +18,7 @@ use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::call::{Phase, Reply, Slot, answer};
-use crate::server::envelope::{self, Body, Envelope};
+use crate::server::envelope;
 use crate::server::prelude::*;
 use crate::server::roster::{Change, Listing, Roster};
 use crate::server::{Error, Event, Refusal, Waiting};
@@ -74,11 +74,7 @@ pub(super) fn successor(env: &Env, raft: &Machine) -> Option<NodeId> {
 
 /// At the leader: whether this change would leave too few voters that answer.
 pub(super) fn would_stall(env: &Env, raft: &Machine, payload: &[u8]) -> bool {
-    let Some(Body::Change {
-        change: Change::Remove(id) | Change::Demote(id),
-        ..
-    }) = Envelope::read(payload).map(|it| it.body)
-    else {
+    let Some((Change::Remove(id) | Change::Demote(id), ..)) = envelope::change_in(payload) else {
         return false;
     };
     let others = || voters(raft).filter(|node| node.value() != id);
@@ -125,14 +121,7 @@ impl Membership {
 
     /// Applies a committed change. Returns its proposal if that has to be made again.
     pub(super) fn apply(&mut self, entry: &Entry<'_>, own: Option<Proposal>) -> Option<Proposal> {
-        let Some(Body::Change {
-            group,
-            is_refused,
-            change,
-        }) = Envelope::read(entry.payload).map(|it| it.body)
-        else {
-            return None;
-        };
+        let (change, group, is_refused) = envelope::change_in(entry.payload)?;
         let Some(result) = self.roster.apply(group, is_refused, &change) else {
             return own;
         };

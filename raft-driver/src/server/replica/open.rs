@@ -31,7 +31,7 @@ use crate::admission::{Admission, Machine};
 use crate::files::prepare_journal;
 use crate::files::snapshots::{file_of, name_of, remove_leftovers};
 use crate::protocol::{CUT_SIZE, Engine, Hosted, Replay, Stored};
-use crate::server::applier::{App, Content, Format};
+use crate::server::applier::{App, Content, Extent, Format};
 use crate::server::envelope::{Body, Envelope, Note};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
@@ -205,15 +205,15 @@ impl Rebuilt {
             checksum,
         };
         let (reader, size) = self.storage.open_snapshot(&file_of(&name))?;
-        let loaded = (self.format.load)(reader, Some(checksum), applied)?;
+        let loaded = (self.format.load)(reader, Some(checksum), Extent::State { applied })?;
         if loaded.content == Content::Checkpoint && applied.is_none() {
             let why = "it is for a state on disk, and this state has no `applied_index`";
             return Err(invalid(why.into()));
         }
         self.app.restore(loaded.value)?;
         name.size = size;
-        let content = loaded.content;
-        (self.roster, self.snapshot) = (loaded.roster, Some(Kept { name, content }));
+        let is_sendable = loaded.content == Content::Full;
+        (self.roster, self.snapshot) = (loaded.roster, Some(Kept { name, is_sendable }));
         Ok(())
     }
 

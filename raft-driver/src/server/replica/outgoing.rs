@@ -18,7 +18,6 @@ use super::transfer::Transfer;
 use crate::network::Link;
 use crate::server::Event;
 use crate::server::Machine;
-use crate::server::applier::Content;
 use crate::server::job::Work;
 use crate::server::prelude::*;
 use crate::server::storage::fetcher::{Fetcher, Task};
@@ -252,7 +251,7 @@ impl Outgoing {
                     env.counters.snapshots_failed += 1;
                     env.report(Event::StorageDamaged(error.to_string()));
                     if let Some(kept) = store.snapshot.as_mut().filter(|it| it.name == name) {
-                        kept.content = Content::Checkpoint;
+                        kept.is_sendable = false;
                     }
                 } else if send_chunks(env, raft, link, (to, transfer), offset, &fetcher.bytes) {
                     return;

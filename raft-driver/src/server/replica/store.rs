@@ -36,8 +36,8 @@ const RETAINED_BYTES_UNSIZED: u64 = 1 << 30;
 #[derive(Clone, Copy)]
 pub(super) struct Kept {
     pub(super) name: Snapshot,
-    /// A damaged file counts as a checkpoint, because it cannot be sent.
-    pub(super) content: Content,
+    /// The file holds the state, and is not known to be damaged.
+    pub(super) is_sendable: bool,
 }
 
 enum Saving {
@@ -87,7 +87,7 @@ impl Store {
         contained: Option<LogIndex>,
         mut quota: Quota,
     ) -> Self {
-        if let Some(kept) = snapshot.filter(|kept| kept.content == Content::Full) {
+        if let Some(kept) = snapshot.filter(|kept| kept.is_sendable) {
             quota.note_snapshot(kept.name.size, Instant::ZERO);
         }
         Store {
@@ -127,7 +127,7 @@ impl Store {
 
     /// The snapshot, if it can be sent and reaches at least this far.
     pub(super) fn sendable(&self, index: LogIndex) -> Option<Snapshot> {
-        let kept = self.snapshot.filter(|kept| kept.content == Content::Full)?;
+        let kept = self.snapshot.filter(|kept| kept.is_sendable)?;
         Some(kept.name).filter(|name| name.last.index >= index)
     }
 
@@ -177,9 +177,9 @@ impl Store {
             self.chores.drop_before = None;
             if self.snapshot.is_none_or(|kept| kept.name.last != name.last) {
                 // A snapshot without bytes is the initial state, and need not have a file.
-                let content = Content::Full;
+                let is_sendable = true;
                 self.quota.note_snapshot(name.size, env.now);
-                self.snapshot = (name.size > 0).then_some(Kept { name, content });
+                self.snapshot = (name.size > 0).then_some(Kept { name, is_sendable });
             }
         }
         self.index.push(position, 0, append.bytes, append.summary);
@@ -202,7 +202,7 @@ impl Store {
 
     fn due(&self, env: &Env, delivered: LogIndex) -> Option<Content> {
         let (last, size) = (self.snapshot).map_or((LogIndex::ZERO, 0), |kept| {
-            let counts = self.contained.is_none() || kept.content == Content::Checkpoint;
+            let counts = self.contained.is_none() || !kept.is_sendable;
             (
                 kept.name.last.index,
                 if counts { kept.name.size } else { 0 },
@@ -294,7 +294,8 @@ impl Store {
         self.saver = Some(saver);
         match (saved, &self.saving) {
             (Some(Ok(name)), &Saving::Writing(content)) => {
-                self.saving = Saving::Saved(Kept { name, content });
+                let is_sendable = content == Content::Full;
+                self.saving = Saving::Saved(Kept { name, is_sendable });
                 self.adopt(env);
             }
             (Some(Err(error)), _) => {
@@ -327,11 +328,11 @@ impl Store {
         }
         (self.snapshot, self.saving) = (Some(kept), Saving::Idle);
         self.backoff = Backoff::default();
-        if self.contained.is_some() && kept.content == Content::Full {
+        if self.contained.is_some() && kept.is_sendable {
             // The member asks again with the next heartbeat. No checkpoint may come before that.
             self.backoff.fail(env);
         }
-        if kept.content == Content::Full {
+        if kept.is_sendable {
             self.is_wanted = false;
             let next = env.now.saturating_add(env.election_max);
             self.quota.note_snapshot(kept.name.size, next);

@@ -9,7 +9,7 @@ use raft_core::Snapshot;
 use super::Storage;
 use crate::disk::low_half;
 use crate::files::snapshots::{RECEIVED, file_of};
-use crate::server::applier::{Content, Format, Loaded};
+use crate::server::applier::{Content, Extent, Format, Loaded};
 use crate::server::prelude::*;
 
 pub(crate) struct Chunk {
@@ -78,7 +78,9 @@ impl Receiver {
         let file = file_of(&name);
         writer.finish(&mut self.storage, &file)?;
         let loaded = (self.storage.open_snapshot(&file))
-            .and_then(|(reader, _)| (self.format.load)(reader, None, None))
+            .and_then(|(reader, _)| {
+                (self.format.load)(reader, None, Extent::State { applied: None })
+            })
             .and_then(|loaded| match loaded.content {
                 Content::Full => Ok(Some(loaded)),
                 Content::Checkpoint => Err(invalid("it holds no state")),

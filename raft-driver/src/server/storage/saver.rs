@@ -11,7 +11,7 @@ use super::Storage;
 use crate::files::JOURNAL;
 use crate::files::snapshots::{CHECKED, SAVED, file_of, name_of};
 use crate::server::Error;
-use crate::server::applier::{Export, Format, Hasher};
+use crate::server::applier::{Export, Extent, Format, Hasher};
 use crate::server::call::{Reply, answer};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
@@ -100,7 +100,8 @@ impl Saver {
         let check = || {
             // A state that is streamed reads nothing before it is restored.
             io::copy(&mut storage.open_snapshot(file)?.0, &mut io::sink())?;
-            (self.format.load)(storage.open_snapshot(file)?.0, Some(checksum), None).map(drop)
+            let extent = Extent::State { applied: None };
+            (self.format.load)(storage.open_snapshot(file)?.0, Some(checksum), extent).map(drop)
         };
         check().map_err(|error| {
             io::Error::other(format!(
