@@ -84,15 +84,6 @@ impl<F> Cell<F> {
     }
 }
 
-/// The proposal of a phase 2 request.
-fn proposal(bytes: &[u8]) -> Vec<(Ballot, u64, Vec<u8>)> {
-    let is_accept = bytes[0] == 4;
-    let ballot = Ballot::from_bytes(&bytes[1..bytes.len().min(9)]);
-    let proposal = ballot.ok().filter(|_| is_accept);
-    let proposal = proposal.map(|ballot| (ballot, 0, bytes[9..].to_vec()));
-    proposal.into_iter().collect()
-}
-
 /// The ballot that must be durable before this message is sent.
 fn promise_of<V>(message: &Message<V>) -> Option<Ballot> {
     match message {
@@ -104,6 +95,65 @@ fn promise_of<V>(message: &Message<V>) -> Option<Ballot> {
         | Message::Accepted { ballot } => Some(*ballot),
         Message::Refused { .. } | Message::Chosen { .. } => None,
     }
+}
+
+/// The methods of [`Host`] that are the same for `Synod` and `Register`, which share no trait.
+macro_rules! acceptor_calls {
+    () => {
+        fn receive(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool {
+            let message = Message::from_bytes(bytes);
+            message.is_ok_and(|message| self.node.handle_message(now, from, message).is_ok())
+        }
+
+        fn handle_timeout(&mut self, now: Instant) {
+            self.node.handle_timeout(now);
+        }
+
+        fn timer(&self) -> Option<Instant> {
+            self.node.poll_timeout()
+        }
+
+        fn write(&mut self) -> bool {
+            let Some(write) = self.node.poll_persist() else {
+                return false;
+            };
+            let fact = *write.fact();
+            self.storage.write = Some((write.into_ticket(), fact));
+            true
+        }
+
+        fn end_write(&mut self, now: Instant, is_stored: bool) {
+            if let Some(ticket) = self.storage.end(is_stored) {
+                let done = if is_stored {
+                    self.node.handle_persisted(now, &ticket)
+                } else {
+                    self.node.handle_persist_failed(&ticket)
+                };
+                done.expect("its own ticket");
+            }
+        }
+
+        fn transmit(&mut self) -> Option<(Member, Vec<u8>)> {
+            let transmit = self.node.poll_transmit()?;
+            Some((transmit.to, bytes_of(&transmit.message)))
+        }
+
+        fn decided(&self) -> &[u32] {
+            &self.decided
+        }
+
+        fn promised(&self) -> Option<Ballot> {
+            self.storage.fact.promised()
+        }
+
+        fn proposals(bytes: &[u8]) -> Vec<(Ballot, u64, Vec<u8>)> {
+            let is_accept = bytes[0] == 4;
+            let ballot = Ballot::from_bytes(&bytes[1..bytes.len().min(9)]);
+            let proposal = ballot.ok().filter(|_| is_accept);
+            let proposal = proposal.map(|ballot| (ballot, 0, bytes[9..].to_vec()));
+            proposal.into_iter().collect()
+        }
+    };
 }
 
 #[derive(Clone, Debug)]
@@ -134,43 +184,7 @@ impl Host for OneValue {
         self.node = Synod::restore(self.config, self.storage.fact, seed, now);
     }
 
-    fn receive(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool {
-        let message = Message::from_bytes(bytes);
-        message.is_ok_and(|message| self.node.handle_message(now, from, message).is_ok())
-    }
-
-    fn handle_timeout(&mut self, now: Instant) {
-        self.node.handle_timeout(now);
-    }
-
-    fn timer(&self) -> Option<Instant> {
-        self.node.poll_timeout()
-    }
-
-    fn write(&mut self) -> bool {
-        let Some(write) = self.node.poll_persist() else {
-            return false;
-        };
-        let fact = *write.fact();
-        self.storage.write = Some((write.into_ticket(), fact));
-        true
-    }
-
-    fn end_write(&mut self, now: Instant, is_stored: bool) {
-        if let Some(ticket) = self.storage.end(is_stored) {
-            let done = if is_stored {
-                self.node.handle_persisted(now, &ticket)
-            } else {
-                self.node.handle_persist_failed(&ticket)
-            };
-            done.expect("its own ticket");
-        }
-    }
-
-    fn transmit(&mut self) -> Option<(Member, Vec<u8>)> {
-        let transmit = self.node.poll_transmit()?;
-        Some((transmit.to, bytes_of(&transmit.message)))
-    }
+    acceptor_calls!();
 
     fn submit(&mut self, now: Instant) {
         let _ = self.node.propose(now, self.config.me.index() as u32);
@@ -182,20 +196,8 @@ impl Host for OneValue {
         }
     }
 
-    fn decided(&self) -> &[u32] {
-        &self.decided
-    }
-
-    fn promised(&self) -> Option<Ballot> {
-        self.storage.fact.promised()
-    }
-
     fn required_promise(bytes: &[u8]) -> Option<Ballot> {
         promise_of(&Message::<u32>::from_bytes(bytes).expect("its own bytes"))
-    }
-
-    fn proposals(bytes: &[u8]) -> Vec<(Ballot, u64, Vec<u8>)> {
-        proposal(bytes)
     }
 }
 
@@ -236,43 +238,7 @@ impl Host for Counter {
         self.node = Register::restore(self.config, self.storage.fact, seed);
     }
 
-    fn receive(&mut self, now: Instant, from: Member, bytes: &[u8]) -> bool {
-        let message = Message::from_bytes(bytes);
-        message.is_ok_and(|message| self.node.handle_message(now, from, message).is_ok())
-    }
-
-    fn handle_timeout(&mut self, now: Instant) {
-        self.node.handle_timeout(now);
-    }
-
-    fn timer(&self) -> Option<Instant> {
-        self.node.poll_timeout()
-    }
-
-    fn write(&mut self) -> bool {
-        let Some(write) = self.node.poll_persist() else {
-            return false;
-        };
-        let fact = *write.fact();
-        self.storage.write = Some((write.into_ticket(), fact));
-        true
-    }
-
-    fn end_write(&mut self, now: Instant, is_stored: bool) {
-        if let Some(ticket) = self.storage.end(is_stored) {
-            let done = if is_stored {
-                self.node.handle_persisted(now, &ticket)
-            } else {
-                self.node.handle_persist_failed(&ticket)
-            };
-            done.expect("its own ticket");
-        }
-    }
-
-    fn transmit(&mut self) -> Option<(Member, Vec<u8>)> {
-        let transmit = self.node.poll_transmit()?;
-        Some((transmit.to, bytes_of(&transmit.message)))
-    }
+    acceptor_calls!();
 
     fn submit(&mut self, now: Instant) {
         self.is_waiting |= self.node.request(now).is_ok();
@@ -303,20 +269,8 @@ impl Host for Counter {
         !self.is_waiting
     }
 
-    fn decided(&self) -> &[u32] {
-        &self.decided
-    }
-
-    fn promised(&self) -> Option<Ballot> {
-        self.storage.fact.promised()
-    }
-
     fn required_promise(bytes: &[u8]) -> Option<Ballot> {
         promise_of(&Message::<State<u32>>::from_bytes(bytes).expect("its own bytes"))
-    }
-
-    fn proposals(bytes: &[u8]) -> Vec<(Ballot, u64, Vec<u8>)> {
-        proposal(bytes)
     }
 }
 
@@ -395,7 +349,7 @@ impl Host for Leader {
     }
 }
 
-fn bytes_of(value: &impl Canonical) -> Vec<u8> {
+pub(crate) fn bytes_of(value: &impl Canonical) -> Vec<u8> {
     let mut buffer = [0; 64];
     value.to_bytes(&mut buffer).expect("room").to_vec()
 }

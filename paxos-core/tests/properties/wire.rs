@@ -10,6 +10,7 @@ use paxos_core::synod::{Memory, Message, Vote};
 use paxos_core::{Ballot, Epoch, elect};
 
 use crate::cluster::{Cluster, Node, TIMEOUT, WINDOW, config, member};
+use crate::host::bytes_of;
 
 const DOCUMENT: &str = include_str!("../../../docs/WIRE.md");
 
@@ -29,11 +30,6 @@ fn vectors() -> BTreeMap<&'static str, Vec<u8>> {
         assert!(earlier.is_none(), "{name} appears twice in the document");
     }
     vectors
-}
-
-fn bytes_of(value: &impl Canonical) -> Vec<u8> {
-    let mut buffer = [0; 64];
-    value.to_bytes(&mut buffer).expect("room").to_vec()
 }
 
 /// The encodings that the code produces, by name.
