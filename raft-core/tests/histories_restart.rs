@@ -12,29 +12,8 @@ use raft_core::error::RestoreError;
 use raft_core::{DropReason, EntryId, HardState, LogIndex, Recovered, Role, Snapshot, Term};
 
 use crate::support::past::{Item, Past, command, commands, identity, record_header};
-use crate::support::solo::{Msg, ack, append, chunk, reject};
+use crate::support::solo::{Msg, ack, append, chunk, chunk_at, reject};
 use crate::support::{self, Machine, World};
-
-fn piece(data: &[u8], offset: u64, size: u64) -> Msg {
-    let Msg::Chunk {
-        last,
-        round,
-        configuration,
-        ..
-    } = chunk((9, 1), b"", 1)
-    else {
-        unreachable!()
-    };
-    let data = data.to_vec();
-    Msg::Chunk {
-        last,
-        size,
-        offset,
-        round,
-        data,
-        configuration,
-    }
-}
 
 /// E-65: an append was sent where the follower needed exactly the snapshot's last entry.
 #[test]
@@ -276,17 +255,17 @@ fn chunks_out_of_order_were_stored() {
         reject: None,
         chunk: Some((9, stored)),
     };
-    let outcome = solo.say(1, 1, piece(b"cd", 2, 6));
+    let outcome = solo.say(1, 1, chunk_at((9, 1), b"cd", 2, 6));
     assert_eq!(outcome.to(1), [stored(0)], "it starts at the beginning");
-    let outcome = solo.say(1, 1, piece(b"ab", 0, 6));
+    let outcome = solo.say(1, 1, chunk_at((9, 1), b"ab", 0, 6));
     assert_eq!(outcome.to(1), [stored(2)]);
-    let outcome = solo.say(1, 1, piece(b"ef", 4, 6));
+    let outcome = solo.say(1, 1, chunk_at((9, 1), b"ef", 4, 6));
     assert_eq!(outcome.to(1), [stored(2)]);
-    let outcome = solo.say(1, 1, piece(b"cd", 2, 6));
+    let outcome = solo.say(1, 1, chunk_at((9, 1), b"cd", 2, 6));
     assert_eq!(outcome.to(1), [stored(4)]);
-    let outcome = solo.say(1, 1, piece(b"cd", 2, 6));
+    let outcome = solo.say(1, 1, chunk_at((9, 1), b"cd", 2, 6));
     assert_eq!(outcome.to(1), [stored(4)]);
-    let outcome = solo.say(1, 1, piece(b"ef", 4, 6));
+    let outcome = solo.say(1, 1, chunk_at((9, 1), b"ef", 4, 6));
     assert_eq!(outcome.snapshots, [9]);
     assert_eq!(solo.last(), (9, 1));
 }
@@ -305,7 +284,7 @@ fn chunks_of_another_snapshot_were_added() {
             round,
             configuration,
             ..
-        } = piece(b"", 0, 6)
+        } = chunk_at((9, 1), b"", 0, 6)
         else {
             unreachable!()
         };
@@ -320,10 +299,13 @@ fn chunks_of_another_snapshot_were_added() {
         }
     };
     let mut solo = Past::new(2).term(1).start();
-    assert_eq!(solo.say(1, 1, piece(b"ab", 0, 6)).to(1), [stored(9, 2)]);
+    assert_eq!(
+        solo.say(1, 1, chunk_at((9, 1), b"ab", 0, 6)).to(1),
+        [stored(9, 2)]
+    );
     let mut other = solo.clone();
     assert_eq!(solo.say(1, 1, with_last((12, 1))).to(1), [stored(12, 0)]);
-    let outcome = other.say(3, 2, piece(b"cd", 2, 6));
+    let outcome = other.say(3, 2, chunk_at((9, 1), b"cd", 2, 6));
     assert_eq!(outcome.to(3), [stored(9, 0)], "it starts over");
 }
 

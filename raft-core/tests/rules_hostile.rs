@@ -19,28 +19,8 @@ use raft_core::{
 };
 
 use crate::support::past::{Past, command, commands, identity};
-use crate::support::solo::{Msg, Solo, ack, append, chunk, reject};
+use crate::support::solo::{Msg, Solo, ack, append, chunk, chunk_at, reject};
 use crate::support::{self, config};
-
-fn piece_of(last: (u64, u32), data: &[u8], offset: u64, size: u64) -> Msg {
-    let Msg::Chunk {
-        round,
-        configuration,
-        ..
-    } = chunk(last, b"", 1)
-    else {
-        unreachable!()
-    };
-    let data = data.to_vec();
-    Msg::Chunk {
-        last,
-        size,
-        offset,
-        round,
-        data,
-        configuration,
-    }
-}
 
 fn stored(index: u64, stored: u64) -> Msg {
     Msg::Ack {
@@ -80,7 +60,7 @@ fn snapshot_bytes_are_supplied_by_the_driver() {
 fn chunk_is_acknowledged_when_it_is_stored() {
     let mut solo = Past::new(2).term(1).start();
     let (now, mut receipt) = (solo.now, None);
-    piece_of((9, 1), b"ab", 0, 4).with(1, 1, 0, |message| {
+    chunk_at((9, 1), b"ab", 0, 4).with(1, 1, 0, |message| {
         let piece = solo.raft.handle_message(now, NodeId::new(1), message);
         receipt = piece.unwrap().map(|piece| {
             assert_eq!(
@@ -103,19 +83,19 @@ fn chunk_is_acknowledged_when_it_is_stored() {
 fn another_sender_or_another_snapshot_starts_at_the_beginning() {
     let mut solo = Past::new(2).term(1).start();
     assert_eq!(
-        solo.say(1, 1, piece_of((9, 1), b"ab", 0, 4)).to(1),
+        solo.say(1, 1, chunk_at((9, 1), b"ab", 0, 4)).to(1),
         [stored(9, 2)]
     );
     // Another sender, the same snapshot.
     assert_eq!(
-        solo.say(3, 2, piece_of((9, 1), b"cd", 2, 4)).to(3),
+        solo.say(3, 2, chunk_at((9, 1), b"cd", 2, 4)).to(3),
         [stored(9, 0)]
     );
     // Another length, another term, another index of the same sender.
     for (last, size) in [((9, 1), 5), ((9, 2), 4), ((8, 1), 4)] {
         let mut solo = Past::new(2).term(2).start();
-        solo.say(1, 2, piece_of((9, 1), b"ab", 0, 4));
-        let outcome = solo.say(1, 2, piece_of(last, b"cd", 2, size));
+        solo.say(1, 2, chunk_at((9, 1), b"ab", 0, 4));
+        let outcome = solo.say(1, 2, chunk_at(last, b"cd", 2, size));
         assert_eq!(outcome.to(1), [stored(last.0, 0)]);
         assert_eq!(outcome.snapshots, [0; 0]);
     }
@@ -229,7 +209,7 @@ fn bytes_that_are_no_entries_are_dropped() {
 fn chunks_that_do_not_fit_their_snapshot_are_dropped() {
     for (offset, size) in [(2, 3), (u64::MAX, u64::MAX), (5, 4)] {
         let mut solo = Past::new(2).term(1).start();
-        let msg = piece_of((9, 1), b"ab", offset, size);
+        let msg = chunk_at((9, 1), b"ab", offset, size);
         is_dropped(&mut solo, 1, 1, msg, DropReason::Malformed);
     }
 }

@@ -152,6 +152,18 @@ pub fn chunk(last: (u64, u32), data: &[u8], round: u64) -> Msg {
     }
 }
 
+/// A part of a snapshot of `size` bytes, in round 1.
+pub fn chunk_at(last: (u64, u32), data: &[u8], offset: u64, size: u64) -> Msg {
+    Msg::Chunk {
+        last,
+        size,
+        offset,
+        round: 1,
+        data: data.to_vec(),
+        configuration: encode_members(&voters(&[1, 2, 3]), STICKINESS_MICROS),
+    }
+}
+
 pub fn entry_id((index, term): (u64, u32)) -> EntryId {
     EntryId::new(LogIndex::new(index), Term::new(term))
 }

@@ -12,7 +12,7 @@ use raft_core::{
 
 use super::Machine;
 use super::msg::pair;
-pub use super::msg::{Msg, Run, ack, append, chunk, hollow, reject};
+pub use super::msg::{Msg, Run, ack, append, chunk, chunk_at, hollow, reject};
 use super::past::Past;
 
 /// All output of a node.
