@@ -14,7 +14,7 @@ use node_io::peer::{
     Dialer, Greeting, Handler, History, Peers, Security, Stop, frames, push_frame, tcp, udp,
 };
 
-use super::tls::Authority;
+use super::tls::{Authority, secured};
 use super::{id, identity, node, settings, start};
 
 type Book = Arc<Mutex<BTreeMap<NodeId, String>>>;
@@ -116,12 +116,6 @@ fn eventually(mut is_done: impl FnMut() -> bool) {
     let is_done =
         (0..12_000).any(|_| is_done() || (std::thread::sleep(Duration::from_millis(10)), false).1);
     assert!(is_done, "it never happened");
-}
-
-fn secured(node: u64, security: Security) -> Peers {
-    let mut settings = settings(node);
-    settings.security = security;
-    start(identity(1, node), settings, History::default())
 }
 
 fn with_legacy(node: u64, handshake: OldHandshake) -> Peers {

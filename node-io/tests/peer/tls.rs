@@ -70,7 +70,7 @@ impl Authority {
     }
 }
 
-fn secured(node: u64, security: Security) -> Peers {
+pub(super) fn secured(node: u64, security: Security) -> Peers {
     let mut settings = settings(node);
     settings.security = security;
     start(identity(1, node), settings, History::default())

@@ -6,6 +6,8 @@ use paxos_core::{Config, Epoch};
 use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
 
+use crate::cluster::replayed;
+
 const WINDOW: usize = 8;
 const COUNT: usize = 3;
 type Node = Multi<Link<u32>, Threshold, Threshold, COUNT, WINDOW>;
@@ -78,10 +80,7 @@ impl Simulation {
             learners: MemberSet::EMPTY,
             patience: Duration::from_millis(50),
         };
-        let mut recovered = Recovered::blank();
-        for record in journal {
-            recovered.replay(record).expect("its own records");
-        }
+        let recovered = replayed(journal);
         let seed = self.random.next_u64();
         let applied = Slot::new(applied);
         Multi::restore(config, recovered, applied, 0, seed, self.now).expect("a valid state")

@@ -1,6 +1,6 @@
 //! A small Multi-Paxos cluster in which the test controls every step of the drivers.
 
-use clocks::{Duration, Instant};
+use clocks::{Canonical, Duration, Instant};
 use paxos_core::multi::{Entry, Multi, Recovered, Role, Slot};
 use paxos_core::{Config, Epoch};
 use quorum::systems::{Threshold, read_write};
@@ -9,6 +9,14 @@ use quorum::{Member, MemberSet};
 pub(crate) const WINDOW: usize = 8;
 pub(crate) const TIMEOUT: Duration = Duration::from_millis(100);
 pub(crate) type Node = Multi<u32, Threshold, Threshold, 5, WINDOW>;
+
+pub(crate) fn replayed<V: Canonical + Clone + Eq>(journal: &[Vec<u8>]) -> Recovered<V, WINDOW> {
+    let mut recovered = Recovered::blank();
+    for record in journal {
+        recovered.replay(record).expect("its own records");
+    }
+    recovered
+}
 
 pub(crate) fn member(index: usize) -> Member {
     Member::new(index).expect("few members")
@@ -76,10 +84,7 @@ impl Cluster {
 
     fn started(&mut self, index: usize, count: usize, applied: Slot) -> Node {
         self.seed += 1;
-        let mut recovered = Recovered::blank();
-        for record in &self.journals[index] {
-            recovered.replay(record).expect("its own records");
-        }
+        let recovered = replayed(&self.journals[index]);
         self.continued(index, count, recovered, applied)
     }
 

@@ -1,27 +1,19 @@
 //! Members that enter an epoch with the wrong storage, or twice.
 
 use clocks::Instant;
-use paxos_core::multi::{Entry, Recovered, RestoreError, Slot};
+use paxos_core::multi::{Entry, RestoreError, Slot};
 use paxos_core::register::{Outcome, Register, State, Turn};
 use paxos_core::synod::{Memory, Witness};
 use paxos_core::{Config, EnterError, Epoch};
 use quorum::MemberSet;
 use quorum::systems::{Sizes, Threshold};
 
-use crate::cluster::{Cluster, Node, TIMEOUT, WINDOW, config, member};
+use crate::cluster::{Cluster, Node, TIMEOUT, config, member, replayed};
 
 const NOW: Instant = Instant::ZERO;
 
 fn second() -> Epoch {
     Epoch::FIRST.next().expect("a second epoch")
-}
-
-fn replayed(journal: &[Vec<u8>]) -> Recovered<u32, WINDOW> {
-    let mut recovered = Recovered::blank();
-    for record in journal {
-        recovered.replay(record).expect("its own records");
-    }
-    recovered
 }
 
 /// A group whose first epoch has ended in slot 1.

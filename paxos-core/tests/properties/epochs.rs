@@ -11,6 +11,7 @@ use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
 
 use crate::cluster::member;
+use crate::register::learn;
 
 /// The changes, and the members of the epoch after this one.
 type Value = (Vec<u32>, MemberSet);
@@ -91,19 +92,6 @@ impl Simulation {
             undone: Vec::new(),
             unknown: Vec::new(),
             redirects: 0,
-        }
-    }
-
-    /// Checks that a returned list contains everything that was known when the request started.
-    fn learn(&mut self, list: &[u32], before: usize) {
-        assert!(
-            list.len() >= before,
-            "{list:?} is older than what was known"
-        );
-        let both = list.len().min(self.known.len());
-        assert_eq!(list[..both], self.known[..both], "there are two histories");
-        if list.len() > self.known.len() {
-            self.known = list.to_vec();
         }
     }
 
@@ -199,7 +187,8 @@ impl Simulation {
             (outcome, _) => panic!("unexpected {outcome:?}"),
         };
         let list = state.map(|state| state.value().0.clone());
-        self.learn(
+        learn(
+            &mut self.known,
             &list.unwrap_or_default(),
             if is_recent { before } else { 0 },
         );

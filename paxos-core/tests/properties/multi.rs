@@ -12,6 +12,8 @@ use paxos_core::{Config, Epoch};
 use quorum::systems::{ReadWrite, Threshold, read_write};
 use quorum::{Member, MemberSet};
 
+use crate::cluster::replayed;
+
 const WINDOW: usize = 8;
 type Node = Multi<u32, Threshold, Threshold, 5, WINDOW>;
 
@@ -90,10 +92,7 @@ impl Simulation {
             learners: MemberSet::EMPTY,
             patience: Duration::from_millis(150),
         };
-        let mut recovered = Recovered::blank();
-        for record in journal {
-            recovered.replay(record).expect("its own records");
-        }
+        let recovered = replayed(journal);
         let seed = self.random.next_u64();
         let applied = Slot::new(applied as u64);
         let node = Node::restore(config, recovered, applied, 0, seed, self.now);

@@ -12,6 +12,19 @@ use quorum::{Member, MemberSet};
 type List = Vec<u32>;
 type Node = Register<List, Threshold, Threshold>;
 
+/// Checks that a returned list contains everything that was known when the request started.
+pub(crate) fn learn(known: &mut List, list: &[u32], before: usize) {
+    assert!(
+        list.len() >= before,
+        "{list:?} is older than what was known"
+    );
+    let both = list.len().min(known.len());
+    assert_eq!(list[..both], known[..both], "there are two histories");
+    if list.len() > known.len() {
+        *known = list.to_vec();
+    }
+}
+
 /// A client request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Request {
@@ -124,19 +137,6 @@ impl Simulation {
         }
     }
 
-    /// Checks that a returned list contains everything that was known when the request started.
-    fn learn(&mut self, list: &List, before: usize) {
-        assert!(
-            list.len() >= before,
-            "{list:?} is older than what was known"
-        );
-        let both = list.len().min(self.known.len());
-        assert_eq!(list[..both], self.known[..both], "there are two histories");
-        if list.len() > self.known.len() {
-            self.known.clone_from(list);
-        }
-    }
-
     fn decide(&mut self, index: usize) {
         let host = &mut self.hosts[index];
         let Some((request, _)) = host.request else {
@@ -172,12 +172,12 @@ impl Simulation {
                 #[expect(deprecated, reason = "versions do not saturate in this test")]
                 let version = state.version();
                 assert_eq!(list.len(), version as usize);
-                self.learn(&list, before);
+                learn(&mut self.known, &list, before);
                 self.applied.push(change);
             }
             (Outcome::Kept(state), Request::Read) => {
                 let list = state.map(|state| state.value().clone()).unwrap_or_default();
-                self.learn(&list, before);
+                learn(&mut self.known, &list, before);
             }
             (Outcome::Unknown(_), Request::Change(change)) => self.unknown.push(change),
             (outcome, _) => panic!("unexpected {outcome:?}"),

@@ -16,15 +16,6 @@ for_both! {
     transfers_between_accounts_keep_their_sum_while_leaders_are_killed;
 }
 
-/// One node that leads.
-fn lone(protocol: &str, root: &std::path::Path) -> Node {
-    let mut node = Node::new(root, 1);
-    node.found(protocol);
-    node.start();
-    wait_for("a leader", || node.leads().then_some(()));
-    node
-}
-
 /// Sends all of them at once, as client libraries do.
 fn pipeline(client: &mut Client, requests: &[&str]) -> Vec<String> {
     for request in requests {
@@ -38,7 +29,7 @@ const ABORTED: &str = "-EXECABORT Transaction discarded because of previous erro
 
 fn a_transaction_takes_place_whole_and_is_answered_in_order(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let node = lone(protocol, root.path());
+    let node = Node::alone(root.path(), protocol);
     let mut client = node.connect();
     let answers = pipeline(
         &mut client,
@@ -124,7 +115,7 @@ fn a_transaction_takes_place_whole_and_is_answered_in_order(protocol: &str) {
 /// As docs/recipes.md takes it.
 fn a_lock_comes_with_a_number_that_only_grows(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let node = lone(protocol, root.path());
+    let node = Node::alone(root.path(), protocol);
     let take = |holder: &str| {
         let set = format!("SET lock {holder} NX PX 30000");
         let requests = ["MULTI", &set, "INCR lock:turn", "EXEC"];
@@ -138,7 +129,7 @@ fn a_lock_comes_with_a_number_that_only_grows(protocol: &str) {
 
 fn a_transaction_whose_watched_keys_were_touched_does_not_take_place(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut node = lone(protocol, root.path());
+    let mut node = Node::alone(root.path(), protocol);
     let [mut client, mut other] = [node.connect(), node.connect()];
     // What the other does meanwhile, and whether the transaction takes place then.
     for (meanwhile, is_kept) in [
@@ -206,7 +197,7 @@ fn a_transaction_whose_watched_keys_were_touched_does_not_take_place(protocol: &
 
 fn unwatch_outside_a_transaction_forgets_the_keys(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let node = lone(protocol, root.path());
+    let node = Node::alone(root.path(), protocol);
     let mut client = node.connect();
     pipeline(&mut client, &["WATCH a", "SET a 1"]);
     let answers = pipeline(&mut client, &["UNWATCH", "MULTI", "PING", "EXEC"]);

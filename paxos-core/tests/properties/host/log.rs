@@ -7,8 +7,7 @@ use quorum::Member;
 use quorum::expression::Expression;
 
 use super::{Cell, Config, Host, INDEXES};
-
-const WINDOW: usize = 8;
+use crate::cluster::{WINDOW, replayed};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Log {
@@ -17,16 +16,6 @@ pub(crate) struct Log {
     journal: Cell<Vec<Vec<u8>>>,
     decided: Vec<u32>,
     proposed: u32,
-}
-
-impl Log {
-    fn replayed(journal: &[Vec<u8>]) -> Recovered<u32, WINDOW> {
-        let mut recovered = Recovered::blank();
-        for record in journal {
-            recovered.replay(record).expect("its own records");
-        }
-        recovered
-    }
 }
 
 impl Host for Log {
@@ -46,7 +35,7 @@ impl Host for Log {
 
     fn restart(&mut self, seed: u64, now: Instant, is_stored: bool) {
         self.journal.end(is_stored);
-        let recovered = Self::replayed(&self.journal.fact);
+        let recovered = replayed(&self.journal.fact);
         let applied = Slot::new(self.decided.len() as u64);
         let node = Multi::restore(self.config, recovered, applied, 0, seed, now);
         self.node = node.expect("a valid state");
