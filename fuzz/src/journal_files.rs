@@ -123,9 +123,8 @@ mod tests {
     #[test]
     fn the_corpus_gets_past_the_checksums() {
         let counters = Counters::default();
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/corpus/journal_files");
-        for entry in std::fs::read_dir(folder).unwrap() {
-            play(&std::fs::read(entry.unwrap().path()).unwrap(), &counters);
+        for input in harness::corpus::committed("journal_files").values() {
+            play(input, &counters);
         }
         counters.assert_reached(&["recycled", "found torn", "full", "refused", "harmless"]);
         counters.assert_reached(&["forgery refused", "forgery taken"]);

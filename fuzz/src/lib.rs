@@ -52,8 +52,8 @@
 //! they did not agree on, but it must still not panic, stop, or violate its local invariants.
 //!
 //! ```text
-//! mkdir -p fuzz/corpus-work/raft_messages                              new inputs go there, where git ignores them
-//! cargo +nightly fuzz run raft_messages fuzz/corpus-work/raft_messages fuzz/corpus/raft_messages -- -max_total_time=1800
+//! cargo xtask corpus unpack raft_messages                              into fuzz/corpus-work, which git ignores
+//! cargo +nightly fuzz run raft_messages fuzz/corpus-work/raft_messages -- -max_total_time=1800
 //! cargo test --manifest-path fuzz/Cargo.toml                           replay the committed inputs on any compiler
 //! cargo run --release --manifest-path fuzz/Cargo.toml --bin raft_messages -- FILE ...      replay these
 //! ```
@@ -208,9 +208,9 @@ mod tests {
 
     #[test]
     fn reads_and_handovers_in_the_corpus_get_somewhere() {
-        let world = play(include_bytes!("../corpus/raft_messages/reads"));
+        let world = play(&harness::corpus::committed("raft_messages")["reads"]);
         assert!(world.answered >= 10, "{}", world.answered);
-        let world = play(include_bytes!("../corpus/raft_messages/transfer"));
+        let world = play(&harness::corpus::committed("raft_messages")["transfer"]);
         assert!(world.handovers >= 3, "{}", world.handovers);
     }
 }

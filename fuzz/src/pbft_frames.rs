@@ -387,7 +387,7 @@ mod tests {
 
     #[test]
     fn the_corpus_gets_through_checkpoints_and_view_changes() {
-        let world = play(include_bytes!("../corpus/pbft_frames/busy"));
+        let world = play(&harness::corpus::committed("pbft_frames")["busy"]);
         let member = &world.hosts[1].member;
         assert!(
             member.executed() >= 8 && member.view() >= 2,

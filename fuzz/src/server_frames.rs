@@ -210,9 +210,9 @@ mod tests {
 
     #[test]
     fn forged_commands_and_snapshots_reach_their_decoders() {
-        let cluster = play(include_bytes!("../corpus/server_frames/unreadable-command"));
+        let cluster = play(&harness::corpus::committed("server_frames")["unreadable-command"]);
         assert!(matches!(cluster.stop_reason(1), Some(Stop::State(_))));
-        let mut cluster = play(include_bytes!("../corpus/server_frames/short-snapshot"));
+        let mut cluster = play(&harness::corpus::committed("server_frames")["short-snapshot"]);
         let error = cluster.try_restart(1).unwrap_err().to_string();
         assert!(error.contains("cannot be used"), "{error}");
     }

@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn members_in_the_corpus_find_each_other() {
-        let joined = play(include_bytes!("../corpus/swim_frames/talks"));
+        let joined = play(&harness::corpus::committed("swim_frames")["talks"]);
         assert!(joined >= 6, "{joined}");
     }
 }

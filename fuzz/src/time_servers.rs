@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn answers_in_the_corpus_are_believed() {
-        let estimates = play(include_bytes!("../corpus/time_servers/three-that-agree"));
+        let estimates = play(&harness::corpus::committed("time_servers")["three-that-agree"]);
         assert!(estimates > 3, "{estimates}");
     }
 }

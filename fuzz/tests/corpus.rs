@@ -4,19 +4,11 @@ use std::fs;
 use std::path::Path;
 
 fn replay(name: &str, target: fn(&[u8])) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("corpus")
-        .join(name);
-    let mut paths: Vec<_> = fs::read_dir(&folder)
-        .expect("the corpus is committed")
-        .map(|entry| entry.expect("readable").path())
-        .collect();
-    paths.sort();
-    assert!(!paths.is_empty(), "an empty corpus proves nothing");
-    for path in paths {
-        let data = fs::read(&path).expect("readable");
-        // The name of the input that fails is what one needs to replay it.
-        println!("{}", path.display());
+    let inputs = harness::corpus::committed(name);
+    assert!(!inputs.is_empty(), "an empty corpus proves nothing");
+    for (file, data) in inputs {
+        // If it fails, `cargo xtask corpus unpack` writes the input to this path.
+        println!("fuzz/corpus-work/{name}/{file}");
         target(&data);
     }
 }

@@ -9,6 +9,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
+use crate::corpus;
 use crate::tools::{self, Context};
 
 const MANIFEST: &str = "fuzz/Cargo.toml";
@@ -34,8 +35,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         if kv_targets(context)?.contains(&target) && std::env::var_os("FUZZ_KV").is_none() {
             continue;
         }
-        // New inputs go to a git-ignored directory that starts empty, so runs are reproducible. The
-        // committed corpus is only read.
+        // Each run starts with the committed inputs alone, so that it is reproducible.
         let found = format!("fuzz/corpus-work/{target}");
         if context.root.join(&found).exists() {
             fs::remove_dir_all(context.root.join(&found))?;
@@ -79,17 +79,16 @@ pub(crate) fn build_all(context: &Context) -> Result<()> {
     context.run(build.arg("--features=kv").args(of_kv))
 }
 
-/// Fuzzes a target, which writes new inputs to the folder `found`. Further arguments go to libFuzzer.
+/// Fuzzes a target in the folder `found`, which gets the committed inputs and the new ones.
+/// Further arguments go to libFuzzer.
 pub(crate) fn command(context: &Context, target: &str, found: &str) -> Result<Command> {
     let failing = format!("fuzz/artifacts/{target}/");
-    for folder in [found, &failing] {
-        fs::create_dir_all(context.root.join(folder))?;
-    }
+    fs::create_dir_all(context.root.join(&failing))?;
+    corpus::unpack(&context.root, target, found)?;
     let mut run = cargo(context, "run", FLAGS);
     let needs_kv = kv_targets(context)?.iter().any(|it| it == target);
     run.args(needs_kv.then_some("--features=kv"));
     run.args(["--bin", target, "--", found]);
-    run.arg(format!("fuzz/corpus/{target}"));
     run.arg(format!("-artifact_prefix={failing}"));
     Ok(run)
 }

@@ -9,6 +9,7 @@ mod book;
 mod clients;
 mod cluster;
 mod compat;
+mod corpus;
 mod course;
 mod files;
 mod fuzz;
@@ -56,6 +57,11 @@ const COMMANDS: &[Command] = &[
         word: "campaign",
         what: "soak test of all crates: --hours H [--shard I/N] [--station NAME] [--out DIRECTORY]",
         run: soak::main,
+    },
+    Command {
+        word: "corpus",
+        what: "the committed inputs of a fuzz target: add TARGET FILE... | remove TARGET NAME... | unpack TARGET",
+        run: corpus::main,
     },
     Command {
         word: "lamps",

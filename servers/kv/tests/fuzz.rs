@@ -1,8 +1,5 @@
 //! Runs the fuzz targets on their corpora, and on seeded mutations. `SEEDS=N` asks for more.
 
-use std::fs;
-use std::path::Path;
-
 use kv::chaos::fuzz;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -10,11 +7,7 @@ use proptest::sample::Index;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 fn run(name: &str, target: fn(&[u8]) -> bool) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus");
-    let files = fs::read_dir(folder.join(name)).unwrap();
-    let mut corpus: Vec<_> = files
-        .map(|file| fs::read(file.unwrap().path()).unwrap())
-        .collect();
+    let mut corpus = Vec::from_iter(harness::corpus::committed(name).into_values());
     corpus.sort();
     corpus.retain(|input| target(input));
     assert!(

@@ -9,6 +9,8 @@ pub mod allocator;
 #[cfg(feature = "async-flash")]
 pub mod async_flash;
 pub mod bytes;
+#[cfg(feature = "corpus")]
+pub mod corpus;
 #[cfg(feature = "driver-letters")]
 pub mod driver_messages;
 #[cfg(feature = "fault-table")]
