@@ -4,7 +4,6 @@ use clocks::bounded::Interval;
 use clocks::sync::select::Standing;
 use clocks::sync::synchroniser::{Event, Status};
 use clocks::{Duration, Estimate, WallTime};
-use jiff::Timestamp;
 
 pub(crate) struct Report {
     start: WallTime,
@@ -104,7 +103,13 @@ fn seconds(micros: u64) -> f64 {
 }
 
 fn readable(time: WallTime) -> String {
-    let micros = i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
-    Timestamp::from_microsecond(micros)
-        .map_or_else(|_| "far away".to_owned(), |time| format!("{time:.6}"))
+    /// RFC 3339 has four digits for the year.
+    const YEAR_10000_MICROS: u64 = 253_402_300_800_000_000;
+    match time.as_micros() {
+        YEAR_10000_MICROS.. => "far away".to_owned(),
+        micros => {
+            let time = std::time::UNIX_EPOCH + std::time::Duration::from_micros(micros);
+            humantime::format_rfc3339_micros(time).to_string()
+        }
+    }
 }
