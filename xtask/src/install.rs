@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::tools::{self, skip};
+use crate::tools::{self, Context, skip};
 
 /// The interpreter of a virtual environment in `home` that has these packages. `probe` is Python
 /// code that succeeds only if they are installed.
@@ -14,6 +14,10 @@ pub(crate) fn python(home: &Path, packages: &[&str], probe: &str) -> Result<Path
     tools::program("python3", "python3-venv")?;
     let environment = home.join(packages.join("+"));
     let python = environment.join("bin/python");
+    if !tools::succeeds(Command::new("python3").args(["-c", "import ensurepip"])) {
+        // Debian's python3 cannot make a virtual environment without this package.
+        tools::debian(&["python3-venv"])?;
+    }
     let install = || {
         let mut venv = Command::new("python3");
         let mut pip = Command::new(&python);
@@ -54,6 +58,22 @@ pub(crate) fn node(home: &Path, packages: &[&str], probe: &str) -> Result<PathBu
     Ok(modules)
 }
 
+/// A program in exactly this version: the one on the `PATH`, or else conda-forge's package of the
+/// same name.
+pub(crate) fn program(context: &Context, name: &str, version: &str) -> Result<PathBuf> {
+    let prefix = context.target.join(format!("{name}-{version}"));
+    let installed = prefix.join("bin").join(name);
+    for program in [installed.clone(), name.into()] {
+        let answer = tools::capture(Command::new(&program).arg("--version"));
+        if answer.is_ok_and(|(success, text)| success && text.contains(version)) {
+            return Ok(program);
+        }
+    }
+    let alternative = format!("put {name} {version} on the PATH");
+    conda(&prefix, &[format!("{name}={version}")], &alternative)?;
+    Ok(installed)
+}
+
 /// Installs packages of conda-forge in `prefix`. If that fails, the skip names the `alternative`.
 pub(crate) fn conda(prefix: &Path, packages: &[String], alternative: &str) -> Result<()> {
     let list = packages.join(" ");
@@ -63,6 +83,8 @@ pub(crate) fn conda(prefix: &Path, packages: &[String], alternative: &str) -> Re
         ));
     }
     println!("   installing {list}");
+    // A CI cache may leave the folder empty, and micromamba may refuse one that it did not make.
+    let _ = std::fs::remove_dir(prefix);
     let mut create = Command::new("micromamba");
     create.args("create --yes --override-channels -c conda-forge --prefix".split(' '));
     let (success, output) = tools::capture(create.arg(prefix).args(packages))?;

@@ -11,6 +11,7 @@ mod cluster;
 mod compat;
 mod corpus;
 mod course;
+mod deny;
 mod files;
 mod fuzz;
 mod install;
@@ -36,6 +37,7 @@ mod tools;
 mod unit;
 mod upgrade;
 mod usable;
+mod workflows;
 mod workspace;
 
 use std::process::ExitCode;

@@ -10,6 +10,7 @@ use crate::book;
 use crate::clients;
 use crate::compat;
 use crate::course;
+use crate::deny;
 use crate::files;
 use crate::fuzz;
 use crate::lints;
@@ -26,6 +27,7 @@ use crate::templates;
 use crate::tools::{self, Context, Scratch};
 use crate::unit::{self, program};
 use crate::upgrade;
+use crate::workflows;
 use crate::workspace;
 
 /// One check of the repository.
@@ -101,6 +103,16 @@ pub(crate) const STEPS: &[Step] = &[
         word: "scripts",
         what: "Python and JavaScript files pass ruff, mypy and eslint",
         run: scripts::step,
+    },
+    Step {
+        word: "deny",
+        what: "dependencies have accepted licences and sources, and no unexplained duplicates",
+        run: deny::step,
+    },
+    Step {
+        word: "workflows",
+        what: "the workflows for GitHub Actions pass actionlint",
+        run: workflows::step,
     },
     Step {
         word: "course",

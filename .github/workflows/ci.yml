@@ -1,0 +1,81 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  linux:
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        # The steps of a job share their builds. A list must not begin with a step that is also a
+        # command, such as `upgrade`, which would take the other steps as its arguments.
+        include:
+          - name: test
+            command: cargo test
+          - name: text
+            command: cargo xtask fmt style deny workflows scripts book
+          - name: lints
+            command: cargo xtask clippy doc compat
+          - name: faults
+            command: cargo xtask chaos upgrade
+          - name: files
+            command: cargo xtask files mishaps
+          - name: manual
+            command: cargo xtask clients course ntp playground
+          - name: models
+            command: cargo xtask simulate proof loom
+          - name: firmware
+            command: cargo xtask bare-metal boards templates big-endian
+          - name: mutation
+            command: cargo xtask features mutation
+          - name: fuzz
+            command: cargo xtask fuzz
+          - name: packages
+            command: cargo xtask package
+    uses: ./.github/workflows/linux.yml
+    with:
+      name: ${{ matrix.name }}
+      command: ${{ matrix.command }}
+      minutes: 90
+
+  libraries:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - os: macos-latest
+            drivers: -p raft-driver -p paxos-driver
+          # Their tests copy and move whole data directories, which open files prevent on Windows.
+          - os: windows-latest
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    env:
+      RUSTUP_TOOLCHAIN: "1.95"
+    steps:
+      # Some crates include documents through symbolic links.
+      - run: git config --global core.symlinks true
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update
+      - uses: Swatinem/rust-cache@v2
+        with:
+          save-if: ${{ github.ref == 'refs/heads/main' }}
+      # The package all-features turns on the features of the others.
+      - run: >-
+          cargo test --no-fail-fast -p all-features ${{ matrix.drivers }}
+          -p quorum -p clocks -p hashring -p membership-core -p resilience-core
+          -p coordination-core -p replication-core -p raft-core -p paxos-core -p pbft-core
+          -p replication-driver -p pbft-driver -p flashlog -p links -p node-io -p proof-kit
