@@ -24,6 +24,8 @@ jobs:
         include:
           - name: test
             command: cargo test
+          - name: integration
+            command: cargo xtask integration on-paxos
           - name: text
             command: cargo xtask fmt style deny workflows scripts book
           - name: lints
@@ -54,11 +56,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - os: macos-latest
-            drivers: -p raft-driver -p paxos-driver
-          # Their tests copy and move whole data directories, which open files prevent on Windows.
-          - os: windows-latest
+        os: [macos-latest, windows-latest]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 60
     env:
@@ -75,7 +73,10 @@ jobs:
           save-if: ${{ github.ref == 'refs/heads/main' }}
       # The package all-features turns on the features of the others.
       - run: >-
-          cargo test --no-fail-fast -p all-features ${{ matrix.drivers }}
+          cargo test --no-fail-fast -p all-features -p raft-driver -p paxos-driver
           -p quorum -p clocks -p hashring -p membership-core -p resilience-core
           -p coordination-core -p replication-core -p raft-core -p paxos-core -p pbft-core
           -p replication-driver -p pbft-driver -p flashlog -p links -p node-io -p proof-kit
+      # These tests copy and move whole data directories, which open files prevent on Windows.
+      - if: runner.os == 'macOS'
+        run: cargo test -p all-features -p raft-driver --test all
