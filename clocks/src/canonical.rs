@@ -102,9 +102,9 @@ pub enum DecodeError {
 impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::TooShort => "the bytes end before the value does",
-            Self::TooLong => "something follows the value",
-            Self::NotCanonical => "no value is written like this: the bytes are damaged",
+            Self::TooShort => "the encoded value is truncated",
+            Self::TooLong => "the encoded value has trailing bytes",
+            Self::NotCanonical => "the encoding is invalid or not canonical",
             Self::Capacity => "the value needs more capacity than this type has",
         })
     }

@@ -23,13 +23,13 @@ pub enum Causality {
 }
 
 impl Causality {
-    /// Builds the relation from which side is ahead. `left` says whether the left side has seen an
-    /// event that the right side has not, and `right` says the reverse.
+    /// Builds the relation from which side is ahead. A side is ahead if it has seen an event that
+    /// the other has not.
     #[doc(alias = "from_ahead")]
     #[inline]
     #[must_use]
-    pub const fn from_news(left: bool, right: bool) -> Self {
-        match (left, right) {
+    pub const fn from_news(left_is_ahead: bool, right_is_ahead: bool) -> Self {
+        match (left_is_ahead, right_is_ahead) {
             (false, false) => Self::Equal,
             (false, true) => Self::Before,
             (true, false) => Self::After,

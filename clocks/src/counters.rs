@@ -33,7 +33,7 @@ pub struct Full;
 
 impl fmt::Display for Full {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("there is no room for one more process; use a larger capacity")
+        f.write_str("the clock has no free slot for another process; increase its capacity")
     }
 }
 

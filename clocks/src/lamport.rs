@@ -169,7 +169,7 @@ pub struct Exhausted;
 
 impl fmt::Display for Exhausted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("all numbers of this clock are used up; the group needs new clocks")
+        f.write_str("the Lamport counter is exhausted; replace the clocks of the whole group")
     }
 }
 
@@ -197,7 +197,8 @@ impl fmt::Display for ObserveError {
         match self {
             Self::TooFarAhead { ahead } => write!(
                 f,
-                "the number is {ahead} ahead of this clock, more than it accepts; drop the message"
+                "the timestamp is {ahead} ahead of this clock, which exceeds the limit; drop the \
+                 message"
             ),
             Self::Exhausted => Exhausted.fmt(f),
         }

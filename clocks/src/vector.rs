@@ -94,7 +94,7 @@ pub enum TickError {
 impl fmt::Display for TickError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NoPlace => "the vector has no slot for this process; use one with more",
+            Self::NoPlace => "the vector has no slot for this process; increase its capacity",
             Self::Exhausted => {
                 "the counter of this process is exhausted; continue as a new process"
             }
@@ -126,10 +126,13 @@ pub enum ObserveError {
 impl fmt::Display for ObserveError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NoPlace => "the vector has no slot for a process; use one with more",
-            Self::Exhausted => "the counter of this process is exhausted; continue as a new process",
+            Self::NoPlace => "the vector has no slot for a process; increase its capacity",
+            Self::Exhausted => {
+                "the counter of this process is exhausted; continue as a new process"
+            }
             Self::Forgotten => {
-                "the message knows events of this process that it has forgotten; restore its clock or merge"
+                "the message's counter for this process is ahead of the local one; restore the \
+                 clock or merge"
             }
         })
     }

@@ -80,9 +80,9 @@ pub enum RetireError {
 impl fmt::Display for RetireError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Missing => "the last change of the replica is not known here; synchronise first",
-            Self::NotLast => "the replica has made later changes; find out its last one",
-            Self::Current => "a value of the replica is still current; replace it first",
+            Self::Missing => "the replica's last update has not been seen here; synchronise first",
+            Self::NotLast => "the replica has made later updates; pass the dot of its last one",
+            Self::Current => "a value written by the replica is still live; overwrite it first",
         })
     }
 }

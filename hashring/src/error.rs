@@ -30,7 +30,7 @@ impl<I: fmt::Debug> fmt::Display for Refused<I> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoNodes => f.write_str("no node would be left to serve the keys"),
-            Self::Duplicate(node) => write!(f, "node {node:?} is there already"),
+            Self::Duplicate(node) => write!(f, "node {node:?} already exists"),
             Self::Unknown(node) => write!(f, "there is no node {node:?}"),
             Self::ZeroWeight(node) => {
                 write!(f, "node {node:?} has the weight 0: leave it out instead")

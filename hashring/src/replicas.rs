@@ -245,7 +245,10 @@ where
 impl fmt::Display for TooFewZones {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { replicas, zones } = self;
-        write!(f, "{replicas} replicas cannot be apart in {zones} zones")
+        write!(
+            f,
+            "{replicas} replicas cannot be placed in distinct zones: there are only {zones}"
+        )
     }
 }
 

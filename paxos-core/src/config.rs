@@ -54,7 +54,7 @@ pub enum ConfigError {
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Stranger => "this process is neither named by the rule nor a learner",
+            Self::Stranger => "this node is neither in the quorum system nor a learner",
         })
     }
 }

@@ -4,7 +4,7 @@
 //! votes are built from a [`Durable`] value, which exists only after the driver has returned the
 //! [`Ticket`] of the write.
 //!
-//! An acceptor's state, called the *fact*, is small and always written whole, so a single flag says
+//! An acceptor's state is small and always written whole, so a single flag says
 //! whether it is durable. At most one write is outstanding, and changes made meanwhile go into the
 //! next.
 
@@ -52,7 +52,7 @@ pub struct ForeignTicket;
 
 impl fmt::Display for ForeignTicket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the ticket was made by another machine or by an earlier start of this one")
+        f.write_str("the ticket belongs to another node, or to this one before a restart")
     }
 }
 
@@ -62,17 +62,18 @@ impl core::error::Error for ForeignTicket {}
 /// is offered again.
 #[derive(Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
-#[must_use = "store the fact, then call into_ticket"]
+#[must_use = "store the acceptor state, then call into_ticket"]
 pub struct Write<'a, F> {
     storage: &'a mut StorageState<F>,
 }
 
 impl<F> Write<'_, F> {
-    /// The state to store. Add a checksum, so that a torn write is detected.
+    /// The acceptor state to store. Add a checksum, so that a torn write is detected.
     #[inline]
     #[must_use]
+    #[doc(alias = "state")]
     pub const fn fact(&self) -> &F {
-        &self.storage.fact
+        &self.storage.state
     }
 
     /// Marks the write as started. Return the ticket once the write is durable.
@@ -87,25 +88,25 @@ impl<F> Write<'_, F> {
     }
 }
 
-/// How storage relates to the fact in memory.
+/// How storage relates to the state in memory.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 enum Durability {
-    /// Storage holds the current fact.
+    /// Storage holds the current state.
     Durable,
-    /// Storage holds an older fact, or part of a failed write.
+    /// Storage holds an older state, or part of a failed write.
     Dirty,
-    /// The outstanding write has the current fact.
+    /// The outstanding write has the current state.
     Writing,
-    /// A write is outstanding, but the fact has changed since that write started.
+    /// A write is outstanding, but the state has changed since that write started.
     WritingStale,
 }
 
-/// A fact in memory, and whether it is durable.
+/// Acceptor state in memory, and whether it is durable.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(crate) struct StorageState<F> {
-    fact: F,
+    state: F,
     durability: Durability,
     /// Identifies this incarnation in tickets.
     incarnation: u32,
@@ -114,39 +115,39 @@ pub(crate) struct StorageState<F> {
 }
 
 impl<F> StorageState<F> {
-    /// Starts with `fact` as durable: it was read from storage, or is the empty state.
-    pub(crate) const fn new(fact: F, incarnation: u32) -> Self {
+    /// Starts with `state` as durable: it was read from storage, or is the empty state.
+    pub(crate) const fn new(state: F, incarnation: u32) -> Self {
         Self {
-            fact,
+            state,
             durability: Durability::Durable,
             incarnation,
             write_count: 0,
         }
     }
 
-    /// The fact, whether or not it is durable.
+    /// The state, whether or not it is durable.
     #[inline]
-    pub(crate) const fn fact(&self) -> &F {
-        &self.fact
+    pub(crate) const fn state(&self) -> &F {
+        &self.state
     }
 
-    /// The fact, if it is durable.
+    /// The state, if it is durable.
     #[inline]
     pub(crate) const fn durable(&self) -> Option<Durable<'_, F>> {
         match self.durability {
-            Durability::Durable => Some(Durable(&self.fact)),
+            Durability::Durable => Some(Durable(&self.state)),
             Durability::Dirty | Durability::Writing | Durability::WritingStale => None,
         }
     }
 
-    /// Mutable access to the fact, which marks it as not durable.
+    /// Mutable access to the state, which marks it as not durable.
     #[inline]
     pub(crate) const fn fact_mut(&mut self) -> &mut F {
         self.durability = match self.durability {
             Durability::Durable | Durability::Dirty => Durability::Dirty,
             Durability::Writing | Durability::WritingStale => Durability::WritingStale,
         };
-        &mut self.fact
+        &mut self.state
     }
 
     /// The next write, if one is needed and none is in flight.
@@ -170,7 +171,7 @@ impl<F> StorageState<F> {
     }
 
     /// Reports that the write of this ticket failed. The contents of storage are then unknown, so
-    /// the fact is written again.
+    /// the state is written again.
     pub(crate) fn persist_failed(&mut self, ticket: &Ticket) -> Result<(), ForeignTicket> {
         if self.is_outstanding(ticket)? {
             self.durability = Durability::Dirty;
@@ -204,7 +205,7 @@ impl<F> StorageState<F> {
 /// Ignores the ticket counters, which depend only on history.
 impl<F: PartialEq> PartialEq for StorageState<F> {
     fn eq(&self, other: &Self) -> bool {
-        (&self.fact, self.durability) == (&other.fact, other.durability)
+        (&self.state, self.durability) == (&other.state, other.durability)
     }
 }
 
@@ -212,7 +213,7 @@ impl<F: Eq> Eq for StorageState<F> {}
 
 impl<F: Hash> Hash for StorageState<F> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        (&self.fact, self.durability).hash(state);
+        (&self.state, self.durability).hash(state);
     }
 }
 
@@ -241,7 +242,7 @@ mod tests {
         assert_eq!(storage.persisted(&first), Ok(()));
         assert!(storage.durable().is_none(), "an old ticket proves nothing");
         assert_eq!(storage.persisted(&second), Ok(()));
-        assert_eq!(storage.durable().map(|fact| *fact.get()), Some(3));
+        assert_eq!(storage.durable().map(|state| *state.get()), Some(3));
     }
 
     #[test]

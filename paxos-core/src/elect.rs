@@ -6,15 +6,15 @@
 //! through a third that hears both.
 //!
 //! Here every member sends a heartbeat to all others in each round. Each reply names the leader
-//! that the sender follows, and says whether the sender is *content*:
+//! that the sender follows, and says whether it has a *working leader*:
 //!
-//! - A leader is content if the members that reply and follow no higher ballot form a phase 2
+//! - A leader is working if the members that reply and follow no higher ballot form a phase 2
 //!   quorum.
-//! - A follower is content if its leader replies and is content.
+//! - A follower has a working leader if its leader replies and reports that it is working.
 //!
-//! A member campaigns only if it is not content, hears a phase 1 quorum, and **hears no content
-//! member**. So a leader that cannot decide is replaced by a member that can, and a working leader
-//! is not deposed by members that merely cannot hear it.
+//! A member campaigns only if it has no working leader, hears a phase 1 quorum, and **hears no
+//! member that has one**. So a leader that cannot decide is replaced by a member that can, and a
+//! working leader is not deposed by members that merely cannot hear it.
 //!
 //! A reply proves that a link works in both directions. Senders are counted as a set, so duplicates
 //! count once.
@@ -40,7 +40,7 @@
 //! # Deviations
 //!
 //! The paper elects the highest ballot among the quorum-connected members, and checks only whether
-//! the leader itself is quorum-connected. Here followers also report whether they are content,
+//! the leader itself is quorum-connected. Here followers also report whether their leader works,
 //! which keeps a member that cannot hear the leader from deposing it.
 
 mod elector;
@@ -92,6 +92,7 @@ pub enum Message {
         /// The ballot of the leader that the sender follows, or its own if it leads.
         leader: Option<Ballot>,
         /// Whether the sender has a working leader, and so wants no other.
+        #[doc(alias = "has_working_leader")]
         is_content: bool,
     },
 }

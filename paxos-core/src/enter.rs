@@ -19,6 +19,7 @@ pub enum EnterError {
     /// which is newer.
     Entered,
     /// The state passed in is not the final state of an epoch.
+    #[doc(alias = "NotFinalState")]
     NotLast,
     /// The state passed in ended the last possible epoch, so there is no next one.
     NoEpoch,
@@ -27,8 +28,8 @@ pub enum EnterError {
 impl fmt::Display for EnterError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Entered => "this member has begun the epoch already: what it has is newer",
-            Self::NotLast => "the state did not end an epoch",
+            Self::Entered => "this member has already entered the epoch; keep its current state",
+            Self::NotLast => "the state is not the final state of an epoch",
             Self::NoEpoch => "there is no later epoch",
         })
     }

@@ -17,9 +17,7 @@ impl fmt::Display for Dropped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Stranger => "the sender is not a member",
-            Self::ForeignBallot => {
-                "the ballot is another member's, or no member can have got there"
-            }
+            Self::ForeignBallot => "the ballot belongs to another member, or is implausibly high",
             Self::LaterEpoch => LATER_EPOCH,
             Self::Contradiction => {
                 "one ballot has two values: a member is Byzantine or has lost state"
@@ -34,7 +32,7 @@ impl fmt::Display for ProposeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Chosen => "the value is chosen already",
-            Self::Proposing => "this process proposes a value already",
+            Self::Proposing => "this node is already proposing a value",
         })
     }
 }
@@ -44,8 +42,8 @@ impl Error for ProposeError {}
 impl fmt::Display for WitnessError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Proposer => "a process that proposes is no witness",
-            Self::Stranger => "a witness has no vote",
+            Self::Proposer => "a proposer cannot be a witness",
+            Self::Stranger => "a witness must be a voting member of the quorum system",
             Self::Quorum => "witnesses alone could accept a value, and no member would store it",
         })
     }
@@ -76,9 +74,7 @@ impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Stranger => "the sender is not a member",
-            Self::ForeignBallot => {
-                "the ballot is another member's, or no member can have got there"
-            }
+            Self::ForeignBallot => "the ballot belongs to another member, or is implausibly high",
             Self::LaterEpoch => LATER_EPOCH,
         })
     }

@@ -102,7 +102,8 @@ impl fmt::Display for TooManyMembers {
         let Self { members } = self;
         write!(
             f,
-            "{members} members have too many sets to enumerate: analyse a system of at most {MEMBERS_MAX}"
+            "{members} members have too many subsets to enumerate: the limit is {MEMBERS_MAX} \
+             members"
         )
     }
 }

@@ -10,8 +10,7 @@
 //! - A *round* is a numbered heartbeat, whose number followers echo.
 //! - *Hollow* means without payloads, as sent to a witness (a voter that stores none).
 //! - A *quiet* node is quiescent: its idle group has stopped heartbeats.
-//! - A *question* is a ReadIndex request, and *room* is free space in the in-memory log (the
-//!   *window*).
+//! - *Room* is free space in the in-memory log (the *window*).
 //!
 //! # Contents
 //!
@@ -72,12 +71,14 @@ pub trait Names {
 
     /// Renames the nonce and number of this node's pending or next ReadIndex request. They are
     /// compared only with this node's requests and replies in flight.
+    #[doc(alias = "own_read_request")]
     fn own_question(&self, nonce: u64, number: u64) -> (u64, u64) {
         let _ = (nonce, number);
         (0, 0)
     }
 
     /// Renames a ReadIndex request of `node`, as found in a message or on the leader.
+    #[doc(alias = "read_request")]
     fn question(&self, node: NodeId, nonce: u64, number: u64) -> (u64, u64) {
         let _ = node;
         (nonce, number)
@@ -105,6 +106,7 @@ pub trait Names {
     }
 
     /// Renames a randomly chosen id: a group id or an incarnation.
+    #[doc(alias = "random_id")]
     fn drawn(&self, number: u64) -> u64 {
         number
     }
@@ -142,12 +144,14 @@ pub enum Detail {
     Vote,
     /// The node's campaign: that it is a candidate or pre-candidate, and the replies that it has
     /// received. If omitted, the node is written as a follower without a leader.
+    #[doc(alias = "Campaign")]
     Asking,
 }
 
 /// The default [`Names`], which renames no nodes, terms or indexes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[doc(alias = "NoRenaming")]
 pub struct AsTheyAre;
 
 impl Names for AsTheyAre {}
@@ -189,13 +193,13 @@ impl Form<'_> {
         }
     }
 
-    pub(crate) fn own_question(&mut self, nonce: u64, number: u64) {
+    pub(crate) fn own_read_request(&mut self, nonce: u64, number: u64) {
         let (nonce, number) = self.names.own_question(nonce, number);
         self.put(nonce);
         self.put(number);
     }
 
-    pub(crate) fn question(&mut self, of: NodeId, nonce: u64, number: u64) {
+    pub(crate) fn read_request(&mut self, of: NodeId, nonce: u64, number: u64) {
         let (nonce, number) = self.names.question(of, nonce, number);
         self.put(nonce);
         self.put(number);
@@ -378,11 +382,11 @@ impl Form<'_> {
             }
             Body::ReadRequest(request) => {
                 self.put(8);
-                self.question(from, request.nonce, request.number);
+                self.read_request(from, request.nonce, request.number);
             }
             Body::ReadReply(reply) => {
                 self.put(9);
-                self.question(to, reply.nonce, reply.number);
+                self.read_request(to, reply.nonce, reply.number);
                 self.index(reply.index);
             }
             Body::TimeoutNow => self.put(10),

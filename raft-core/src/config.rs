@@ -433,21 +433,23 @@ impl fmt::Display for ConfigError {
             ConfigError::DriftTooLarge => {
                 f.write_str("the drift for leases must be below 1,000,000 ppm")
             }
-            ConfigError::QuietTooSoon => {
-                f.write_str("a group may quiesce after the longest election timeout, not before")
-            }
-            ConfigError::QuietTooLate => {
-                f.write_str("a group quiesces after at most 255 heartbeats")
-            }
+            ConfigError::QuietTooSoon => f.write_str(
+                "the idle time before quiescence must be at least the longest election \
+                     timeout",
+            ),
+            ConfigError::QuietTooLate => f.write_str(
+                "the idle time before quiescence must be at most 255 heartbeat intervals",
+            ),
             ConfigError::QuietLeftOut => {
                 f.write_str("quiescence needs raft-core's feature `quiet`")
             }
             ConfigError::PriorityTooHigh => {
                 write!(f, "the priority must be at most {PRIORITY_MAX}")
             }
-            ConfigError::HoldPercentTooLarge => {
-                f.write_str("a window is never used to more than 100 percent")
-            }
+            ConfigError::HoldPercentTooLarge => f.write_str(
+                "the log window usage limit for holding compaction must be at most 100 \
+                     percent",
+            ),
             ConfigError::InFlightTooSmall { needed } => {
                 write!(
                     f,

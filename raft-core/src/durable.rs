@@ -82,7 +82,7 @@ pub struct ForeignTicket;
 
 impl fmt::Display for ForeignTicket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the ticket was made by another node, another group or an earlier start")
+        f.write_str("the ticket belongs to another node or group, or predates a restart")
     }
 }
 

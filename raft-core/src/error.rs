@@ -194,10 +194,16 @@ impl fmt::Display for ProposeError {
             }
             ProposeError::Full => f.write_str("the log window is full: compact it or wait"),
             ProposeError::Uncommitted { bytes } => {
-                write!(f, "{bytes} bytes of entries wait for their commit")
+                write!(
+                    f,
+                    "{bytes} bytes of entries are uncommitted: retry when some have committed"
+                )
             }
             ProposeError::TooLarge { payload_bytes_max } => {
-                write!(f, "a payload has at most {payload_bytes_max} bytes here")
+                write!(
+                    f,
+                    "the payload exceeds the limit of {payload_bytes_max} bytes"
+                )
             }
             ProposeError::Faulted(fault) => write!(f, "the node has stopped: {fault}"),
         }
@@ -230,7 +236,7 @@ impl fmt::Display for ReadError {
             ReadError::Witness => f.write_str("a witness has no state to read"),
             ReadError::Full => f.write_str("too many reads are pending: fetch their outcomes"),
             ReadError::LeftOut => {
-                f.write_str("reads beside the log need raft-core's feature `reads`")
+                f.write_str("reads that bypass the log need raft-core's feature `reads`")
             }
             ReadError::Faulted(fault) => write!(f, "the node has stopped: {fault}"),
         }
@@ -327,6 +333,7 @@ pub enum ReconfigureError {
     /// stores. At most half of the voters can be witnesses.
     WitnessQuorum,
     /// This build, or a voter's, lacks the feature `witnesses`.
+    #[doc(alias = "WitnessesUnsupported")]
     WitnessesLeftOut,
     /// The old and new members together exceed this node's or a voter's member limit.
     TooManyMembers {
@@ -363,7 +370,7 @@ impl fmt::Display for ReconfigureError {
             ReconfigureError::Malformed => f.write_str("the change is empty or names a node twice"),
             ReconfigureError::AlreadyMember(node) => write!(f, "node {node} is a member already"),
             ReconfigureError::NotAMember(node) => write!(f, "node {node} is no member"),
-            ReconfigureError::AlreadyVoter(node) => write!(f, "node {node} votes already"),
+            ReconfigureError::AlreadyVoter(node) => write!(f, "node {node} is already a voter"),
             ReconfigureError::AlreadyLearner(node) => {
                 write!(f, "node {node} is a learner already")
             }

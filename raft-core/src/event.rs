@@ -45,11 +45,15 @@ pub enum Event {
     /// group before they committed. This affects proposals at index `from` or later, made in terms
     /// before `below`. They may still commit if a later leader has them. A proposal has failed only
     /// once another entry is committed at its index.
+    #[doc(alias = "OutcomeUnknown")]
     Lost {
-        /// The first lost entry.
+        /// The index of the first affected entry.
+        #[doc(alias = "from_index")]
         from: LogIndex,
-        /// Only proposals from earlier terms are affected. It is the term of the leader that
-        /// replaced the entries or, if this node left the group, the term after its own.
+        /// A term, not an index: only proposals from earlier terms are affected. It is the term of
+        /// the leader that replaced the entries or, if this node left the group, the term after its
+        /// own.
+        #[doc(alias = "before_term")]
         below: Term,
     },
     /// Messages were dropped.
@@ -98,9 +102,10 @@ pub enum DropReason {
     /// It belongs to another group.
     WrongGroup,
     /// Its sender has this node's own id.
+    #[doc(alias = "SenderIsSelf")]
     OwnName,
     /// The message is a reply from a non-member, or from another incarnation of a member.
-    #[doc(alias = "non-member")]
+    #[doc(alias("non-member", "UnknownSender"))]
     Stranger,
     /// Its term is implausibly far ahead.
     TermTooHigh,
@@ -114,7 +119,8 @@ pub enum DropReason {
     Malformed,
     /// A configuration in it has more members than this node can hold.
     TooManyMembers,
-    /// A configuration in it has witnesses, and this build lacks the feature `witnesses`.
+    /// This build lacks the feature `witnesses`, which a configuration in the message needs.
+    #[doc(alias = "WitnessesUnsupported")]
     WitnessesLeftOut,
     /// It is meant for a full member, but this incarnation is a witness. The node was added with
     /// the wrong role: remove it, and add a new incarnation.

@@ -201,7 +201,7 @@ impl Node {
         }
         // The check-quorum timer is unset on a leader only if it was quiescent.
         if !self.timers.is_set(Timer::Quorum) {
-            self.wake_up(quiescence::WakeReason::Time);
+            self.wake_up(quiescence::WakeReason::FirstClockReading);
         }
     }
 

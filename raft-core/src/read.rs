@@ -317,11 +317,11 @@ impl Reads {
 
     /// Writes the canonical form, by which a model checker compares states. It records whether
     /// ticket numbers are consecutive. It includes the numbers themselves only where they identify
-    /// a ReadIndex request (a "question"). Deadlines are durations only if `is_timed`.
+    /// a ReadIndex request. Deadlines are durations only if `is_timed`.
     pub(crate) fn canonical(&self, now: Instant, nonce: u64, is_timed: bool, form: &mut Form<'_>) {
         form.flag(self.is_waiting);
         form.flag(self.request_due);
-        form.own_question(nonce, self.next_number);
+        form.own_read_request(nonce, self.next_number);
         let mut end = None;
         for batch in &self.batches {
             form.put(u64::from(batch.count));
@@ -333,7 +333,7 @@ impl Reads {
                 form.flag(batch.deadline <= now);
             }
             if matches!(batch.stage, Stage::Gathering | Stage::Requested) {
-                form.own_question(nonce, batch.first);
+                form.own_read_request(nonce, batch.first);
             }
             match batch.stage {
                 Stage::Gathering => form.put(0),

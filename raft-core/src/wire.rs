@@ -143,7 +143,7 @@ impl fmt::Display for EncodeError {
                 f.write_str("a broadcast must be an append with at least one receiver")
             }
             EncodeError::ChunkData { wanted } => {
-                write!(f, "the chunk wants exactly {wanted} bytes of snapshot data")
+                write!(f, "the chunk needs exactly {wanted} bytes of snapshot data")
             }
         }
     }
@@ -170,7 +170,7 @@ impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             DecodeError::Truncated => f.write_str("the frame is cut short"),
-            DecodeError::TrailingBytes => f.write_str("the frame has bytes behind its end"),
+            DecodeError::TrailingBytes => f.write_str("the frame has trailing bytes"),
             DecodeError::UnknownVersion(version) => {
                 write!(
                     f,

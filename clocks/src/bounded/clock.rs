@@ -270,10 +270,10 @@ impl fmt::Display for Unknown {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NeverSynchronised => "the clock was never synchronised: do it now",
-            Self::Expired => "the last synchronisation is too long ago: do it again",
+            Self::Expired => "the last synchronisation has expired: synchronise again",
             Self::Disrupted => "the local clock was disturbed: synchronise it again",
             Self::Contradicted => {
-                "the last two estimates exclude each other: synchronise again, and ask more servers"
+                "the last two time estimates do not overlap: synchronise again with more servers"
             }
         })
     }

@@ -172,6 +172,6 @@ impl<const LOGICAL: u32> TryFrom<Parts<LOGICAL>> for Stamp<LOGICAL> {
 
     fn try_from(parts: Parts<LOGICAL>) -> Result<Self, Self::Error> {
         Self::from_parts(parts.time, parts.latest)
-            .ok_or("a stamp cannot have been minted before its own time")
+            .ok_or("the upper bound `latest` is earlier than the HLC timestamp")
     }
 }

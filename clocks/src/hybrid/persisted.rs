@@ -423,7 +423,7 @@ pub struct ForeignTicket;
 
 impl fmt::Display for ForeignTicket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the ticket was made by another clock or an earlier start")
+        f.write_str("the ticket belongs to another clock, or predates a restart")
     }
 }
 

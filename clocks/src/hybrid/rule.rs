@@ -54,11 +54,11 @@ impl fmt::Display for TickError {
         match self {
             Self::Exhausted { retry_at } => write!(
                 f,
-                "the stamps are too far ahead of the clock; try again when it shows {} us",
+                "timestamps are too far ahead of the physical clock; retry when it reads {} us",
                 retry_at.as_micros()
             ),
             Self::Horizon => f.write_str(
-                "the time is beyond what a stamp of this layout can represent; correct the clock",
+                "the time exceeds the range of this timestamp layout; check the physical clock",
             ),
         }
     }
@@ -95,7 +95,7 @@ impl fmt::Display for ObserveError {
         match self {
             Self::TooFarAhead { ahead } => write!(
                 f,
-                "the stamp is {} us ahead of the clock here; compare the clocks",
+                "the timestamp is {} us ahead of the local clock; check for clock skew",
                 ahead.as_micros()
             ),
             Self::Tick(error) => error.fmt(f),

@@ -76,9 +76,9 @@ impl From<TickError> for RunError {
 impl fmt::Display for RunError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::TooLong => {
-                f.write_str("the run is longer than the clock may ever reach ahead; ask for less")
-            }
+            Self::TooLong => f.write_str(
+                "the run of timestamps would exceed `mint_ahead`; request a shorter one",
+            ),
             Self::Tick(error) => error.fmt(f),
         }
     }

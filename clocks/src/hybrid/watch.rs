@@ -115,7 +115,7 @@ impl fmt::Display for Jump {
         };
         write!(
             f,
-            "the physical clock jumped {direction} by {} us; set it right, or trust it",
+            "the physical clock jumped {direction} by {} us; correct it, or accept the new time",
             step.as_micros()
         )
     }

@@ -66,10 +66,10 @@ pub enum ReceiveError {
     Overlap,
 }
 
-const FULL: &str = "the result has more leaves than the stamp has room for: let members leave, or take a larger one";
-const EXHAUSTED: &str = "the counter is exhausted: leave, and come back with a new stamp";
-const OVERLAP: &str =
-    "a copy of one of the stamps is in use: give one of the two members a new stamp";
+const FULL: &str =
+    "the result exceeds the stamp's leaf capacity: retire members, or increase `LEAVES`";
+const EXHAUSTED: &str = "the event counter is exhausted: leave, and rejoin with a new stamp";
+const OVERLAP: &str = "the stamps' ids overlap: give one of the two members a new stamp";
 
 macro_rules! impl_errors {
     ($($error:ident { $($variant:pat => $text:ident),* })*) => {

@@ -73,6 +73,6 @@ impl<'de, const LEAVES: usize> Deserialize<'de> for Stamp<LEAVES> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (id, events) = Deserialize::deserialize(deserializer)?;
         Self::from_parts(id, events)
-            .ok_or_else(|| D::Error::custom("the id of a stamp owns something"))
+            .ok_or_else(|| D::Error::custom("a stamp's id must not be empty"))
     }
 }

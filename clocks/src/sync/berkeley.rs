@@ -202,7 +202,8 @@ impl fmt::Display for Disagreement {
         f.write_str(match self {
             Self::NobodyAnswered => "no member answered the coordinator: ask again",
             Self::NoMajority => {
-                "most clocks do not agree within gamma: ask more often, or set them first"
+                "no majority of clocks agrees within gamma: synchronise more often, or set the \
+                 clocks first"
             }
         })
     }

@@ -41,9 +41,7 @@ pub struct TooFast;
 
 impl core::fmt::Display for TooFast {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.write_str(
-            "the answer came sooner than the path allows: ask again, or declare a shorter path",
-        )
+        f.write_str("the round trip was below the configured minimum: retry, or lower `delay_min`")
     }
 }
 

@@ -128,7 +128,7 @@ pub struct NoSuchServer;
 
 impl core::fmt::Display for NoSuchServer {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.write_str("no server has this number; give the synchroniser room for more")
+        f.write_str("the server index is out of range; increase the synchroniser's capacity")
     }
 }
 

@@ -371,7 +371,9 @@ impl fmt::Display for InsertError {
             Self::TooFarAhead => {
                 "the change is too far ahead of the first missing one; close the gaps first"
             }
-            Self::NoPlace => "there is no room for one more replica; retire one or use more room",
+            Self::NoPlace => {
+                "the version vector is full; retire a replica or increase its capacity"
+            }
         })
     }
 }

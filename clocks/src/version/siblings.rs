@@ -377,10 +377,10 @@ impl<V> fmt::Display for EventError<V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::TooManySiblings(_) => {
-                "too many values wait for a decision; read them and write with their context"
+                "too many unresolved siblings; read them and write with their context"
             }
             Self::NoPlace(_) => {
-                "there is no room for one more replica; retire one or use more room"
+                "the version vector is full; retire a replica or increase its capacity"
             }
             Self::Exhausted(_) => "the counter of this replica is exhausted; use a new incarnation",
         })

@@ -190,7 +190,9 @@ pub enum IncrementError {
 impl fmt::Display for IncrementError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::NoPlace => "there is no room for one more replica; retire one or use more room",
+            Self::NoPlace => {
+                "the version vector is full; retire a replica or increase its capacity"
+            }
             Self::Exhausted => "the counter of this replica is exhausted; use a new incarnation",
         })
     }

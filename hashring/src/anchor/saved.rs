@@ -36,7 +36,7 @@ impl fmt::Display for NotRestored {
             Self::NoRoom { needed } => {
                 write!(f, "the memory is too small: {needed} slots are needed")
             }
-            Self::Damaged => f.write_str("what was saved is damaged or not whole"),
+            Self::Damaged => f.write_str("the saved state is corrupt or truncated"),
         }
     }
 }

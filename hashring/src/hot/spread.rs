@@ -47,6 +47,7 @@ impl<const N: usize> HotKeys<N> {
 /// }
 /// ```
 #[must_use]
+#[doc(alias = "serving_node")]
 pub fn reader<I: Identifier>(nodes: &[I], client: u64) -> Option<I> {
     let client = hash::mix64(client);
     let score = |node: I| hash::mix64(client ^ hash::mix64(node.into()));

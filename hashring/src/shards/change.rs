@@ -132,8 +132,8 @@ impl<I: fmt::Debug> fmt::Display for RefusedChange<I> {
             Self::Stale { generation } => {
                 write!(f, "the shard was changed: it has generation {generation}")
             }
-            Self::Border => f.write_str("there is a border at this key already"),
-            Self::Full => f.write_str("there is no room for another border"),
+            Self::Border => f.write_str("there is already a shard boundary at this key"),
+            Self::Full => f.write_str("the table has no room for another shard boundary"),
             Self::Last => f.write_str("there is no shard after the last one"),
             Self::OtherOwner(owner) => write!(f, "the next shard belongs to {owner:?}"),
         }

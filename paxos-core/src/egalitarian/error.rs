@@ -62,7 +62,7 @@ impl From<DecodeError> for InputError {
 impl fmt::Display for InputError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Malformed(_) => "damaged bytes, or another type of command",
+            Self::Malformed(_) => "the data is corrupt, or encodes a different command type",
             Self::UnknownFormat => "not Egalitarian Paxos in format 1: check the peer or the file",
             Self::OtherCapacities => "written with another N, W or K: use the same everywhere",
             Self::OtherCluster => "written by another cluster: check addresses and cluster ids",

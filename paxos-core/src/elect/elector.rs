@@ -2,7 +2,7 @@
 //! embeds it need not store a second copy.
 //!
 //! A *round* is one period of heartbeats (`Ask`) and replies (`Answer`), and lasts about
-//! `config.patience`, the timeout. A member is *content* if it knows a leader that reaches a
+//! `config.patience`, the timeout. A *working leader* is a leader that reaches a
 //! quorum. `rule.read()` and `rule.write()` are the quorums of phases 1 and 2.
 
 use clocks::{Duration, Instant, Jitter, Latest};
@@ -25,7 +25,7 @@ pub(crate) struct Elector<const N: usize> {
     leader: Option<Ballot>,
     /// The highest ballot seen.
     highest_seen: Option<Ballot>,
-    is_content: bool,
+    has_working_leader: bool,
     /// Rounds to wait before campaigning.
     defer_rounds: u8,
     /// Consecutive rounds in which this member could have campaigned, but waited.
@@ -55,7 +55,7 @@ impl<const N: usize> Elector<N> {
         let mut election = Self {
             leader: None,
             highest_seen: config.if_current_epoch(highest_used),
-            is_content: false,
+            has_working_leader: false,
             defer_rounds,
             rounds_deferred: 0,
             rounds_to_sit_out: 0,
@@ -77,8 +77,8 @@ impl<const N: usize> Elector<N> {
     }
 
     #[inline]
-    pub(crate) const fn is_content(&self) -> bool {
-        self.is_content
+    pub(crate) const fn has_working_leader(&self) -> bool {
+        self.has_working_leader
     }
 
     /// Raises `highest_seen` towards `ballot`. One message may raise it only by a bounded step, so
@@ -95,13 +95,14 @@ impl<const N: usize> Elector<N> {
         self.observe(config, ballot);
         if self.leader < Some(ballot) {
             self.leader = Some(ballot);
-            (self.is_content, self.rounds_to_sit_out) = (false, self.rounds_to_sit_out.max(1));
+            (self.has_working_leader, self.rounds_to_sit_out) =
+                (false, self.rounds_to_sit_out.max(1));
         }
     }
 
     /// Steps down, and sits out some rounds so that another member takes over.
     pub(crate) const fn resign(&mut self) {
-        (self.leader, self.is_content) = (None, false);
+        (self.leader, self.has_working_leader) = (None, false);
         self.rounds_to_sit_out = ROUNDS_AFTER_RESIGNING;
     }
 
@@ -197,7 +198,7 @@ impl<const N: usize> Elector<N> {
             let message = Message::Answer {
                 round,
                 leader: self.leader,
-                is_content: self.is_content,
+                is_content: self.has_working_leader,
             };
             return Some(Transmit { to, message });
         }
@@ -237,13 +238,13 @@ impl<const N: usize> Elector<N> {
             && round
                 .reported_leader
                 .is_some_and(|reported_leader| reported_leader.member() == config.me);
-        // Otherwise follow any leader that a peer is content with, even one that this member cannot
-        // hear.
+        // Otherwise follow any leader that a peer reports as working, even one that this member
+        // cannot hear.
         if !is_own_old_ballot {
             self.leader = self.leader.max(round.reported_leader);
         }
         let me = MemberSet::single(config.me);
-        self.is_content = if leads {
+        self.has_working_leader = if leads {
             config.rule.write().is_quorum(round.supporters.union(me))
         } else {
             self.leader.is_some() && round.live_leader == self.leader
@@ -258,7 +259,7 @@ impl<const N: usize> Elector<N> {
         let is_overtaken =
             leads && round.highest_at_start.max(round.highest_reported) > self.leader;
         let has_no_working_leader =
-            !self.is_content && (round.reported_leader.is_none() || is_own_old_ballot);
+            !self.has_working_leader && (round.reported_leader.is_none() || is_own_old_ballot);
         let is_sitting_out = self.rounds_to_sit_out > 0;
         self.rounds_to_sit_out = self.rounds_to_sit_out.saturating_sub(1);
         if is_sitting_out || !can_win || !(has_no_working_leader || is_overtaken) {
@@ -278,7 +279,7 @@ impl<const N: usize> Elector<N> {
         };
         if ballot.is_some() {
             (self.leader, self.highest_seen) = (ballot, ballot);
-            (self.is_content, self.rounds_deferred) = (true, 0);
+            (self.has_working_leader, self.rounds_deferred) = (true, 0);
         }
         ballot.is_some()
     }

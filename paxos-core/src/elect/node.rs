@@ -11,8 +11,8 @@ use crate::synod::Dropped;
 
 /// One node of a ballot leader election. Every member's index must be below `N`.
 ///
-/// In each *round*, members exchange heartbeats and replies. A member is *content* if it knows a
-/// leader that reaches a quorum.
+/// In each *round*, members exchange heartbeats and replies. A *working leader* is one that reaches
+/// a quorum.
 ///
 /// - *Inputs*: [`handle_message`](Self::handle_message), [`handle_timeout`](Self::handle_timeout),
 ///   [`observe`](Self::observe).
@@ -120,12 +120,12 @@ impl<P: System, A: System, const N: usize> Election<P, A, N> {
         self.elector.leader()
     }
 
-    /// Whether the leader reaches a quorum and so can decide, as far as this member knows.
-    #[doc(alias = "has_quorum")]
+    /// Whether this member knows a working leader: one that reaches a quorum and so can decide.
+    #[doc(alias("has_quorum", "has_working_leader"))]
     #[inline]
     #[must_use]
     pub const fn is_content(&self) -> bool {
-        self.elector.is_content()
+        self.elector.has_working_leader()
     }
 
     /// Records a ballot that another member uses or has promised. The next campaign uses a higher

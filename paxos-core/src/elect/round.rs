@@ -1,7 +1,6 @@
 //! The replies of one election round.
 //!
-//! A *round* is one period of heartbeats and replies. A member is *content* if it knows a leader
-//! that reaches a quorum.
+//! A *round* is one period of heartbeats and replies. A *working leader* reaches a quorum.
 
 use quorum::{Member, MemberSet};
 
@@ -42,7 +41,7 @@ impl Round {
         from: Member,
         own_leader: Option<Ballot>,
         leader: Option<Ballot>,
-        is_content: bool,
+        has_working_leader: bool,
     ) {
         if !self.replied.insert(from) {
             return;
@@ -51,7 +50,7 @@ impl Round {
             self.supporters.insert(from);
         }
         self.highest_reported = self.highest_reported.max(leader);
-        if is_content {
+        if has_working_leader {
             self.reported_leader = self.reported_leader.max(leader);
             let is_sender_leader = leader.is_some_and(|leader| leader.member() == from);
             if is_sender_leader {

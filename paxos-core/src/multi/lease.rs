@@ -179,14 +179,13 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
         }
     }
 
-    /// Whether this leader must stop sending, because its lease has expired and it hears no quorum
-    /// (it is not *content*, in the election's terms). Its frames would renew the lease at
-    /// followers, one of which might be able to lead.
+    /// Whether this leader must stop sending, because its lease has expired and it hears no quorum.
+    /// Its frames would renew the lease at followers, one of which might be able to lead.
     #[inline]
     pub(super) fn must_stop_sending(&self) -> bool {
         matches!(self.phase, Phase::Leading { .. })
             && self.lease.length > 0
-            && !self.elector.is_content()
+            && !self.elector.has_working_leader()
             && self.lease.until <= self.next_heartbeat.saturating_sub(self.config.patience)
     }
 

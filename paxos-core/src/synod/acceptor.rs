@@ -130,7 +130,7 @@ impl<V: Clone + Eq> Acceptor<V> {
     #[inline]
     #[must_use]
     pub const fn memory(&self) -> &Memory<V> {
-        self.storage.fact()
+        self.storage.state()
     }
 
     /// The current state, if it is durable.

@@ -1,7 +1,7 @@
 //! The messages of single-decree Paxos, and their encoding.
 //!
-//! A *witness* is an acceptor that stores ballots but no values. Its messages are called *unseen*,
-//! because it never sees the value.
+//! A *witness* is an acceptor that stores ballots but no values. `AcceptUnseen` and
+//! `PromiseUnseen` are the forms of accept and promise for witnesses, which omit the value.
 
 use clocks::{BufferTooSmall, Canonical, DecodeError};
 use quorum::Member;
@@ -79,6 +79,7 @@ pub enum Message<V> {
         value: V,
     },
     /// Phase 2a for a witness: an accept request without the value.
+    #[doc(alias = "WitnessAccept")]
     AcceptUnseen {
         /// The ballot of the proposal.
         ballot: Ballot,
@@ -86,6 +87,7 @@ pub enum Message<V> {
         next: Ballot,
     },
     /// Phase 1b from a witness that has voted: a promise without the value of that vote.
+    #[doc(alias = "WitnessPromise")]
     PromiseUnseen {
         /// The witness will reject ballots below this one.
         ballot: Ballot,

@@ -275,11 +275,11 @@ impl fmt::Display for QuorumsError {
                 write!(f, "the memory is too small: provide {words} words")
             }
             Self::NoQuorum => f.write_str(
-                "all members together are no quorum: correct the rule, it never decides",
+                "even the set of all members is not a quorum: correct the quorum system",
             ),
-            Self::NobodyNeeded => f.write_str(
-                "the empty set is a quorum: correct the rule, it decides without asking any member",
-            ),
+            Self::NobodyNeeded => {
+                f.write_str("the empty set is a quorum: require at least one member")
+            }
             Self::TooManyFailures => {
                 f.write_str("no quorum survives that many failures: ask for fewer")
             }

@@ -340,7 +340,7 @@ impl fmt::Display for DistributionError {
                 )
             }
             Self::NoWeight => {
-                f.write_str("no quorum has a weight: give one to those that are to be asked")
+                f.write_str("all quorums have weight 0: give at least one a positive weight")
             }
         }
     }

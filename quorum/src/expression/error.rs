@@ -49,14 +49,16 @@ impl core::error::Error for ExpressionError {}
 impl fmt::Display for ExpressionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Empty => {
-                f.write_str("no member is counted: give each threshold members or groups")
-            }
+            Self::Empty => f.write_str(
+                "a threshold has no inputs, or is missing: add members or groups to a \
+                     threshold",
+            ),
             Self::NothingNeeded => f.write_str("a threshold is 0: ask for at least 1"),
             Self::TooMuchNeeded { needed, total } => {
                 write!(
                     f,
-                    "a threshold needs {needed} of {total}: ask for at most {total}"
+                    "a threshold of {needed} exceeds the total weight of its inputs: lower it to \
+                     at most {total}"
                 )
             }
             Self::ZeroWeight(member) => write!(f, "member {member} has weight 0: leave it out"),
@@ -75,16 +77,18 @@ impl fmt::Display for ExpressionError {
             Self::GroupsLeft(groups) => {
                 write!(
                     f,
-                    "{groups} groups are left: say how many of them are needed"
+                    "{groups} groups are not combined: add a threshold over them"
                 )
             }
             Self::TooDeep => {
-                f.write_str("too many groups wait to be counted: combine some of them earlier")
+                f.write_str("too many groups are uncombined at once: combine some of them earlier")
             }
             Self::TooWide => {
-                f.write_str("the expression has more members than its sets: give it more words")
+                f.write_str("a member index exceeds the capacity of 64 * WORDS: increase `WORDS`")
             }
-            Self::TooLarge { steps } => write!(f, "the expression takes {steps} steps"),
+            Self::TooLarge { steps } => {
+                write!(f, "the expression needs {steps} steps: increase `STEPS`")
+            }
         }
     }
 }

@@ -165,7 +165,7 @@ impl fmt::Display for TooFewMembers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "it takes {} members: add some or tolerate fewer faults",
+            "at least {} members are needed: add some or tolerate fewer faults",
             self.members_min
         )
     }

@@ -50,9 +50,9 @@ pub enum ThresholdError {
 impl fmt::Display for ThresholdError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Zero => "a quorum of no members agrees to everything: demand at least one",
+            Self::Zero => "the quorum size is 0: require at least one member",
             Self::AboveMembers => {
-                "more members are demanded than there are: demand fewer or add members"
+                "the quorum size exceeds the number of members: lower it or add members"
             }
         })
     }

@@ -38,6 +38,7 @@ pub enum RestoreError {
     /// The stored configuration has more members than this node's member limit.
     TooManyMembers,
     /// The stored configuration has witnesses, and this build lacks the feature `witnesses`.
+    #[doc(alias = "WitnessesUnsupported")]
     WitnessesLeftOut,
     /// The application claims to have applied more than the log holds.
     AppliedBeyondLog {
@@ -76,7 +77,7 @@ impl fmt::Display for RestoreError {
             RestoreError::AppliedBeyondLog { last } => {
                 write!(
                     f,
-                    "more is applied than stored: the log ends at entry {last}"
+                    "the applied index is beyond the stored log, which ends at entry {last}"
                 )
             }
         }
@@ -116,7 +117,7 @@ impl fmt::Display for RecoverError {
             RecoverError::NothingToKeep => f.write_str("the node holds no entry and no snapshot"),
             RecoverError::NotAMember => f.write_str("the node's log says that it is not a member"),
             RecoverError::Witness => f.write_str("the node is a witness and holds no payloads"),
-            RecoverError::TermsExhausted => f.write_str("the term cannot grow any more"),
+            RecoverError::TermsExhausted => f.write_str("the term has reached its maximum"),
         }
     }
 }

@@ -314,7 +314,7 @@ impl Node {
             form.round(progress.round_sent);
             form.round(progress.round_acked);
             form.option(progress.forwarded_read.get(), |form, request| {
-                form.question(slot.identity.node, request.nonce, request.number);
+                form.read_request(slot.identity.node, request.nonce, request.number);
                 match request.stage {
                     ForwardedStage::Gathering => form.put(0),
                     ForwardedStage::Round(round) => form.round(round),

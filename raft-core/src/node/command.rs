@@ -48,7 +48,7 @@ impl Node {
         self.mark_dirty_without_now();
         self.sending.append_due = self.peers();
         if self.is_quiet() {
-            self.wake_up(WakeReason::Command);
+            self.wake_up(WakeReason::UntimedCall);
         }
         Ok(self.window.last())
     }

@@ -27,34 +27,43 @@ impl Node {
         let (base, last) = (self.window.base(), self.window.last());
         let check =
             |holds: bool, invariant: &'static str| if holds { Ok(()) } else { Err(invariant) };
-        check(base.index <= last.index, "the base is at or before the end")?;
-        check(base.index <= self.commit, "what is compacted is committed")?;
-        check(self.commit <= last.index, "what is committed is in the log")?;
+        check(
+            base.index <= last.index,
+            "the log's base index must not exceed its last index",
+        )?;
+        check(
+            base.index <= self.commit,
+            "compacted entries must be committed",
+        )?;
+        check(
+            self.commit <= last.index,
+            "the commit index must not exceed the last log index",
+        )?;
         check(
             self.delivered <= self.commit,
-            "what is delivered is committed",
+            "delivered entries must be committed",
         )?;
         check(
             self.storage.log_durable().get() <= last.index,
-            "what is durable is in the log",
+            "the durable index must not exceed the last log index",
         )?;
         check(
             last.term <= self.term(),
-            "the log's last term has been entered",
+            "the last entry's term must not exceed the current term",
         )?;
         check(
             self.storage.hard_durable().get().term <= self.term(),
-            "the term never falls",
+            "the current term must not be below the durable term",
         )?;
         check(
             !self.storage.is_witness() || matches!(self.role, Role::Follower(_)),
-            "a witness never campaigns",
+            "a witness must be a follower",
         )?;
         check(
             self.dirty_since.is_some()
                 || self.storage.is_all_durable(last.index)
                 || self.fault.is_some(),
-            "what is not durable is offered as a write",
+            "state that is not durable must have a pending write",
         )?;
         self.check_reads()?;
         self.check_quiet()?;
@@ -71,25 +80,31 @@ impl Node {
         for entry in entries {
             check(
                 entry.id.term >= previous.term,
-                "terms never fall along the log",
+                "terms in the log must not decrease",
             )?;
             check(
                 entry.id.index == previous.index.next(),
-                "indexes are consecutive",
+                "log indexes must be consecutive",
             )?;
             self.check_payload(entry.kind)?;
             (previous, count) = (entry.id, count + 1);
         }
         check(
             count == u64::from(self.window.len()),
-            "every entry can be read",
+            "every log entry must be decodable",
         )?;
-        check(previous == last, "the last entry is the last")?;
+        check(
+            previous == last,
+            "the cached last entry id must match the log",
+        )?;
         let is_latest = match self.window.last_configuration(memory, last.index) {
             Some(latest) => self.membership.index == latest,
             None => self.membership.index <= base.index,
         };
-        check(is_latest, "the configuration in force is the latest")
+        check(
+            is_latest,
+            "the active configuration must be the latest in the log",
+        )
     }
 
     /// Checks the batches of pending reads (`crate::read`). In the error strings, a "record" is a
@@ -100,18 +115,30 @@ impl Node {
         let batches = self.reads.batches();
         let mut previous_end = 0;
         for (position, batch) in batches.iter().enumerate() {
-            check(batch.count > 0, "no record of reads is empty")?;
-            check(batch.first >= previous_end, "reads are in order")?;
+            check(batch.count > 0, "a read batch must not be empty")?;
+            check(
+                batch.first >= previous_end,
+                "read batches must be in ticket order",
+            )?;
             previous_end = batch.end();
             match batch.stage {
                 Stage::Gathering => {
                     // On a leader, a lease read may follow a read that waits for a round.
                     let is_last = position.saturating_add(1) == batches.len();
-                    check(is_last || self.is_leader(), "only the last record gathers")?;
-                    check(self.leader.is_some(), "reads gather for a leader")?;
+                    check(
+                        is_last || self.is_leader(),
+                        "on a follower, only the last read batch may be open",
+                    )?;
+                    check(
+                        self.leader.is_some(),
+                        "an open read batch requires a known leader",
+                    )?;
                 }
-                Stage::Round { .. } => check(self.is_leader(), "only a leader waits for rounds")?,
-                Stage::Requested => check(!self.is_leader(), "a leader forwards no reads")?,
+                Stage::Round { .. } => check(
+                    self.is_leader(),
+                    "only a leader's reads may await a heartbeat round",
+                )?,
+                Stage::Requested => check(!self.is_leader(), "a leader must not forward reads")?,
                 Stage::Confirmed { .. } | Stage::Failed(_) => {}
             }
         }
@@ -128,11 +155,11 @@ impl Node {
         let (sum, limit) = (flight.total(), self.config.in_flight);
         check(
             sum.messages <= limit.messages && sum.bytes <= limit.bytes,
-            "no more is in flight than is allowed",
+            "in-flight messages and bytes must be within the limits",
         )?;
         check(
             progress.next > progress.matched.next() || *flight == Inflights::NONE,
-            "what is acknowledged is not in flight",
+            "acknowledged entries must not count as in flight",
         )
     }
 
@@ -143,26 +170,26 @@ impl Node {
             Role::Leader(leader) => {
                 check(
                     leader.term_start <= last,
-                    "a leader's log holds its first entry",
+                    "a leader's log must contain the first entry of its term",
                 )?;
                 check(
                     leader.round_sent_max <= leader.round,
-                    "no later round was handed out",
+                    "a sent heartbeat round must not exceed the current round",
                 )?;
                 let me = self.storage.identity;
                 for slot in self.slots.iter() {
                     let progress = &slot.progress;
                     check(
                         progress.matched <= last,
-                        "no follower has more than the leader",
+                        "a match index must not exceed the leader's last index",
                     )?;
                     check(
                         slot.identity == me || progress.matched < progress.next,
-                        "what is sent next is not acknowledged yet",
+                        "a follower's next index must exceed its match index",
                     )?;
                     check(
                         progress.next <= last.next(),
-                        "the next entry follows the log",
+                        "a next index must not exceed the last index plus one",
                     )?;
                     self.check_flight(progress)?;
                 }
@@ -170,11 +197,14 @@ impl Node {
             Role::Candidate(_) => {
                 check(
                     self.storage.vote() == Some(self.storage.identity),
-                    "a candidate has its vote",
+                    "a candidate must have voted for itself",
                 )?;
             }
             Role::Follower(Some(follower)) => {
-                check(follower.verified <= last, "what is verified is in the log")?;
+                check(
+                    follower.verified <= last,
+                    "the verified index must not exceed the last log index",
+                )?;
             }
             Role::Follower(None) | Role::PreCandidate(_) => {}
         }

@@ -368,7 +368,7 @@ impl Node {
         }
         self.mark_dirty_without_now();
         if self.is_quiet() {
-            self.wake_up(WakeReason::Command);
+            self.wake_up(WakeReason::UntimedCall);
         }
         let id = self.window.last();
         self.adopt_configuration(memory, id.index)?;

@@ -24,10 +24,11 @@ use crate::wire::{
     encode_without_chunk_data,
 };
 
-/// Backpressure: which members can be sent to now. A driver leaves out a member whose connection is
-/// busy. Its messages then wait and are batched, while the others are served. This is unrelated to
-/// `Ready` in etcd.
-#[doc(alias = "backpressure")]
+/// The peers whose connections are writable now (not etcd's `Ready`, a batch of pending work).
+///
+/// For backpressure, a driver leaves out a member whose connection is busy. Its messages then wait
+/// and are batched, while the others are served.
+#[doc(alias("backpressure", "WritablePeers"))]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -65,9 +65,9 @@ pub(super) enum WakeReason {
     /// The application or a member asked for it, or a member sent a ReadIndex request.
     Request,
     /// A call without a `now` argument, such as `propose`.
-    Command,
-    /// After a `Command` wake-up, the first call that has a `now` argument. It starts check-quorum.
-    Time,
+    UntimedCall,
+    /// The first call with a `now` argument after an `UntimedCall`. It starts check-quorum.
+    FirstClockReading,
 }
 
 impl Node {
@@ -85,23 +85,23 @@ impl Node {
     /// |---|---|---|---|---|
     /// | `Activity` | resumes | – | restarts its timers, notifies the leader | – |
     /// | `Request` | resumes | delays quiescence | restarts its timers, notifies the leader | notifies the leader |
-    /// | `Command` | wakes, and resumes at `Time` | – | | |
-    /// | `Time` | | resumes, if a command woke it | | |
+    /// | `UntimedCall` | wakes, and resumes at `FirstClockReading` | – | | |
+    /// | `FirstClockReading` | | resumes, if an `UntimedCall` woke it | | |
     #[inline(never)]
     pub(super) fn wake_up(&mut self, reason: WakeReason) {
         let is_quiet = self.is_quiet();
         if !compiled::QUIESCENCE
-            || (!is_quiet && matches!(reason, WakeReason::Activity | WakeReason::Command))
+            || (!is_quiet && matches!(reason, WakeReason::Activity | WakeReason::UntimedCall))
         {
             return;
         }
         match (&mut self.role, reason) {
-            (_, WakeReason::Command) => {
+            (_, WakeReason::UntimedCall) => {
                 self.mark_awake();
                 self.timers.set(Timer::Heartbeat, self.now);
                 self.write.awaits_clock_reading = true;
             }
-            (Role::Leader(_), WakeReason::Time) => {
+            (Role::Leader(_), WakeReason::FirstClockReading) => {
                 if !is_quiet && self.fault.is_none() {
                     self.resume_leading();
                 }
@@ -471,7 +471,7 @@ impl Node {
                 self.timers.is_set(Timer::Quorum) || self.write.awaits_clock_reading;
             return check(
                 !self.is_leader() || has_quorum_timer || self.fault.is_some(),
-                "a leader that is awake looks for its quorum",
+                "an awake leader must have its check-quorum timer armed",
             );
         }
         let has_no_timer = [
@@ -482,14 +482,14 @@ impl Node {
         ]
         .iter()
         .all(|timer| !self.timers.is_set(*timer));
-        check(has_no_timer, "a quiescent node waits for nothing")?;
+        check(has_no_timer, "a quiescent node must have no timer armed")?;
         check(
             matches!(self.role, Role::Leader(_) | Role::Follower(Some(_))),
-            "a quiescent node leads or follows",
+            "a quiescent node must be a leader or follow one",
         )?;
         check(
             self.commit == self.window.last().index,
-            "the whole log of a quiescent node is committed",
+            "a quiescent node's whole log must be committed",
         )
     }
 }

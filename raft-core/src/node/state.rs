@@ -119,7 +119,7 @@ impl LeaderState {
 pub(crate) struct Election {
     /// Leader stickiness: this node refuses votes and pre-votes until then.
     pub(crate) sticky_until: Instant,
-    /// An upper bound on `sticky_until` before the last clock correction.
+    /// An upper bound on the value that `sticky_until` had when the clock was last corrected.
     pub(crate) sticky_until_by_old_clock: Instant,
     /// The start of the timeout. A message from the leader only updates this field; the timer then
     /// fires early and is re-armed.
@@ -210,8 +210,9 @@ pub(crate) struct Membership {
     pub(crate) witnesses: MemberSet,
     /// This node was a voter in the previous configuration.
     pub(crate) was_voter: bool,
-    /// An entry that a member reported as committed under a configuration without this node, or
-    /// zero. This node counts as removed while its log is older than this entry.
+    /// Evidence of this node's removal: a peer reported this entry as committed, in a configuration
+    /// that excludes this node. Zero if there is none. This node counts as removed while its log is
+    /// older than this entry.
     pub(crate) removal_entry: EntryId,
 }
 

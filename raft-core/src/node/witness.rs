@@ -285,8 +285,8 @@ impl Node {
             EntryKind::Configuration => Ok(()),
             EntryKind::Hollow if self.storage.is_witness() => Ok(()),
             EntryKind::Command | EntryKind::NoOp if !self.storage.is_witness() => Ok(()),
-            EntryKind::Hollow => Err("only a witness lacks payloads"),
-            EntryKind::Command | EntryKind::NoOp => Err("a witness keeps no payloads"),
+            EntryKind::Hollow => Err("only a witness may store entries without payloads"),
+            EntryKind::Command | EntryKind::NoOp => Err("a witness must not store payloads"),
         }
     }
 }

@@ -69,7 +69,10 @@ pub struct AnswerTooLong {
 impl fmt::Display for AnswerTooLong {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let AnswerTooLong { len, len_max } = self;
-        write!(f, "an answer of {len} bytes, where {len_max} fit")
+        write!(
+            f,
+            "the response has {len} bytes, but the limit is {len_max}"
+        )
     }
 }
 

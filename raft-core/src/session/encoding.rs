@@ -37,7 +37,11 @@ pub struct BufferTooSmall {
 
 impl fmt::Display for BufferTooSmall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the table of sessions takes {} bytes", self.needed)
+        write!(
+            f,
+            "the buffer is too small: the session table needs {} bytes",
+            self.needed
+        )
     }
 }
 
@@ -67,13 +71,15 @@ impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             DecodeError::Truncated => f.write_str("the table of sessions is cut short"),
-            DecodeError::TrailingBytes => f.write_str("bytes follow the table of sessions"),
+            DecodeError::TrailingBytes => f.write_str("the session table has trailing bytes"),
             DecodeError::UnknownVersion(version) => {
                 write!(f, "the table has version {version}, not {VERSION}")
             }
-            DecodeError::OtherCapacities => f.write_str("the table has other capacities"),
+            DecodeError::OtherCapacities => {
+                f.write_str("the session table was written with different capacities")
+            }
             DecodeError::NonceTwice(nonce) => write!(f, "two sessions have the nonce {nonce}"),
-            DecodeError::Malformed => f.write_str("no table of sessions has these contents"),
+            DecodeError::Malformed => f.write_str("the session table is malformed"),
         }
     }
 }

@@ -224,17 +224,22 @@ pub enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::TooShort => f.write_str("shorter than a packet; drop it"),
+            Self::TooShort => f.write_str("the datagram is too short for an NTP packet; drop it"),
             Self::Bogus => f.write_str("not the reply to a pending request; drop it"),
             Self::Version(version) => {
-                write!(f, "an answer in version {version}; ask another server")
+                write!(
+                    f,
+                    "the reply has unsupported NTP version {version}; use another server"
+                )
             }
             Self::Kiss(kiss) => kiss.fmt(f),
             Self::Unsynchronised => {
-                f.write_str("the server does not know the time; ask later, or another one")
+                f.write_str("the server is unsynchronised; retry later, or use another server")
             }
             Self::Impossible => f.write_str("the server's times contradict each other; ask again"),
-            Self::TooInexact => f.write_str("the answer is too inexact; ask a nearer server"),
+            Self::TooInexact => {
+                f.write_str("the reply's error bound is too large; use a closer server")
+            }
         }
     }
 }
@@ -271,10 +276,14 @@ impl fmt::Display for Kiss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Deny | Self::Restrict => {
-                f.write_str("the server refuses to be asked; ask another one")
+                f.write_str("the server denies access; use another server")
             }
-            Self::Rate => f.write_str("the server wants to be asked less often"),
-            Self::Other(code) => write!(f, "the server gives no time: {}", code.escape_ascii()),
+            Self::Rate => f.write_str("the server is rate limiting; poll less often"),
+            Self::Other(code) => write!(
+                f,
+                "the server sent a kiss-o'-death packet: {}",
+                code.escape_ascii()
+            ),
         }
     }
 }

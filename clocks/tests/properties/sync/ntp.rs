@@ -208,7 +208,10 @@ fn kiss_codes_are_parsed() {
     assert_eq!(Kiss::from(*b"RSTR"), Kiss::Restrict);
     assert_eq!(Kiss::from(*b"RATE"), Kiss::Rate);
     let other = Kiss::from(*b"IN\x1b\0");
-    assert_eq!(other.to_string(), r"the server gives no time: IN\x1b\x00");
+    assert_eq!(
+        other.to_string(),
+        r"the server sent a kiss-o'-death packet: IN\x1b\x00"
+    );
 }
 
 /// Some time after the pivot.
