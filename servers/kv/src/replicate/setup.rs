@@ -289,3 +289,13 @@ fn the_time_of_a_long_start_counted_as_a_stalled_disk() {
     let (engine, _) = member.start(SMALL_WINDOW_BYTES).unwrap();
     assert!(engine.common().watch.elapsed() <= since_loaded.elapsed());
 }
+
+#[test]
+fn lost_and_found_made_a_new_volume_count_as_not_empty() {
+    let root = tempfile::tempdir().unwrap();
+    let (settings, _) = Settings::decode(b"1 127.0.0.1:1 127.0.0.1:2").unwrap();
+    std::fs::create_dir(root.path().join("lost+found")).unwrap();
+    init(root.path(), &settings, Protocol::Raft).unwrap();
+    let located = locate(root.path(), &Changes::default()).unwrap();
+    located.open(SMALL_WINDOW_BYTES, None).unwrap();
+}

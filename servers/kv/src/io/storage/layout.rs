@@ -49,13 +49,15 @@ pub(super) enum Layout {
 /// What a directory with files of these names holds, if they tell. It needs no lock.
 pub(super) fn guess(names: &[String]) -> Option<Layout> {
     let has = |name: &str| names.iter().any(|it| it == name);
+    // The root of a new ext4 volume has `lost+found`.
+    let is_harmless = |name: &String| name == "lock" || name == "lost+found";
     if has(released::FILE) {
         None
     } else if has(CREATING) {
         Some(Layout::Unfinished)
     } else if has(IDENTITY) {
         Some(Layout::Current)
-    } else if names.iter().all(|name| name == "lock") {
+    } else if names.iter().all(is_harmless) {
         Some(Layout::Empty)
     } else {
         Some(Layout::Foreign)
