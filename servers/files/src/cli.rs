@@ -38,7 +38,7 @@ pub struct Cli {
 #[derive(Subcommand)]
 enum Command {
     /// Prepare the first server of a new cluster, and print a key that administers it.
-    Init(setup::NewServer),
+    Init(setup::FirstServer),
     /// Prepare a further server of a running cluster.
     Join(Remote<setup::NewServer>),
     /// Run a server.
@@ -90,18 +90,26 @@ struct Endpoint {
     tls_ca: Option<PathBuf>,
 }
 
+fn variable(name: &str) -> Option<String> {
+    // A file of exports may have had CRLF.
+    Some(std::env::var(name).ok()?.trim().to_owned()).filter(|it| !it.is_empty())
+}
+
+fn key_from_environment() -> Option<Key> {
+    Some(Key {
+        id: variable("AWS_ACCESS_KEY_ID")?,
+        secret: variable("AWS_SECRET_ACCESS_KEY")?,
+    })
+}
+
 impl Endpoint {
     fn client(self) -> Result<Client> {
-        // A file of exports may have had CRLF.
-        let variable =
-            |name| Some(std::env::var(name).ok()?.trim().to_owned()).filter(|it| !it.is_empty());
-        let key = variable("AWS_ACCESS_KEY_ID").zip(variable("AWS_SECRET_ACCESS_KEY"));
-        let (id, secret) = key.context("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to the key that `files init` has printed; if it is lost, run `files key add --admin --dir DIRECTORY` at a server")?;
+        let key = key_from_environment().context("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to the key that `files init` has printed; if it is lost, run `files key add --admin --dir DIRECTORY` at a server")?;
         let endpoint = self.endpoint.or(variable("AWS_ENDPOINT_URL"));
         let authority = self.tls_ca.or(variable("AWS_CA_BUNDLE").map(PathBuf::from));
         Client::new(
             endpoint.as_deref().unwrap_or("http://127.0.0.1:9001"),
-            Key { id, secret },
+            key,
             authority.as_deref(),
         )
     }

@@ -125,3 +125,29 @@ fn a_directory_of_another_owner_cannot_be_closed_so_its_contents_are() -> Result
     }
     Ok(())
 }
+
+#[test]
+fn init_refuses_a_chosen_key_that_is_unfit_and_does_not_print_a_good_one() -> Result<()> {
+    let root = tempfile::tempdir()?;
+    let (directory, secret) = (root.path().join("volume"), "s".repeat(20));
+    let (peer, raft) = (free_address()?, free_address()?);
+    let line = format!("init --key-from-env --id 1 --peer {peer} --raft {raft} --dir");
+    let init = |id: &str, secret: &str| {
+        let mut command = std::process::Command::new(PROGRAM);
+        command.args(line.split(' ')).arg(&directory);
+        command.env("AWS_ACCESS_KEY_ID", id);
+        command.env("AWS_SECRET_ACCESS_KEY", secret).output()
+    };
+    for (id, secret, words) in [
+        ("", &secret[..], "needs AWS_ACCESS_KEY_ID"),
+        ("a/b", &secret[..], "letters and digits"),
+        ("admin", &secret[1..], "20 to 128 bytes"),
+    ] {
+        let said = String::from_utf8(init(id, secret)?.stderr)?;
+        assert!(said.contains(words) && !directory.exists(), "{said}");
+    }
+    let output = init("admin", &secret)?;
+    assert!(output.status.success(), "{output:?}");
+    assert!(output.stdout.is_empty(), "{output:?}");
+    Ok(())
+}

@@ -39,6 +39,44 @@ pub(super) struct NewServer {
     zone: String,
 }
 
+#[derive(Args)]
+pub(super) struct FirstServer {
+    #[command(flatten)]
+    server: NewServer,
+    /// Take the admin key from $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY, and do not print it.
+    #[arg(long)]
+    key_from_env: bool,
+}
+
+impl FirstServer {
+    pub(super) async fn init(self) -> Result<()> {
+        if self.key_from_env {
+            self.server.init(&chosen_key()?).await?;
+        } else {
+            let key = Key::random()?;
+            self.server.init(&key).await?;
+            say!("{}", key.exports());
+        }
+        eprintln!("Keep this key. Now run `files serve`, and let two more servers join.");
+        Ok(())
+    }
+}
+
+/// The id stands between delimiters in each signature, and a short secret could be guessed from one.
+fn chosen_key() -> Result<Key> {
+    let key = super::key_from_environment()
+        .context("--key-from-env needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")?;
+    ensure!(
+        key.id.len() <= 128 && key.id.bytes().all(|it| it.is_ascii_alphanumeric()),
+        "AWS_ACCESS_KEY_ID has to be at most 128 ASCII letters and digits"
+    );
+    ensure!(
+        (20..=128).contains(&key.secret.len()),
+        "AWS_SECRET_ACCESS_KEY has to have 20 to 128 bytes; try `openssl rand -hex 20`"
+    );
+    Ok(key)
+}
+
 fn zone(text: &str) -> Result<String, &'static str> {
     let is_plain = (1..=64).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_graphic());
     is_plain
@@ -74,12 +112,8 @@ impl NewServer {
         })
     }
 
-    pub(super) async fn init(self) -> Result<()> {
-        let (folder, own, key) = (
-            Directory::claim(&self.dir)?,
-            self.profile()?,
-            Key::random()?,
-        );
+    async fn init(self, key: &Key) -> Result<()> {
+        let (folder, own) = (Directory::claim(&self.dir)?, self.profile()?);
         let (builder, address) = alone(&own, &self.dir.join(NAMES))?;
         let raft = builder
             .bootstrap(&[(own.id, address)], Names::default())?
@@ -112,10 +146,7 @@ impl NewServer {
                 all: vec![own.clone()],
                 own,
             },
-        )?;
-        say!("{}", key.exports());
-        eprintln!("Keep this key. Now run `files serve`, and let two more servers join.");
-        Ok(())
+        )
     }
 
     pub(super) async fn join(self, client: &Client) -> Result<()> {
