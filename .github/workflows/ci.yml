@@ -33,7 +33,7 @@ jobs:
           - name: faults
             command: cargo xtask chaos upgrade
           - name: files
-            command: cargo xtask files mishaps
+            command: cargo xtask files mishaps deploy
           - name: manual
             command: cargo xtask clients course ntp playground
           - name: models

@@ -12,6 +12,7 @@ mod compat;
 mod corpus;
 mod course;
 mod deny;
+mod deploy;
 mod files;
 mod fuzz;
 mod install;

@@ -11,6 +11,7 @@ use crate::clients;
 use crate::compat;
 use crate::course;
 use crate::deny;
+use crate::deploy;
 use crate::files;
 use crate::fuzz;
 use crate::lints;
@@ -93,6 +94,11 @@ pub(crate) const STEPS: &[Step] = &[
         word: "mishaps",
         what: "servers lose no write after operators' mishaps: a part of docs/mishaps.md, chosen by the commit",
         run: mishaps::step,
+    },
+    Step {
+        word: "deploy",
+        what: "the commands and probes of the compose files and Kubernetes manifests work, as processes",
+        run: deploy::step,
     },
     Step {
         word: "clients",

@@ -1,0 +1,52 @@
+//! The CI step `deploy`: runs what the compose files and Kubernetes manifests say, as processes.
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::Result;
+
+use crate::tools::{self, Context};
+use crate::{files, install, unit};
+
+const PYTHON: [&str; 1] = ["pyyaml==6.0.3"];
+/// It only parses the compose files, which needs no container engine.
+const COMPOSE: &str = "docker-compose=5.5.1";
+/// Programs, and their Debian packages.
+const TOOLS: [(&str, &str); 7] = [
+    ("bwrap", "bubblewrap"),
+    ("curl", "curl"),
+    ("ip", "iproute2"),
+    ("openssl", "openssl"),
+    ("pgrep", "procps"),
+    ("redis-cli", "redis-tools"),
+    ("tini", "tini"),
+];
+const NAMESPACES: &str = "--map-root-user --net --mount --pid --mount-proc --fork \
+                          ip link add name bridge0 type bridge";
+
+pub(crate) fn step(context: &Context) -> Result<()> {
+    for (program, package) in TOOLS {
+        tools::program(program, package)?;
+    }
+    if !tools::succeeds(Command::new("unshare").args(NAMESPACES.split(' '))) {
+        return tools::skip(format!("`unshare {NAMESPACES}` has to work"));
+    }
+    let home = context.target.join("deploy");
+    fs::create_dir_all(&home)?;
+    let python = install::python(&home, &PYTHON, "import yaml")?;
+    let prefix = home.join(COMPOSE.replace('=', "-"));
+    let compose = prefix.join("bin/docker-compose");
+    if !compose.exists() {
+        let alternative = format!("put that program at {}", compose.display());
+        install::conda(&prefix, &[COMPOSE.into()], &alternative)?;
+    }
+    unit::build_programs(context, &["kv", "mesh", "cache"])?;
+    files::build(context)?;
+    let mut scenarios = Command::new(python);
+    scenarios
+        .arg("-B")
+        .arg(context.root.join("deploy/tests/scenarios.py"))
+        .env("PROGRAMS", context.target.join("debug"))
+        .env("COMPOSE", compose);
+    context.stream(&mut scenarios)
+}
