@@ -6,7 +6,7 @@
 
 pub(crate) mod blocks;
 mod check;
-mod markdown;
+pub(crate) mod markdown;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -26,6 +26,7 @@ mod outside;
 mod parallel;
 mod playground;
 mod proof;
+mod release;
 mod scripts;
 mod size_report;
 mod soak;
@@ -105,6 +106,11 @@ const COMMANDS: &[Command] = &[
         word: "promises",
         what: "the public API and command lines, compared with the released ones: [--write | --examples]",
         run: compat::main,
+    },
+    Command {
+        word: "release",
+        what: "every library as a package quorate-NAME, ready for `cargo publish`: VERSION",
+        run: release::main,
     },
     Command {
         word: "upgrade",

@@ -1,8 +1,9 @@
 //! Checks that every library works for a user who has only its README.
 //!
 //! In a project outside the repository, the README's `cargo add` lines are run and its first example
-//! is pasted. That is done with each library taken from a checkout, from a git URL, and from what
-//! `cargo package` makes. The libraries are found by [`workspace::libraries`], not listed here.
+//! is pasted. That is done with each library taken from a checkout, from a git URL, and from a local
+//! registry with the packages of a release. The libraries are found by [`workspace::libraries`], not
+//! listed here.
 
 mod package;
 mod readme;
@@ -15,6 +16,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
+use crate::release;
 use crate::tools::{Context, Scratch};
 use crate::workspace::{self, Package};
 
@@ -27,6 +29,8 @@ const GROUP: (&str, &str) = ("raft-core", "examples/group.rs");
 /// The crates have the version of their workspace.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const FIRST_VERSION: &str = "0.1.0";
+/// A program that uses raft-core.
+const NO_STD: &str = include_str!("outside/no_std.rs.in");
 
 /// What is shared of cargo's home. Unpacked sources are not: cargo knows them by their version, so
 /// it would take the old sources of a package that has changed.
@@ -43,28 +47,32 @@ const HOME: [&str; 5] = [
 enum Source {
     Checkout,
     Git,
-    Packages,
+    Registry,
 }
 
 pub(crate) fn step(context: &Context) -> Result<()> {
     let user = User::new(context)?;
     user.front_page_shows_the_driver()?;
-    package::check(&user)?;
+    package::install(&user, &[])?;
+    let stage = release::folder(&user.repository);
+    context.run(&mut user.cargo(&["check", "--examples", "--all-features"], &stage))?;
+    package::namesake_is_refused(&user)?;
     println!(
         "   {} libraries package, and cannot resolve to other crates of their names",
         user.libraries.len()
     );
 
     // One at a time: in one build, each program would get the features that the others ask for.
-    let project = user.project(Source::Checkout)?;
+    let all = Vec::from_iter(&user.libraries);
+    let project = user.project(Source::Checkout, &all)?;
     for library in &user.libraries {
         context.run(&mut user.cargo(&["check", "-p", &program(&library.name)], &project))?;
     }
     user.links_work()?;
     println!("   each README's first example compiles with only its own dependency line");
 
-    user.run(&user.project(Source::Git)?)?;
-    user.run(&user.project(Source::Packages)?)?;
+    user.run(Source::Git, &all)?;
+    user.run(Source::Registry, &all)?;
     println!("   they run with the libraries from a git URL, and from packages");
     for name in SERVERS {
         println!("   three servers of {name}'s README lose nothing when one is killed, or all");
@@ -72,9 +80,31 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     Ok(())
 }
 
+/// The part of [`step`] that fits into CI's time.
+pub(crate) fn release_step(context: &Context) -> Result<()> {
+    let user = User::new(context)?;
+    user.front_page_shows_the_driver()?;
+    package::install(&user, &["--no-verify"])?;
+    let count = user.libraries.len();
+    println!("   {count} packages are in a local registry");
+    let driver = user.libraries.iter().find(|it| it.name == DRIVER);
+    user.run(Source::Registry, &[driver.context(DRIVER)?])?;
+    println!("   three servers of the README's map lose nothing when one is killed, or all");
+
+    let project = user.empty_program("registry/no-std", "no-std")?;
+    fs::write(project.join("src/main.rs"), NO_STD)?;
+    context.run(&mut user.cargo(&["add", &release::package_name("raft-core")], &project))?;
+    context.run(&mut user.cargo(&["rustc", "--", "-Cpanic=abort"], &project))?;
+    context.run(&mut Command::new(user.built("no-std")))?;
+    println!("   a program without std or an allocator commits a command");
+    Ok(())
+}
+
 /// A user's machine: a checkout of the files as they are now, and a home for cargo.
 struct User<'a> {
     context: &'a Context,
+    /// The checkout, for making a release of it.
+    repository: Context,
     libraries: Vec<Package>,
     scratch: Scratch,
 }
@@ -93,6 +123,11 @@ impl<'a> User<'a> {
         }
         let user = Self {
             context,
+            repository: Context {
+                root: scratch.path().join("checkout"),
+                target: scratch.path().join("checkout/target"),
+                ..*context
+            },
             libraries: workspace::libraries(context)?,
             scratch,
         };
@@ -101,7 +136,7 @@ impl<'a> User<'a> {
     }
 
     fn checkout(&self) -> PathBuf {
-        self.scratch.path().join("checkout")
+        self.repository.root.clone()
     }
 
     /// Makes a repository with one commit, so that uncommitted changes are checked too.
@@ -120,10 +155,8 @@ impl<'a> User<'a> {
         git(&["reset", "--hard"])
     }
 
-    /// Where the package of a library lies unpacked, once [`package::check`] has made it.
-    fn packaged(&self, library: &Package) -> PathBuf {
-        let folder = format!("target/package/{}-{VERSION}", library.name);
-        self.scratch.path().join(folder)
+    fn built(&self, program: &str) -> PathBuf {
+        self.scratch.path().join("target/debug").join(program)
     }
 
     fn command(&self, program: &str, arguments: &[&str], directory: &Path) -> Command {
@@ -155,30 +188,23 @@ impl<'a> User<'a> {
         Ok(())
     }
 
-    /// Writes a workspace with one program for each library, made from its README.
-    fn project(&self, source: Source) -> Result<PathBuf> {
+    /// Writes a workspace with one program for each of these libraries, made from its README.
+    fn project(&self, source: Source, libraries: &[&Package]) -> Result<PathBuf> {
         let home = match source {
             Source::Checkout => "from-checkout",
             Source::Git => "from-git",
-            Source::Packages => "from-packages",
+            Source::Registry => "registry/project",
         };
         let mut members = Vec::new();
-        for library in &self.libraries {
+        for library in libraries {
             let name = program(&library.name);
             self.empty_program(&format!("{home}/{name}"), &name)?;
             members.push(name);
         }
-        let mut manifest = format!("[workspace]\nresolver = \"3\"\nmembers = {members:?}\n");
-        if let Source::Packages = source {
-            manifest += "[patch.crates-io]\n";
-            for library in &self.libraries {
-                let path = self.packaged(library);
-                manifest += &format!("{} = {{ path = {path:?} }}\n", library.name);
-            }
-        }
+        let manifest = format!("[workspace]\nresolver = \"3\"\nmembers = {members:?}\n");
         self.scratch
             .write(&format!("{home}/Cargo.toml"), &manifest)?;
-        for library in &self.libraries {
+        for library in libraries {
             let folder = format!("{home}/{}", program(&library.name));
             self.follow_readme(library, source, &folder)
                 .with_context(|| format!("{}/README.md", library.folder))?;
@@ -202,17 +228,18 @@ impl<'a> User<'a> {
 
     /// Runs the README's dependency lines in a shell, and pastes its first example.
     fn follow_readme(&self, library: &Package, source: Source, folder: &str) -> Result<()> {
-        let as_typed = format!("--path \"$QUORATE/{}\"", library.folder);
-        let (files, instead) = match source {
-            Source::Checkout => (self.checkout().join(&library.folder), as_typed.clone()),
-            Source::Git => (
-                self.checkout().join(&library.folder),
-                format!("--git \"file://$QUORATE\" {}", library.name),
-            ),
-            Source::Packages => (
-                self.packaged(library),
-                format!("--path {:?}", self.packaged(library)),
-            ),
+        let as_typed = release::path_option(library);
+        let in_checkout = self.checkout().join(&library.folder);
+        let (files, as_typed, instead) = match source {
+            Source::Checkout => (in_checkout, as_typed.clone(), as_typed),
+            Source::Git => {
+                let url = format!("--git \"file://$QUORATE\" {}", library.name);
+                (in_checkout, as_typed, url)
+            }
+            Source::Registry => {
+                let name = release::package_name(&library.name);
+                (package::unpacked(self, library), name.clone(), name)
+            }
         };
         let page = fs::read_to_string(files.join("README.md"))?;
         let lines = readme::dependency_lines(&page);
@@ -264,12 +291,14 @@ impl<'a> User<'a> {
         Ok(())
     }
 
-    /// Builds and runs the programs of a project.
-    fn run(&self, project: &Path) -> Result<()> {
+    /// Builds and runs the first example of each of these libraries.
+    fn run(&self, source: Source, libraries: &[&Package]) -> Result<()> {
+        let project = &self.project(source, libraries)?;
         self.context.run(&mut self.cargo(&["build"], project))?;
-        let names = self.libraries.iter().map(|library| program(&library.name));
-        for name in names.chain(["group".to_owned()]) {
-            let path = self.scratch.path().join("target/debug").join(&name);
+        let names = libraries.iter().map(|library| program(&library.name));
+        let has_group = libraries.iter().any(|library| library.name == GROUP.0);
+        for name in names.chain(has_group.then(|| "group".to_owned())) {
+            let path = self.built(&name);
             if SERVERS.map(program).contains(&name) {
                 // The servers of both drivers give their data directories the same names.
                 server::run(&path, &project.join(&name)).context(name)?;

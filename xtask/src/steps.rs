@@ -141,6 +141,11 @@ pub(crate) const STEPS: &[Step] = &[
         run: compat::step,
     },
     Step {
+        word: "release",
+        what: "the README's map and a no_std program run with a release's packages, from a local registry",
+        run: outside::release_step,
+    },
+    Step {
         word: "bare-metal",
         what: "the core crates compile without alloc, cannot panic, and take what docs/flash-and-ram.md says",
         run: bare_metal,

@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 /// A link or picture that points into the repository.
-pub(super) struct Link<'a> {
+pub(crate) struct Link<'a> {
     /// Where `path` begins in the page.
-    pub(super) offset: usize,
+    pub(crate) offset: usize,
     /// Empty for a link within the page.
-    pub(super) path: &'a str,
+    pub(crate) path: &'a str,
     pub(super) anchor: Option<&'a str>,
 }
 
 impl Link<'_> {
     /// The path from the root of the repository, unless the link leaves it.
-    pub(super) fn resolve(&self, page: &str) -> Option<String> {
+    pub(crate) fn resolve(&self, page: &str) -> Option<String> {
         let mut parts: Vec<&str> = page.split('/').collect();
         if !self.path.is_empty() {
             parts.pop();
@@ -40,7 +40,7 @@ fn prose(page: &str) -> impl Iterator<Item = (usize, &str)> {
     })
 }
 
-pub(super) fn links(page: &str) -> Vec<Link<'_>> {
+pub(crate) fn links(page: &str) -> Vec<Link<'_>> {
     let (mut links, mut is_code) = (Vec::new(), false);
     for (start, line) in prose(page) {
         // A code span may wrap, but ends with its paragraph.

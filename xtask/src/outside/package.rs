@@ -1,38 +1,70 @@
-//! Packages every library, and checks what is in the packages.
+//! Puts the packages of a release into a local registry, and checks what is in them.
 //!
-//! In a package, a dependency on one of our crates is only a name and a version, and on crates.io
-//! those belong to other crates (`raft-core` 0.1.0, for example). So each such dependency also asks
-//! for the feature [`MARKER`], which those crates lack, and cargo refuses them.
+//! `cargo package` also works in the checkout. There a dependency on one of our crates becomes only
+//! a name and a version, and on crates.io those belong to other crates (`raft-core` 0.1.0, for
+//! example). So each such dependency also asks for the feature [`MARKER`], which those crates lack,
+//! and cargo refuses them.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 
-use super::{User, VERSION, readme};
+use super::{User, VERSION};
+use crate::release::{self, Release};
 use crate::tools;
-use crate::workspace::{self, Package};
+use crate::workspace::Package;
 
 const MARKER: &str = "_quorate";
 const LICENSES: [&str; 2] = ["LICENSE-MIT", "LICENSE-APACHE"];
+/// Not the checkout's version, so that a manifest which keeps that one fails.
+const RELEASE_VERSION: &str = "0.1.999";
+/// Projects below the folder with this configuration see only the crates in its folder `crates`.
+const CONFIGURATION: &str =
+    "[source]\ncrates-io.replace-with = \"local\"\nlocal.directory = \"crates\"\n";
 
-pub(super) fn check(user: &User) -> Result<()> {
-    let mut cargo = user.cargo(&["package"], &user.checkout());
-    cargo.args(workspace::selection(&user.libraries));
-    let (success, output) = tools::capture(&mut cargo)?;
-    ensure!(
-        success && !output.contains("manifest has no"),
-        "`{}` failed or lacks something:\n{output}",
-        tools::line(&cargo)
-    );
+/// Makes a release, and unpacks it beside its dependencies for the projects below `registry`.
+/// `options` are for `cargo package`.
+pub(super) fn install(user: &User, options: &[&str]) -> Result<()> {
+    Release::new(&user.repository, RELEASE_VERSION)?.stage()?;
+    let stage = release::folder(&user.repository);
+    let crates = user.scratch.path().join("registry/crates");
+    user.context
+        .run(user.cargo(&["vendor"], &stage).arg(&crates))?;
+    release::package(user.cargo(&["package"], &stage).args(options))?;
+    user.scratch
+        .write("registry/.cargo/config.toml", CONFIGURATION)?;
     let mut findings = Vec::new();
     for library in &user.libraries {
+        unpack(user, &stem(library), &crates)?;
         let all = manifest_findings(library, &user.libraries).into_iter();
         let all = all.chain(file_findings(user, library)?);
         findings.extend(all.map(|finding| format!("{}: {finding}", library.name)));
     }
     ensure!(findings.is_empty(), "{}", findings.join("\n"));
-    namesake_is_refused(user)
+    Ok(())
+}
+
+/// Where [`install`] has put a library.
+pub(super) fn unpacked(user: &User, library: &Package) -> PathBuf {
+    let crates = user.scratch.path().join("registry/crates");
+    crates.join(stem(library))
+}
+
+fn stem(library: &Package) -> String {
+    format!("{}-{RELEASE_VERSION}", release::package_name(&library.name))
+}
+
+/// Unpacks the file `STEM.crate` into a directory source.
+fn unpack(user: &User, stem: &str, crates: &Path) -> Result<()> {
+    let archive = user
+        .scratch
+        .path()
+        .join(format!("target/package/{stem}.crate"));
+    user.context
+        .run(user.command("tar", &["-xzf"], crates).arg(archive))?;
+    let checksums = crates.join(stem).join(".cargo-checksum.json");
+    Ok(fs::write(checksums, r#"{"files":{}}"#)?)
 }
 
 fn manifest_findings(library: &Package, libraries: &[Package]) -> Vec<String> {
@@ -60,9 +92,9 @@ fn manifest_findings(library: &Package, libraries: &[Package]) -> Vec<String> {
     findings
 }
 
-/// What an unpacked package lacks: licences, and files that its pages link to.
+/// What an unpacked package lacks: licences, and a README that needs no checkout.
 fn file_findings(user: &User, library: &Package) -> Result<Vec<String>> {
-    let package = user.packaged(library);
+    let package = unpacked(user, library);
     let mut findings = Vec::new();
     for license in LICENSES {
         let text = fs::read(package.join(license)).ok();
@@ -70,46 +102,33 @@ fn file_findings(user: &User, library: &Package) -> Result<Vec<String>> {
             findings.push(format!("{license} is missing or another one"));
         }
     }
-    let folder = format!("{}/", library.folder);
-    for path in user.context.files()? {
-        let page = path.strip_prefix(&folder);
-        let Some(page) = page.filter(|page| page.ends_with(".md")) else {
-            continue;
-        };
-        // Not every page is part of the package.
-        let Ok(text) = fs::read_to_string(package.join(page)) else {
-            continue;
-        };
-        let directory = Path::new(page).parent().unwrap_or(Path::new(""));
-        for link in readme::links(&text) {
-            if link.contains("..") || !package.join(directory).join(link).exists() {
-                findings.push(format!(
-                    "{page} links to {link}, which is not in the package"
-                ));
-            }
-        }
+    if fs::read_to_string(package.join("README.md"))?.contains("QUORATE") {
+        findings.push("its README names QUORATE outside the usual `cargo add` line".to_owned());
     }
     Ok(findings)
 }
 
-/// The negative control: with a registry that has another `clocks` of our version, a package that
-/// depends on `clocks` does not resolve.
-fn namesake_is_refused(user: &User) -> Result<()> {
+/// The negative control: with a registry that has another `clocks` of our version, a package of the
+/// checkout that depends on `clocks` does not resolve.
+pub(super) fn namesake_is_refused(user: &User) -> Result<()> {
     let write = |path: &str, text: &str| user.scratch.write(&format!("namesake/{path}"), text);
     let project = user.empty_program("namesake", "namesake")?;
     let mut manifest = fs::read_to_string(project.join("Cargo.toml"))?;
-    manifest += &format!(
-        "[dependencies]\nresilience-core.path = \"../target/package/resilience-core-{VERSION}\"\n"
-    );
+    manifest += &format!("[dependencies]\nresilience-core = {VERSION:?}\n");
     write("Cargo.toml", &manifest)?;
-    write(
-        ".cargo/config.toml",
-        "[source]\ncrates-io.replace-with = \"other\"\nother.directory = \"registry\"\n",
-    )?;
+    write(".cargo/config.toml", CONFIGURATION)?;
     let namesake = format!("[package]\nname = \"clocks\"\nversion = {VERSION:?}\n");
-    write("registry/clocks/Cargo.toml", &namesake)?;
-    write("registry/clocks/src/lib.rs", "")?;
-    write("registry/clocks/.cargo-checksum.json", r#"{"files":{}}"#)?;
+    write("crates/clocks/Cargo.toml", &namesake)?;
+    write("crates/clocks/src/lib.rs", "")?;
+    write("crates/clocks/.cargo-checksum.json", r#"{"files":{}}"#)?;
+    let mut cargo = user.cargo(&["package", "-p", "resilience-core"], &user.checkout());
+    user.context
+        .run(cargo.args(["--no-verify", "--exclude-lockfile"]))?;
+    unpack(
+        user,
+        &format!("resilience-core-{VERSION}"),
+        &project.join("crates"),
+    )?;
     let (success, output) = tools::capture(&mut user.cargo(&["generate-lockfile"], &project))?;
     ensure!(
         !success && output.contains(MARKER),

@@ -29,13 +29,6 @@ pub(super) fn first_example(readme: &str) -> Option<String> {
     })
 }
 
-/// The files that a page links to.
-pub(super) fn links(page: &str) -> impl Iterator<Item = &str> {
-    let targets = page.split("](").skip(1);
-    let targets = targets.filter_map(|rest| rest.split([')', '#']).next());
-    targets.filter(|target| !target.is_empty() && !target.contains("://"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -56,15 +49,6 @@ mod tests {
     #[test]
     fn readme_without_rust_code_has_no_first_example() {
         assert_eq!(first_example("# Title\n```sh\nls\n```\n"), None);
-    }
-
-    #[test]
-    fn links_are_those_to_files() {
-        let page = "[a](a.md) ![b](../b.svg) [c](https://c.d/e) [f](#f) [g](g.md#h) f(x)";
-        assert_eq!(
-            links(page).collect::<Vec<_>>(),
-            ["a.md", "../b.svg", "g.md"]
-        );
     }
 
     #[test]
