@@ -13,6 +13,7 @@ use cache::members::choose;
 use cache::node::Settings;
 use cache::server::{self, Options};
 use clap::{Args, Parser, Subcommand};
+use server_kit::completions::Completions;
 use tracing_subscriber::EnvFilter;
 
 /// A distributed cache that speaks the Redis protocol.
@@ -33,6 +34,8 @@ enum Command {
         #[arg(long)]
         quick: bool,
     },
+    /// Print a completion script for a shell.
+    Completions(Completions),
 }
 
 #[derive(Debug, Args)]
@@ -137,6 +140,10 @@ fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
                 exits_with_stdin: serve.exit_with_stdin,
             };
             server::serve(&options)?;
+            Ok(ExitCode::SUCCESS)
+        }
+        Command::Completions(it) => {
+            it.print::<Arguments>()?;
             Ok(ExitCode::SUCCESS)
         }
         Command::Demo { quick } => {

@@ -21,6 +21,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 use clap::{Args, Parser, Subcommand};
+use server_kit::completions::Completions;
 use server_kit::process::unless_interrupted;
 use tracing_subscriber::EnvFilter;
 
@@ -69,6 +70,8 @@ enum Command {
     Demo(demo::Demo),
     /// Measure one kind of request at any S3 server.
     Bench(Remote<bench::Bench>),
+    /// Print a completion script for a shell.
+    Completions(Completions),
 }
 
 #[derive(Args)]
@@ -131,6 +134,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Recover(recover) => recover.run().await,
         Command::Lost(at) => recover::lost(&at.client()?).await,
         Command::Restore(restore) => restore.run().await,
+        Command::Completions(it) => Ok(it.print::<Cli>()?),
         Command::Demo(demo) => demo.run().await,
         Command::Bench(it) => it.what.run(&it.at.client()?).await,
     }

@@ -15,6 +15,7 @@ use kv::base::tls::{self, Files};
 use kv::chaos;
 use kv::io::access::Access;
 use kv::io::settings::Settings;
+use server_kit::completions::Completions;
 
 /// A replicated key-value server that speaks the Redis protocol.
 #[derive(Debug, Parser)]
@@ -145,6 +146,8 @@ pub(crate) enum Command {
     /// gives a similar run.
     #[command(visible_alias = "chaos")]
     Storm(Storm),
+    /// Print a completion script for a shell.
+    Completions(Completions),
 }
 
 /// A group as its clients reach it.

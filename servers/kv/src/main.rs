@@ -129,6 +129,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             let keys = archive::export(&from, &mut std::io::stdout().lock())?;
             eprintln!("{keys} keys");
         }
+        Command::Completions(it) => it.print::<Arguments>()?,
         Command::Import(import) => import.run()?,
         Command::Status { member } => {
             let access = member.access()?;

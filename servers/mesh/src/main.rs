@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use mesh::options::Options;
 use mesh::{backup, demo, server};
+use server_kit::completions::Completions;
 use tokio::runtime::Builder;
 use tokio::task::LocalSet;
 
@@ -23,6 +24,8 @@ enum Command {
     Restore(backup::Restore),
     /// Partition three nodes while clients write; then the same with kv.
     Demo(demo::Options),
+    /// Print a completion script for a shell.
+    Completions(Completions),
 }
 
 fn run(command: Command) -> anyhow::Result<()> {
@@ -38,6 +41,7 @@ fn run(command: Command) -> anyhow::Result<()> {
         Command::Backup(options) => say(&runtime.block_on(backup::save(options))?),
         Command::Restore(options) => say(&backup::restore(&options)?),
         Command::Demo(options) => runtime.block_on(demo::run(options)),
+        Command::Completions(it) => Ok(it.print::<Command>()?),
     }
 }
 

@@ -3,11 +3,13 @@
 //! [`client`] is a pipelining RESP client, and [`process`] starts child processes. With the feature
 //! `kv`, the module of that name runs a local kv cluster and injects faults into it. [`glob`]
 //! matches the patterns of `SCAN`. The feature `port` adds a bounded port, a password for it, and
-//! a guard against HTTP requests.
+//! a guard against HTTP requests. The feature `completions` adds shell completions.
 
 #![forbid(unsafe_code)]
 
 pub mod client;
+#[cfg(feature = "completions")]
+pub mod completions;
 pub mod glob;
 #[cfg(feature = "port")]
 pub mod http;

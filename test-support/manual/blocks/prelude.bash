@@ -23,6 +23,15 @@ prints() {
   output=$("${@:2}") && grep -E -- "$1" <<< "$output"
 }
 
+# Bash offers each subcommand that the program's help lists, `serve` among them.
+completes() {
+  local COMP_WORDS=("$1" "") COMP_CWORD=1 COMPREPLY name
+  "_$1" "$1" "" "$1"
+  for name in serve $("$1" --help | sed -n '/^Commands:/,/^Options:/s/^  \([a-z-]\+\).*/\1/p'); do
+    [[ " ${COMPREPLY[*]} " == *" $name "* ]]
+  done
+}
+
 # An error reply fails the script.
 curl() { command curl --fail --no-progress-meter "$@"; }
 redis-cli() { command redis-cli -e "$@"; }
@@ -31,6 +40,7 @@ redis-cli() { command redis-cli -e "$@"; }
 cargo() {
   case $1 in
     build | test) return ;;
+    install) PATH=$PROGRAMS:$PATH; return ;;
     new | add | verify-project) command cargo "$@"; return ;;
     run) ;;
     *) echo "a script cannot run cargo $1"; return 1 ;;
