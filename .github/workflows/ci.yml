@@ -45,7 +45,7 @@ jobs:
           - name: fuzz
             command: cargo xtask fuzz
           - name: packages
-            command: cargo xtask package
+            command: cargo xtask package release
     uses: ./.github/workflows/linux.yml
     with:
       name: ${{ matrix.name }}
