@@ -1,6 +1,14 @@
 //! `kv storm` detects a wrong reply. The longer CI step `storm` checks that there are none.
 
-use crate::support::{for_both, run};
+use std::process::Command;
+use std::sync::Arc;
+
+use kv::demo::{group::Group, screen::Screen};
+use kv::fault_test::faults::{Fault, Faults};
+use kv::fault_test::{clients::Clients, network::Network};
+use proof_kit::{Random, random::Stream};
+
+use crate::support::{PROGRAM, for_both, run};
 
 for_both! {
     a_read_that_is_old_is_found;
@@ -38,9 +46,37 @@ fn a_read_that_is_old_is_found(protocol: &str) {
     assert!(is_read.contains(&true), "{shown}");
 }
 
+/// The group adds the node, but `kv join` fails. With Paxos, an election follows the addition.
+#[tokio::test]
+async fn a_join_that_an_election_left_uncertain_ended_the_run() {
+    let root = tempfile::tempdir().unwrap();
+    let [program, marker] = ["kv", "kv.fail"].map(|name| root.path().join(name));
+    let script = format!(
+        "#!/bin/sh\n[ $1 = join ] && [ -e \"$0.fail\" ] || exec '{PROGRAM}' \"$@\"\n\
+         '{PROGRAM}' \"$@\" && rm \"$0.fail\"\nexit 1\n"
+    );
+    // A file that this process writes may stay open in the child of another test, and not run.
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"printf %s "$0" > "$1" && chmod +x "$1""#, &script]);
+    assert!(shell.arg(&program).status().unwrap().success());
+    let mut group = Group::prepare(program).unwrap();
+    group.found("paxos").await.unwrap();
+    std::fs::write(&marker, "").unwrap();
+
+    let (network, _) = Network::between(&[]).await.unwrap();
+    let clients = Arc::new(Clients::new(group.addresses(), false));
+    let (screen, mut chance) = (Screen::new(3), Random::new(1, Stream::Faults));
+    let mut faults = Faults::new(&mut group, network, clients, &screen);
+    faults.choose(&[Fault::Remove]);
+    faults.strike(&mut chance).await.unwrap();
+    faults.mend().await.unwrap();
+    assert!(!marker.exists());
+    group.clean_up().await.unwrap();
+}
+
 /// Runs until the planted bug is found, and returns all output.
 fn find_bug_in_move(bug: &str) -> String {
-    let mut command = std::process::Command::new(crate::support::PROGRAM);
+    let mut command = Command::new(PROGRAM);
     command.args("chaos --shards 3 --seconds 300 --faults set-clock --check-early".split(' '));
     let output = command.env("KV_PLANTED_BUG", bug).output().unwrap();
     assert_eq!(output.status.code(), Some(1), "{output:?}");

@@ -75,8 +75,8 @@ pub async fn join(
             bail!("the group refuses to add this node: {text}")
         }
         Err(Denied::Unknown(text)) => bail!(
-            "no clear answer from the group ({text}); if `RAFT.STATUS` names node {} there, `kv serve` \
-             will do, else remove {} and join again",
+            "no clear answer from the group ({text}); if `RAFT.STATUS` names node {} with \
+             incarnation {incarnation:08x} there, `kv serve` will do, else remove {} and join again",
             settings.id,
             directory.display()
         ),

@@ -3,6 +3,7 @@
 //! Everything goes through the public command line; nothing here knows a node's internals.
 //! The processes are started by [`process::spawn`], so none outlives its parent.
 
+use core::fmt;
 use core::net::SocketAddr;
 use core::time::Duration;
 use std::fs::{self, File};
@@ -24,14 +25,29 @@ use crate::process;
 /// How many nodes there are.
 pub const NODES: usize = 3;
 
-/// The timeout for bootstrapping, joining and electing a leader.
+/// The timeout for starting, catching up and electing a leader.
 pub const WAIT_TIME_MAX: Duration = Duration::from_secs(20);
+
+/// The timeout for `kv init` and `kv join`: longer than the latter retries.
+const COMMAND_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// How long to wait between looks at something that should happen soon.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How much of the end of a log is shown when its process has ended by itself.
 const LOG_TAIL_LEN: usize = 2000;
+
+/// A command has reported an error, as opposed to crashing or hanging.
+#[derive(Debug)]
+pub struct CommandFailed(String);
+
+impl fmt::Display for CommandFailed {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.0)
+    }
+}
+
+impl core::error::Error for CommandFailed {}
 
 /// One node: its directory, its addresses, and its process while it runs.
 #[derive(Debug)]
@@ -165,11 +181,15 @@ impl Group {
             .stdin(Stdio::null())
             .process_group(0)
             .kill_on_drop(true);
-        let ended = timeout(WAIT_TIME_MAX, command.output()).await;
+        let ended = timeout(COMMAND_TIME_MAX, command.output()).await;
         let output = ended.with_context(|| format!("`kv {word}` does not end"))??;
         if !output.status.success() {
             let said = String::from_utf8_lossy(&output.stderr);
-            bail!("`kv {word}` failed for n{}: {}", node.id, said.trim());
+            let text = format!("`kv {word}` failed for n{}: {}", node.id, said.trim());
+            match output.status.code() {
+                Some(1) => bail!(CommandFailed(text)),
+                _ => bail!("{text} ({})", output.status),
+            }
         }
         Ok(())
     }
@@ -273,13 +293,16 @@ impl Group {
     /// Joins a removed node again, without its former data.
     ///
     /// # Errors
-    /// `kv join` failed.
+    /// `kv join` failed. After [`CommandFailed`], this can be called again.
     pub async fn join_again(&mut self, index: usize, member: usize) -> anyhow::Result<()> {
         if let Some(mut process) = self.nodes[index].process.take() {
             // It has ended already, unless it has not heard of it.
             let _ = process.kill().await;
         }
-        fs::remove_dir_all(&self.nodes[index].directory)?;
+        // A refused join leaves no directory.
+        if self.nodes[index].directory.exists() {
+            fs::remove_dir_all(&self.nodes[index].directory)?;
+        }
         let member = self.nodes[member].address.to_string();
         self.run(index, "join", &["--member", &member]).await?;
         self.leave(index, false);
@@ -330,8 +353,7 @@ impl Group {
         match self.wait_for(WAIT_TIME_MAX, is_met).await? {
             Ok(views) => Ok(views),
             Err(views) => {
-                let logs: Vec<String> = self.nodes.iter().map(|node| tail(&node.log)).collect();
-                let (seconds, logs) = (WAIT_TIME_MAX.as_secs(), logs.join("\n--\n"));
+                let (seconds, logs) = (WAIT_TIME_MAX.as_secs(), self.log_tails());
                 bail!(
                     "not within {seconds} s; the nodes say {views:?}; their logs end with:\n{logs}"
                 );
@@ -376,6 +398,19 @@ impl Group {
     /// The index of the current leader, if there is one.
     pub async fn leading(&self) -> Option<usize> {
         leader_of(&self.views().await)
+    }
+
+    /// The index and the term of the current leader, if there is one.
+    pub async fn leadership(&self) -> Option<(usize, u64)> {
+        let views = self.views().await;
+        let index = leader_of(&views)?;
+        Some((index, views[index].as_ref()?.term))
+    }
+
+    /// The ends of the nodes' logs, for an error message.
+    pub fn log_tails(&self) -> String {
+        let logs: Vec<String> = self.nodes.iter().map(|node| tail(&node.log)).collect();
+        logs.join("\n--\n")
     }
 
     /// How many bytes of data each node has on disk.

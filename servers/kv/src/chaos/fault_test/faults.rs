@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::clients::Clients;
 use super::network::{Network, OTHER_SHARDS, Passage};
 use crate::base::watch::wall_clock;
-use crate::chaos::demo::group::{Group, WAIT_TIME_MAX};
+use crate::chaos::demo::group::{CommandFailed, Group, WAIT_TIME_MAX};
 use crate::chaos::demo::screen::Screen;
 use crate::chaos::demo::{are_level, commit_of};
 use crate::io::client::Connection;
@@ -27,6 +27,8 @@ const SKEWS: [i64; 3] = [0, 400, 800];
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(3);
 /// And before it is asked for again.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// How often a removed node tries to join.
+const JOIN_ATTEMPTS_MAX: usize = 3;
 
 /// What can happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -344,19 +346,45 @@ impl<'a> Faults<'a> {
     }
 
     /// Ensures that a node was removed, and has it join again.
+    ///
+    /// Elections go on for a while after the faults are healed, and can undo the removal or leave
+    /// the join uncertain. Both are then repeated, as an operator would. A join that fails under
+    /// one leader, or every time, is a bug.
     async fn replace(&mut self, victim: usize) -> anyhow::Result<()> {
+        let mut attempts = 0;
+        loop {
+            let leadership = self.ensure_removed(victim).await?;
+            let Err(error) = self.group.join_again(victim, leadership.0).await else {
+                return Ok(());
+            };
+            attempts += 1;
+            let is_explained =
+                error.is::<CommandFailed>() && self.group.leadership().await != Some(leadership);
+            if !is_explained || attempts == JOIN_ATTEMPTS_MAX {
+                bail!("{error:#}; the logs end with:\n{}", self.group.log_tails());
+            }
+            let label = &self.label;
+            self.screen
+                .say(&format!("{label}retrying after an election: {error}"));
+        }
+    }
+
+    /// Returns the index and term of a leader that does not have this node as a member.
+    async fn ensure_removed(&mut self, victim: usize) -> anyhow::Result<(usize, u64)> {
         let node = self.group.nodes()[victim].id;
         let end = Instant::now() + WAIT_TIME_MAX;
         while Instant::now() < end {
-            if let Some(leading) = self.group.leading().await
+            self.group.check()?;
+            if let Some(leadership @ (leading, _)) = self.group.leadership().await
                 && self.remove(leading, node).await
-                && let Some(leading) = self.group.leading().await
                 && leading != victim
+                && self.group.leadership().await == Some(leadership)
             {
-                return self.group.join_again(victim, leading).await;
+                return Ok(leadership);
             }
             sleep(RETRY_DELAY).await;
         }
-        bail!("n{node} cannot be removed")
+        let logs = self.group.log_tails();
+        bail!("n{node} cannot be removed; the logs end with:\n{logs}")
     }
 }

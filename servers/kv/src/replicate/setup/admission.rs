@@ -19,7 +19,8 @@ use resp::reply::Reply;
 const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Why a join was refused.
+/// Why a join did not succeed.
+#[derive(Debug, PartialEq)]
 pub(super) enum Denied {
     Refused(String),
     Unknown(String),
@@ -114,51 +115,111 @@ pub(super) async fn ask_admission(
     incarnation: u32,
     access: &Access,
 ) -> Result<(), Denied> {
-    let (mut member, end) = (member.clone(), Clock::now() + JOIN_TIMEOUT);
     let (id, incarnation) = (settings.id.to_string(), incarnation.to_string());
     let (peer, client) = (settings.peer(), settings.client());
     let words = ["RAFT.NODE", "ADD", &id, &incarnation, &peer, &client];
-    let request = words.map(str::as_bytes);
+    insist(member, &words.map(str::as_bytes), access, JOIN_TIMEOUT).await
+}
+
+/// Repeats a request until it is granted or refused. That is safe, because the group grants the
+/// request of an incarnation that it has already added.
+///
+/// The first uncertain answer may itself take most of the retry period, so it starts a new one.
+async fn insist(
+    member: &Endpoint,
+    request: &[&[u8]],
+    access: &Access,
+    retry_period: Duration,
+) -> Result<(), Denied> {
+    // The given member and the last known leader take turns, since either may be gone.
+    let (mut asked, mut spare) = (member.clone(), member.clone());
+    let mut end = Clock::now() + retry_period;
     // Once a request may have reached the leader, a later silence proves nothing.
     let mut is_unknown = false;
     loop {
-        let text = match access.open(&member).await {
-            Err(error) => error.to_string(),
-            Ok(mut connection) => match connection.call(&request, Said::of).await {
-                Ok(Said::Ok) => return Ok(()),
-                Ok(Said::Moved(leader)) => {
-                    member = leader;
-                    continue_after(end)?.await;
-                    continue;
-                }
-                Ok(Said::No(text)) => return Err(Denied::Refused(text)),
-                Ok(Said::NotNow(text)) => text,
-                Ok(Said::Unknown(text)) => {
-                    is_unknown = true;
-                    text
-                }
-                Err(lost) => {
-                    is_unknown = true;
-                    lost.to_string()
-                }
-            },
+        let said = match access.open(&asked).await {
+            Err(error) => Said::NotNow(error.to_string()),
+            Ok(mut connection) => {
+                let said = connection.call(request, Said::of).await;
+                said.unwrap_or_else(|lost| Said::Unknown(lost.to_string()))
+            }
         };
-        if Clock::now() > end {
+        core::mem::swap(&mut asked, &mut spare);
+        let (text, delay) = match said {
+            Said::Ok => return Ok(()),
+            Said::No(text) => return Err(Denied::Refused(text)),
+            Said::Moved(leader) => {
+                (asked, spare) = (leader, member.clone());
+                let text = "the members disagree about the leader";
+                (text.to_owned(), RETRY_DELAY / 10)
+            }
+            Said::Unknown(text) if !is_unknown => {
+                info!("the outcome is unknown ({text}): asking again");
+                (is_unknown, end) = (true, Clock::now() + retry_period);
+                continue;
+            }
+            Said::NotNow(text) | Said::Unknown(text) => (text, RETRY_DELAY),
+        };
+        if Clock::now() >= end {
             return Err(match is_unknown {
                 true => Denied::Unknown(text),
                 false => Denied::Refused(text),
             });
         }
-        sleep(RETRY_DELAY).await;
+        sleep(delay).await;
     }
 }
 
-/// A short pause, so that two nodes that name each other leader are not asked without end.
-fn continue_after(end: Clock) -> Result<impl Future<Output = ()>, Denied> {
-    match Clock::now() > end {
-        true => Err(Denied::Refused(
-            "the members disagree about the leader".into(),
-        )),
-        false => Ok(sleep(RETRY_DELAY / 10)),
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    const UNCERTAIN: &str = "-UNCERTAIN the leadership was lost during the change";
+
+    /// A member that gives one reply per connection, and then hangs up on every request.
+    async fn member(replies: &[&str]) -> Endpoint {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut replies = Vec::from_iter(replies.iter().map(|it| format!("{it}\r\n"))).into_iter();
+        tokio::spawn(async move {
+            loop {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                let mut request = [0; 13];
+                stream.read_exact(&mut request).await.unwrap();
+                assert_eq!(&request, b"*1\r\n$3\r\nADD\r\n");
+                let reply = replies.next().unwrap_or_default();
+                stream.write_all(reply.as_bytes()).await.unwrap();
+            }
+        });
+        address.into()
+    }
+
+    async fn join(replies: &[&str], retry_period: Duration) -> Result<(), Denied> {
+        let member = member(replies).await;
+        insist(&member, &[b"ADD"], &Access::default(), retry_period).await
+    }
+
+    #[tokio::test]
+    async fn an_uncertain_answer_at_the_end_of_the_retry_period_was_final() {
+        assert_eq!(join(&[UNCERTAIN, "+OK"], Duration::ZERO).await, Ok(()));
+    }
+
+    /// A refusal deletes the directory, whose incarnation may be a member.
+    #[tokio::test]
+    async fn a_last_redirection_turned_an_uncertain_join_into_a_refused_one() {
+        let moved = format!("-MOVED 0 {}", member(&[]).await);
+        let outcome = join(&[UNCERTAIN, &moved], Duration::ZERO).await;
+        assert!(matches!(outcome, Err(Denied::Unknown(_))), "{outcome:?}");
+        let outcome = join(&[&moved], Duration::ZERO).await;
+        assert!(matches!(outcome, Err(Denied::Refused(_))), "{outcome:?}");
+    }
+
+    #[tokio::test]
+    async fn only_the_lost_leader_was_asked_after_a_redirection() {
+        let moved = format!("-MOVED 0 {}", member(&[UNCERTAIN]).await);
+        assert_eq!(join(&[&moved, "+OK"], 8 * JOIN_TIMEOUT).await, Ok(()));
     }
 }
