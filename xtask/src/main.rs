@@ -19,6 +19,7 @@ mod install;
 mod lints;
 mod live;
 mod mishaps;
+mod monitoring;
 mod mutants;
 mod mutate;
 mod mutation;

@@ -16,6 +16,7 @@ use crate::files;
 use crate::fuzz;
 use crate::lints;
 use crate::mishaps;
+use crate::monitoring;
 use crate::mutation;
 use crate::outside;
 use crate::playground;
@@ -119,6 +120,11 @@ pub(crate) const STEPS: &[Step] = &[
         word: "workflows",
         what: "the workflows for GitHub Actions pass actionlint",
         run: workflows::step,
+    },
+    Step {
+        word: "monitoring",
+        what: "promtool accepts the dashboard's queries, and the alert rules pass their tests",
+        run: monitoring::step,
     },
     Step {
         word: "course",

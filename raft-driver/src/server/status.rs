@@ -398,6 +398,9 @@ impl Status {
             }
         };
         by_member("member_lag", "Entries that a member lacks.", |it| it.lag);
+        by_member("member_voter", "Whether a member votes.", |it| {
+            Some(it.is_voter.into())
+        });
         by_member("member_ready", "Whether a member is ready.", |it| {
             it.is_ready.map(u64::from)
         });

@@ -17,6 +17,7 @@ use files::names::{Amount, Change, Command, Health, Names};
 use files::plan::{Queue, Step};
 use files::wire::{Reply, Request};
 use futures::future::BoxFuture;
+use harness::monitoring;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -171,6 +172,15 @@ async fn a_saved_pass_counts_the_time_while_its_server_was_off() -> Result<()> {
     Ok(())
 }
 
+/// They need TLS, or a file system that limits inodes. Other tests look for them.
+const OPTIONAL_METRICS: [&str; 5] = [
+    "files_certificate_expiry_timestamp_seconds",
+    "files_s3_certificate_expiry_timestamp_seconds",
+    "raft_certificate_expiry_timestamp_seconds",
+    "files_disk_inodes",
+    "files_disk_free_inodes",
+];
+
 #[tokio::test]
 async fn space_trash_and_a_bad_copy_that_a_read_has_found_are_shown() -> Result<()> {
     let cluster = start(2, "").await?;
@@ -190,14 +200,15 @@ async fn space_trash_and_a_bad_copy_that_a_read_has_found_are_shown() -> Result<
         holds(text.contains("trash: 1.00 MiB; bad copies ever found: 1\n"))?;
         holds(text.contains("disk of 1: free ") && text.contains("disk of 2: free "))?;
         holds(metric(leader, "files_trash_bytes").await? == MIB)?;
-        metric(leader, "files_repair_age_seconds").await
+        get(leader, "a").await?;
+        let scrape = monitor(leader, "/metrics").await?;
+        let missing = monitoring::missing(monitoring::Server::Files, &scrape, &OPTIONAL_METRICS);
+        anyhow::ensure!(missing.is_empty(), "deploy/monitoring names {missing:?}");
+        Ok(())
     };
     cluster.until(is_shown).await?;
     assert!(metric(server, "files_bad_copies_total").await? > 0);
     assert!(metric(server, "files_disk_free_bytes").await? > 0);
-    for name in ["files_scrub_age_seconds", "files_sweep_age_seconds"] {
-        metric(server, name).await?;
-    }
     Ok(())
 }
 
@@ -255,7 +266,8 @@ async fn a_disk_that_runs_out_of_inodes_is_read_only_and_keeps_a_reserve() -> Re
         holds(servers.values().all(|it| it.health == Health::ReadOnly))
     };
     cluster.until(is_read_only).await?;
-    assert!(metric(server, "files_disk_free_inodes").await? > 32);
+    let free = metric(server, "files_disk_free_inodes").await?;
+    assert!(32 < free && free < metric(server, "files_disk_inodes").await?);
     Ok(())
 }
 

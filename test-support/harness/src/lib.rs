@@ -1,7 +1,7 @@
 //! Test code that several crates share: tests, fuzz targets, benchmarks, the lab and the firmware.
 //!
-//! Each module but [`bytes`], `slow_link` and `soak` has a feature of its name. `async-flash` and
-//! `raft-group` are `no_std`; the other features need the standard library.
+//! Each module but [`bytes`], `monitoring`, `slow_link` and `soak` has a feature of its name.
+//! `async-flash` and `raft-group` are `no_std`; the other features need the standard library.
 #![cfg_attr(not(feature = "std"), no_std)]
 
 #[cfg(feature = "allocator")]
@@ -25,6 +25,8 @@ pub mod journal_histories;
 pub mod link_devices;
 #[cfg(feature = "link-histories")]
 pub mod link_histories;
+#[cfg(feature = "std")]
+pub mod monitoring;
 #[cfg(feature = "network")]
 pub mod network;
 #[cfg(feature = "pbft-keys")]

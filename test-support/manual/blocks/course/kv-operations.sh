@@ -23,12 +23,10 @@ eventually redis-cli -p 7003 set recovered 1
 stop
 
 @page servers/kv/docs/operations.md
-# Only a node with a quota has the metric for it.
-@replace --metrics => --max-memory 1gb --metrics
 @run openssl
-# Prometheus is not run, but its targets answer, and have the metrics of its alerts.
+# Prometheus is not run, but its targets answer.
 @save prometheus.yml scrape_configs
 for target in $(grep -o '127[0-9.:]*' prometheus.yml); do
-  curl --cacert ca.pem "https://$target/metrics" >> metrics
+  curl --cacert ca.pem "https://$target/metrics" > metrics
+  grep '^kv_certificate_expiry_timestamp_seconds ' metrics
 done
-for name in $(grep -oE '(raft|kv)_\w+' prometheus.yml); do grep -m 1 -w "^$name" metrics; done

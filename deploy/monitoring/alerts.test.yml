@@ -1,0 +1,80 @@
+# promtool test rules alerts.test.yml
+rule_files: [alerts.yml]
+tests:
+  - name: a healthy group raises nothing, and a dead follower of three leaves no redundancy
+    interval: 1m
+    input_series:
+      - { series: 'up{job="kv", instance="a"}', values: 1x20 }
+      - { series: 'up{job="kv", instance="c"}', values: 1x9 0x10 }
+      - { series: 'up{job="unrelated", instance="z"}', values: 0x20 }
+      - { series: 'raft_role{job="kv", instance="a", role="leader"}', values: 1x20 }
+      - { series: 'raft_peer_voter{job="kv", instance="a", peer="2"}', values: 1x20 }
+      - { series: 'raft_peer_voter{job="kv", instance="a", peer="3"}', values: 1x20 }
+      - { series: 'raft_peer_connected{job="kv", instance="a", peer="2"}', values: 1x20 }
+      - { series: 'raft_peer_connected{job="kv", instance="a", peer="3"}', values: 1x9 0x10 }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 9m, exp_samples: [] }
+      - expr: &firing count by (alertname, member) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="NodeDown"}', value: 1 }
+          - { labels: '{alertname="MemberDown", member="3"}', value: 1 }
+          - { labels: '{alertname="NoRedundancy"}', value: 1 }
+
+  - name: a group whose series have all vanished has no leader
+    interval: 1m
+    input_series:
+      - { series: 'up{job="files", instance="a"}', values: 1x4 stale }
+      - { series: 'raft_is_leader{job="files", instance="a"}', values: 1x4 stale }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 4m, exp_samples: [] }
+      - { expr: *firing, eval_time: 30m, exp_samples: [{ labels: '{alertname="NoLeader"}', value: 1 }] }
+
+  - name: a dead learner costs no redundancy, but a voter that never answered does
+    interval: 1m
+    input_series:
+      - { series: 'raft_is_leader{job="raft", instance="a"}', values: 1x20 }
+      - { series: 'raft_member_voter{job="raft", instance="a", member="1"}', values: 1x20 }
+      - { series: 'raft_member_voter{job="raft", instance="a", member="2"}', values: 1x20 }
+      - { series: 'raft_member_voter{job="raft", instance="a", member="3"}', values: 0x9 1x10 }
+      - { series: 'raft_member_ready{job="raft", instance="a", member="1"}', values: 1x20 }
+      - { series: 'raft_member_ready{job="raft", instance="a", member="2"}', values: 1x20 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 9m, exp_samples: [{ labels: '{alertname="MemberDown", member="3"}', value: 1 }] }
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="MemberDown", member="3"}', value: 1 }
+          - { labels: '{alertname="NoRedundancy"}', value: 1 }
+
+  - name: five voters can lose a second one
+    interval: 1m
+    input_series:
+      - { series: 'member:voter{job="kv", self="excluded", member="2"}', values: 1x20 }
+      - { series: 'member:voter{job="kv", self="excluded", member="3"}', values: 1x20 }
+      - { series: 'member:voter{job="kv", self="excluded", member="4"}', values: 1x20 }
+      - { series: 'member:voter{job="kv", self="excluded", member="5"}', values: 1x20 }
+      - { series: 'member:up{job="kv", self="excluded", member="4"}', values: 1x9 0x10 }
+      - { series: 'member:up{job="kv", self="excluded", member="5"}', values: 0x20 }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertname="NoRedundancy"})', eval_time: 9m, exp_samples: [] }
+      - { expr: 'count(ALERTS{alertname="NoRedundancy"})', eval_time: 20m, exp_samples: [{ labels: "{}", value: 1 }] }
+
+  - name: thresholds, with one alert for the two names of a files server's certificate
+    interval: 1m
+    input_series:
+      - { series: 'kv_memory_used_bytes{instance="a"}', values: 95x10 }
+      - { series: 'kv_memory_max_bytes{instance="a"}', values: 100x10 }
+      - { series: 'kv_memory_used_bytes{instance="no quota"}', values: 95x10 }
+      - { series: 'files_certificate_expiry_timestamp_seconds{instance="b"}', values: 86400x10 }
+      - { series: 'raft_certificate_expiry_timestamp_seconds{instance="b"}', values: 86400x10 }
+      - { series: 'files_chunks{copies="0"}', values: 0x10 }
+      - { series: 'files_chunks{copies="1"}', values: 7x10 }
+      - { series: 'files_chunks{copies="3"}', values: 70x10 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="KvNearQuota"}', value: 1 }
+          - { labels: '{alertname="CertificateExpires"}', value: 1 }
+          - { labels: '{alertname="FilesChunksAtRisk"}', value: 1 }
