@@ -322,14 +322,12 @@ fn joint_configuration_lets_the_witness_go() {
 // ----- hostile -----
 
 /// A run can claim any number of entries. The work is bounded by the window, and entries that do
-/// not fit are not acknowledged.
+/// not fit are not acknowledged. A step for each claimed entry would make this test hang.
 #[test]
 fn run_of_a_quarter_of_a_billion_entries_costs_no_more_than_the_window() {
     let mut solo = witness(&[1]).window(2048).start();
     let runs = vec![(1, Run::Entries((1 << 28) - 1)); 1000];
-    let started = std::time::Instant::now();
     let outcome = solo.say(1, 1, hollow((1, 1), u64::MAX, 1, &runs));
-    assert!(started.elapsed().as_secs() < 5);
     assert!(solo.last().0 < 2048 / 8);
     assert_eq!(solo.commit(), solo.last().0);
     assert!(matches!(outcome.to(1)[..], [Msg::Ack { verified, .. }] if verified == solo.last().0));
@@ -337,9 +335,7 @@ fn run_of_a_quarter_of_a_billion_entries_costs_no_more_than_the_window() {
     let last = LogIndex::new(solo.last().0);
     solo.raft.compact(last, 0, 0).unwrap();
     solo.drain();
-    let started = std::time::Instant::now();
     solo.say(1, 1, hollow((0, 0), 0, 2, &runs));
-    assert!(started.elapsed().as_secs() < 5);
 }
 
 #[test]

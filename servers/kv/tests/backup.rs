@@ -39,7 +39,7 @@ fn ask(nodes: &[Node], words: &[&str]) -> String {
 fn a_backup_has_all_that_was_acknowledged_before_and_founds_another_group(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let nodes = trio(protocol, root.path());
-    let leading = leader(&nodes).unwrap();
+    let leading = wait_for("a leader", || leader(&nodes));
     let large = "v".repeat(700_000);
     assert_eq!(ask(&nodes, &["SET", "large", &large]), "+OK");
     assert_eq!(ask(&nodes, &["SET", "short", "x", "EX", "100000"]), "+OK");

@@ -21,7 +21,7 @@ for_both! {
 /// The addresses of a group, that of the leader first.
 fn addresses(nodes: &[Node]) -> Vec<String> {
     let mut addresses: Vec<String> = nodes.iter().map(|node| node.client.to_string()).collect();
-    addresses.rotate_left(leader(nodes).unwrap());
+    addresses.rotate_left(wait_for("a leader", || leader(nodes)));
     addresses
 }
 

@@ -157,7 +157,7 @@ fn commands_answer_as_the_servers_do_that_they_are_known_from(protocol: &str) {
 fn the_others_are_known_as_replicas_and_can_be_read_without_a_leader(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio(protocol, root.path());
-    let leading = leader(&nodes).unwrap();
+    let leading = wait_for("a leader", || leader(&nodes));
     let mut client = nodes[leading].connect();
     assert_eq!(client.call(&["SET", "a", "1"]), "+OK");
     let role = client.call(&["ROLE"]);

@@ -6,7 +6,8 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::support::{
-    Client, Node, Signal, ask_leader, for_both, leader, run, signal, trio, wait_for,
+    Client, Node, Signal, ask_leader, for_both, leader, remove, run, set_at_leader, signal, trio,
+    wait_for, with_one_leader,
 };
 
 for_both! {
@@ -47,27 +48,36 @@ fn wait_for_answer<'a>(
 fn three_processes_agree_and_survive_their_leader_and_a_restart(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio(protocol, root.path());
-    let first = leader(&nodes).unwrap();
-    let mut client = nodes[first].connect();
-    assert_eq!(client.call(&["SET", "a", "1"]), "+OK");
-    assert_eq!(client.call(&["GET", "a"]), "1");
-    assert_eq!(client.call(&["INCRBY", "a", "41"]), ":42");
+    let (first, (counted, answers, redirected)) = with_one_leader(&nodes, |first| {
+        let mut client = nodes[first].connect();
+        client.call(&["DEL", "b"]);
+        let counted = [
+            ["SET", "a", "1"].as_slice(),
+            &["GET", "a"],
+            &["INCRBY", "a", "41"],
+        ];
+        let counted = counted.map(|words| client.call(words));
+        for words in [
+            ["GET", "b"].as_slice(),
+            &["SET", "b", "1"],
+            &["GET", "b"],
+            &["PING"],
+            &["SET", "b", "2"],
+            &["MGET", "a", "b"],
+            &["NONSENSE"],
+            &["DEL", "b"],
+            &["GET", "b"],
+        ] {
+            client.push(words);
+        }
+        let answers = [(); 9].map(|()| client.answer());
+        let mut client = nodes[(first + 1) % 3].connect();
+        let redirected = [client.call(&["SET", "a", "x"]), client.call(&["GET", "a"])];
+        (counted, answers, redirected)
+    });
+    assert_eq!(counted, ["+OK", "1", ":42"]);
 
     // Requests of one connection take effect in their order, reads among them.
-    for words in [
-        ["GET", "b"].as_slice(),
-        &["SET", "b", "1"],
-        &["GET", "b"],
-        &["PING"],
-        &["SET", "b", "2"],
-        &["MGET", "a", "b"],
-        &["NONSENSE"],
-        &["DEL", "b"],
-        &["GET", "b"],
-    ] {
-        client.push(words);
-    }
-    let answers: Vec<String> = (0..9).map(|_| client.answer()).collect();
     assert_eq!(answers[..6], ["null", "+OK", "1", "+PONG", "+OK", "42\n2"]);
     assert!(
         answers[6].starts_with("-ERR unknown command"),
@@ -78,9 +88,7 @@ fn three_processes_agree_and_survive_their_leader_and_a_restart(protocol: &str) 
     // The others send clients to the leader, and read by themselves if asked to.
     let follower = (first + 1) % 3;
     let moved = format!("-MOVED 15495 {}", nodes[first].client);
-    let mut client = nodes[follower].connect();
-    assert_eq!(client.call(&["SET", "a", "x"]), moved);
-    assert_eq!(client.call(&["GET", "a"]), moved);
+    assert_eq!(redirected, [moved.as_str(); 2]);
     wait_for_value(&nodes[follower], "a", "42");
 
     nodes[first].kill();
@@ -175,18 +183,15 @@ fn a_full_window_is_compacted_and_a_newcomer_is_sent_the_snapshot(protocol: &str
     nodes[1].end();
     nodes.iter_mut().for_each(Node::start);
     let leading = wait_for("a leader", || leader(&nodes));
-    let mut client = nodes[leading].connect();
-    assert_eq!(client.call(&["GET", "last"]), "word");
-    assert_eq!(client.call(&["DBSIZE"]), ":701");
+    assert_eq!(ask_leader(&nodes, &["GET", "last"]), "word");
+    assert_eq!(ask_leader(&nodes, &["DBSIZE"]), ":701");
     wait_for_value(&nodes[1 - leading], "last", "word");
 }
 
 fn a_leader_that_was_asleep_does_not_answer_with_old_values(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let nodes = trio(protocol, root.path());
-    let first = leader(&nodes).unwrap();
-    let mut asleep = nodes[first].connect();
-    assert_eq!(asleep.call(&["SET", "a", "old"]), "+OK");
+    let (first, mut asleep) = set_at_leader(&nodes, "a", "old");
     signal(&nodes[first], Signal::STOP);
     let others = nodes.iter().filter(|node| node.id != nodes[first].id);
     wait_for_answer(others, &["SET", "a", "new"], "+OK");
@@ -204,7 +209,7 @@ fn a_leader_that_was_asleep_does_not_answer_with_old_values(protocol: &str) {
 fn a_removed_node_is_forgotten_and_may_come_back_as_a_new_one(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio(protocol, root.path());
-    let leading = leader(&nodes).unwrap();
+    let leading = wait_for("a leader", || leader(&nodes));
     let gone = (leading + 1) % 3;
     let id = nodes[gone].id.to_string();
     nodes[gone].kill();
@@ -220,7 +225,7 @@ fn a_removed_node_is_forgotten_and_may_come_back_as_a_new_one(protocol: &str) {
     assert!(!nodes[gone].directory.exists());
 
     let mut client = nodes[leading].connect();
-    assert_eq!(client.call(&["RAFT.NODE", "REMOVE", &id]), "+OK");
+    remove(&nodes, nodes[gone].id);
     wait_for("the address to be forgotten", || {
         let slots = client.call(&["CLUSTER", "SLOTS"]);
         (!slots.contains(&nodes[gone].client.port().to_string())).then_some(())
@@ -269,7 +274,7 @@ pub(crate) fn has_prlimit() -> bool {
 fn a_leader_whose_disk_is_full_hands_over(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio(protocol, root.path());
-    let full = leader(&nodes).unwrap();
+    let full = wait_for("a leader", || leader(&nodes));
     nodes[full].end();
     nodes[full].start_as(limited(), &[]);
     wait_for("its election", || {
@@ -291,10 +296,8 @@ fn a_leader_whose_disk_is_full_hands_over(protocol: &str) {
         is_known.iter().any(|word| answer.starts_with(word)),
         "{answer}"
     );
-    let next = wait_for("another leader", || {
-        leader(&nodes).filter(|now| *now != full)
-    });
-    assert_eq!(nodes[next].connect().call(&["SET", "key", "kept"]), "+OK");
+    let others = nodes.iter().filter(|node| node.id != nodes[full].id);
+    wait_for_answer(others, &["SET", "key", "kept"], "+OK");
     let log = nodes[full].log();
     assert!(
         !log.contains("the disk has stalled"),

@@ -1,6 +1,8 @@
 //! Demotion and promotion of voters, and recovery from one survivor after the loss of a majority.
 
-use crate::support::{self, Node, ask_leader, for_both, form_group, refusal, run, trio, wait_for};
+use crate::support::{
+    self, Node, ask_leader, for_both, form_group, refusal, run, set_at_leader, trio, wait_for,
+};
 
 for_both! {
     a_demoted_node_stays_a_learner_until_it_is_promoted;
@@ -24,9 +26,7 @@ fn holds(node: &Node, key: &str, value: &str) {
 fn a_survivor_goes_on_with_what_it_holds() {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio("raft", root.path());
-    let leading = wait_for("a leader", || support::leader(&nodes));
-    let mut client = nodes[leading].connect();
-    assert_eq!(client.call(&["SET", "one", "kept"]), "+OK");
+    let (leading, _) = set_at_leader(&nodes, "one", "kept");
     let last = (leading + 1) % 3;
     holds(&nodes[last], "one", "kept");
     let running = refusal(&words(&nodes[last], &[]));
@@ -56,8 +56,7 @@ fn a_survivor_goes_on_with_what_it_holds() {
     }
     nodes[last].start();
     holds(&nodes[last], "one", "kept");
-    let mut client = nodes[last].connect();
-    assert_eq!(client.call(&["SET", "two", "new"]), "+OK");
+    let (_, mut client) = set_at_leader(&nodes[last..=last], "two", "new");
     for number in (0..3).filter(|number| *number != last) {
         nodes[number].kill();
         let port = nodes[number].client.port().to_string();

@@ -4,7 +4,9 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 
-use crate::support::{Node, free_addresses, leader, wait_for};
+use harness::monitoring::{Server, missing};
+
+use crate::support::{Node, free_addresses, remove, set_at_leader, wait_for, with_one_leader};
 
 /// Sends bytes and returns everything that comes back.
 fn tell(address: SocketAddr, bytes: &[u8]) -> Option<String> {
@@ -30,14 +32,18 @@ fn fetch(address: SocketAddr, path: &str) -> Option<(u16, String)> {
 
 pub(crate) fn sample(address: SocketAddr, name: &str) -> Option<f64> {
     let (_, text) = fetch(address, "/metrics")?;
-    let mut lines = text.lines();
+    value(&text, name)
+}
+
+fn value(scrape: &str, name: &str) -> Option<f64> {
+    let mut lines = scrape.lines();
     lines.find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
 }
 
 fn node(root: &Path, id: u64) -> (Node, SocketAddr) {
     let mut node = Node::new(root, id);
     let [metrics] = free_addresses();
-    node.options = ["--metrics", &metrics.to_string()]
+    node.options = ["--metrics", &metrics.to_string(), "--max-memory", "1gb"]
         .map(str::to_owned)
         .into();
     (node, metrics)
@@ -61,32 +67,45 @@ fn three_nodes_are_ready_once_they_have_caught_up_and_not_without_a_leader() {
             (status == 200).then_some(())
         });
     }
-    let first = leader(&nodes).unwrap();
-    let mut client = nodes[first].connect();
-    for number in 0..50 {
-        assert_eq!(client.call(&["SET", &format!("key{number}"), "x"]), "+OK");
-    }
-    let here = metrics[first];
-    assert_eq!(sample(here, "raft_role{role=\"leader\"}"), Some(1.0));
-    assert_eq!(sample(here, "kv_commit_seconds_count"), Some(50.0));
-    assert!(sample(here, "kv_commands_total").unwrap() >= 50.0);
-    assert!(sample(here, "kv_sync_seconds_count").unwrap() > 0.0);
-    assert!(sample(here, "raft_window_used_bytes").unwrap() > 0.0);
-    assert!(sample(here, "kv_clients").unwrap() >= 1.0);
+    let (first, (before, answers, scrape)) = with_one_leader(&nodes, |first| {
+        let before = sample(metrics[first], "kv_commit_seconds_count").unwrap();
+        let mut client = nodes[first].connect();
+        let answers = [(); 50].map(|()| client.call(&["SET", "key", "x"]));
+        let scrape = wait_for("no lag", || {
+            let (_, scrape) = fetch(metrics[first], "/metrics")?;
+            let lags = |line: &str| line.starts_with("raft_peer_lag") && !line.ends_with(" 0");
+            (!scrape.lines().any(lags)).then_some(scrape)
+        });
+        (before, answers, scrape)
+    });
+    assert_eq!(answers, ["+OK"; 50]);
+    let seen = |name: &str| value(&scrape, name);
+    assert_eq!(seen("raft_role{role=\"leader\"}"), Some(1.0));
+    assert_eq!(seen("kv_commit_seconds_count"), Some(before + 50.0));
+    assert!(seen("kv_commands_total").unwrap() >= 50.0);
+    assert!(seen("kv_sync_seconds_count").unwrap() > 0.0);
+    assert!(seen("raft_window_used_bytes").unwrap() > 0.0);
+    assert!(seen("kv_clients").unwrap() >= 1.0);
     for node in &nodes {
         let (id, is_first) = (node.id, node.id == nodes[first].id);
         let lag = format!("raft_peer_lag_entries{{peer=\"{id}\"}}");
-        wait_for(&lag, || {
-            (sample(here, &lag) == (!is_first).then_some(0.0)).then_some(())
-        });
+        assert_eq!(seen(&lag), (!is_first).then_some(0.0));
         let contact = format!("raft_peer_contact_seconds{{peer=\"{id}\"}}");
-        assert_eq!(sample(here, &contact).is_some(), !is_first);
+        assert_eq!(seen(&contact).is_some(), !is_first);
+    }
+
+    // The dashboard and the alerts name nothing else, and a renamed metric or label is noticed.
+    let with_tls = ["kv_certificate_expiry_timestamp_seconds"];
+    assert_eq!(missing(Server::Kv, &scrape, &with_tls), [""; 0]);
+    for name in ["kv_write_error", "peer=", "\"leader\"", "{le="] {
+        let renamed = scrape.replace(name, "{other");
+        assert_ne!(missing(Server::Kv, &renamed, &with_tls), [""; 0], "{name}");
     }
 
     // A restarted follower is ready again when it has what was written meanwhile.
     let other = (first + 1) % 3;
     nodes[other].kill();
-    assert_eq!(client.call(&["SET", "meanwhile", "y"]), "+OK");
+    set_at_leader(&nodes, "meanwhile", "y");
     nodes[other].start();
     wait_for("readiness again", || {
         let (status, _) = fetch(metrics[other], "/readyz")?;
@@ -98,8 +117,7 @@ fn three_nodes_are_ready_once_they_have_caught_up_and_not_without_a_leader() {
 
     // A removed node is not ready, and then it ends.
     let third = (first + 2) % 3;
-    let id = nodes[third].id.to_string();
-    assert_eq!(client.call(&["RAFT.NODE", "REMOVE", &id]), "+OK");
+    remove(&nodes, nodes[third].id);
     wait_for("the end of a removed node's readiness", || {
         let answer = fetch(metrics[third], "/readyz");
         answer.is_none_or(|(status, _)| status == 503).then_some(())
@@ -108,11 +126,10 @@ fn three_nodes_are_ready_once_they_have_caught_up_and_not_without_a_leader() {
     // A node without a majority is alive and not ready.
     nodes[(first + 1) % 3].kill();
     nodes[(first + 2) % 3].kill();
-    let text = wait_for("the end of readiness", || {
-        let (status, text) = fetch(here, "/readyz")?;
-        (status == 503).then_some(text)
+    let here = metrics[first];
+    wait_for("the end of readiness", || {
+        (fetch(here, "/readyz")? == (503, "no leader is known\n".into())).then_some(())
     });
-    assert_eq!(text, "no leader is known\n");
     assert_eq!(fetch(here, "/livez").unwrap(), (200, "ok\n".into()));
     assert_eq!(sample(here, "raft_has_leader"), Some(0.0));
 }

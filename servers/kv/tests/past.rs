@@ -172,7 +172,7 @@ fn a_node_whose_log_contradicts_the_leader_s_says_so_once() {
 fn a_node_that_is_cut_off_says_so_once_and_a_file_gets_no_colours() {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio("raft", root.path());
-    let last = (leader(&nodes).unwrap() + 1) % 3;
+    let last = (wait_for("a leader", || leader(&nodes)) + 1) % 3;
     for index in (0..3).filter(|index| *index != last) {
         nodes[index].kill();
     }

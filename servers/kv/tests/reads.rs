@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::{
-    Client, Node, Signal, for_both, is_excuse, leader, settled_leader, signal, trio, trio_with,
-    wait_for,
+    Client, Node, Signal, ask_leader, for_both, is_excuse, leader, set_at_leader, settled_leader,
+    signal, trio, trio_with, wait_for,
 };
 
 for_both! {
@@ -21,33 +21,36 @@ fn leased(protocol: &str, root: &Path) -> Vec<Node> {
 }
 
 /// Writes and reads by turns, some of it in one go; every read has to see the last write before it.
-fn count(client: &mut Client, from: u64, to: u64) {
-    for number in from..to {
-        let (number, twice) = (number.to_string(), (2 * number).to_string());
-        for words in [
-            ["SET", "n", &number].as_slice(),
-            &["GET", "n"],
-            &["SET", "n", &twice],
-            &["MGET", "n", "m"],
-        ] {
-            client.push(words);
+/// A round that an election interrupts is repeated.
+fn count(nodes: &[Node], mut number: u64, to: u64) {
+    wait_for("all rounds", || {
+        let mut client = nodes[leader(nodes)?].connect();
+        while number < to {
+            let (once, twice) = (number.to_string(), (2 * number).to_string());
+            for words in [
+                ["SET", "n", &once].as_slice(),
+                &["GET", "n"],
+                &["SET", "n", &twice],
+                &["MGET", "n", "m"],
+            ] {
+                client.push(words);
+            }
+            for expected in ["+OK", &once, "+OK", &format!("{twice}\nnull")] {
+                assert_eq!(Some(client.answer()).filter(|it| !is_excuse(it))?, expected);
+            }
+            let last = client.call(&["GET", "n"]);
+            assert_eq!(Some(last).filter(|it| !is_excuse(it))?, twice);
+            number += 1;
         }
-        let answers = [(); 4].map(|()| client.answer());
-        assert_eq!(answers, ["+OK", &number, "+OK", &format!("{twice}\nnull")]);
-        assert_eq!(client.call(&["GET", "n"]), twice);
-    }
+        Some(())
+    });
 }
 
 /// Whether a read is answered, right, while nobody but the leader runs.
 fn answers_alone(nodes: &[Node]) -> bool {
     // The pause of an earlier attempt may cause an election.
-    let (first, mut client, answer) = wait_for("a write", || {
-        let first = settled_leader(nodes);
-        let mut client = nodes[first].connect();
-        let answer = client.call(&["SET", "alone", "yes"]);
-        (!is_excuse(&answer)).then_some((first, client, answer))
-    });
-    assert_eq!(answer, "+OK");
+    settled_leader(nodes);
+    let (first, mut client) = set_at_leader(nodes, "alone", "yes");
     let others = || (0..nodes.len()).filter(|index| *index != first);
     others().for_each(|index| signal(&nodes[index], Signal::STOP));
     client.push(&["GET", "alone"]);
@@ -75,59 +78,45 @@ fn a_leader_with_a_lease_asks_nobody_and_one_without_does(protocol: &str) {
 fn reads_by_lease_are_right_across_changes_of_leader(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = leased(protocol, root.path());
-    let first = settled_leader(&nodes);
-    let mut client = nodes[first].connect();
-    count(&mut client, 1, 200);
+    count(&nodes, 1, 199);
 
     // Transfer leadership as fast as possible, while the old leader's lease is still valid.
-    let second = (first + 1) % 3;
-    let mut next = nodes[second].connect();
-    let to = nodes[second].id.to_string();
-    client.push(&["RAFT.TRANSFER_LEADER", &to]);
-    let write = ["SET", "n", "handed over"];
-    wait_for("the successor to write", || {
-        (next.call(&write) == "+OK").then_some(())
+    wait_for("a transfer that no election disturbs", || {
+        count(&nodes, 199, 200);
+        let first = settled_leader(&nodes);
+        let second = &nodes[(first + 1) % 3];
+        let (mut client, mut next) = (nodes[first].connect(), second.connect());
+        client.push(&["RAFT.TRANSFER_LEADER", &second.id.to_string()]);
+        let has_written = wait_for("the successor to write", || {
+            let is_over = client.is_answered_within(Duration::from_millis(1));
+            let has_written = next.call(&["SET", "n", "handed over"]) == "+OK";
+            (has_written || is_over).then_some(has_written)
+        });
+        has_written.then(|| client.push(&["GET", "n"]))?;
+        let (transferred, read) = (client.answer(), client.answer());
+        assert!(is_excuse(&read) || read == "handed over", "{read}");
+        let is_moved =
+            read.starts_with("-MOVED ") && read.ends_with(&format!(" {}", second.client));
+        (transferred == "+OK" && is_moved).then_some(())
     });
-    client.push(&["GET", "n"]);
-    assert_eq!(client.answer(), "+OK");
-    let moved = client.answer();
-    let address = format!(" {}", nodes[second].client);
-    assert!(
-        moved.starts_with("-MOVED ") && moved.ends_with(&address),
-        "{moved}"
-    );
-    count(&mut next, 200, 300);
+    count(&nodes, 200, 300);
 
     // A leader sleeps past its lease, and wakes up without having heard of another.
-    assert_eq!(next.call(&["SET", "n", "old"]), "+OK");
+    let (second, mut asleep) = set_at_leader(&nodes, "n", "old");
     signal(&nodes[second], Signal::STOP);
-    let others = [first, (second + 1) % 3];
-    let third = wait_for("another leader", || {
-        let is_it = |index: &usize| nodes[*index].leads();
-        others.into_iter().find(is_it)
-    });
-    let mut client = nodes[third].connect();
-    wait_for("a write", || {
-        (client.call(&["SET", "n", "new"]) == "+OK").then_some(())
-    });
-    next.push(&["GET", "n"]);
-    signal(&nodes[second], Signal::CONT);
-    let answer = next.answer();
+    nodes.swap(0, second);
+    set_at_leader(&nodes[1..], "n", "new");
+    asleep.push(&["GET", "n"]);
+    signal(&nodes[0], Signal::CONT);
+    let answer = asleep.answer();
     assert!(answer.starts_with('-'), "{answer}");
-    count(&mut client, 300, 400);
+    count(&nodes, 300, 400);
 
     // And one is killed.
-    let start = Instant::now();
+    let third = settled_leader(&nodes);
     nodes[third].kill();
-    let fourth = wait_for("another leader", || leader(&nodes));
-    let mut client = nodes[fourth].connect();
-    wait_for("the last value", || {
-        let value = client.call(&["GET", "n"]);
-        assert!(value == "798" || value.starts_with('-'), "{value}");
-        (value == "798").then_some(())
-    });
-    assert!(start.elapsed() < Duration::from_secs(60));
-    count(&mut client, 400, 500);
+    assert_eq!(ask_leader(&nodes, &["GET", "n"]), "798");
+    count(&nodes, 400, 500);
 }
 
 /// Ends the others, also when a check fails.

@@ -3,7 +3,9 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Node, for_both, leader, run, settled_leader, trio, wait_for};
+use crate::support::{
+    Node, ask_leader, for_both, leader, remove, run, set_at_leader, settled_leader, trio, wait_for,
+};
 
 for_both! {
     a_removed_leader_hands_over_and_ends;
@@ -45,14 +47,14 @@ fn a_removed_leader_hands_over_and_ends(protocol: &str) {
     // Its clients hear at once where to go.
     let answer = client.call(&["SET", "a", "0"]);
     assert!(answer.starts_with("-MOVED 15495 "), "{answer}");
-    let leading = wait_for("another leader", || {
+    wait_for("another leader", || {
         leader(&nodes).filter(|now| *now != gone)
     });
     match protocol {
         "raft" => assert_eq!(others(&nodes, "now PreCandidate"), missed),
         _ => assert!(others(&nodes, "is transferring leadership") > 0),
     }
-    assert_eq!(nodes[leading].connect().call(&["SET", "a", "1"]), "+OK");
+    set_at_leader(&nodes, "a", "1");
     wait_for_end(&mut nodes[gone]);
 }
 
@@ -74,9 +76,7 @@ fn a_removed_follower_ends_and_says_why(protocol: &str) {
     let mut nodes = trio(protocol, root.path());
     let leading = settled_leader(&nodes);
     let gone = (leading + 1) % 3;
-    let id = nodes[gone].id.to_string();
-    let mut client = nodes[leading].connect();
-    assert_eq!(client.call(&["RAFT.NODE", "REMOVE", &id]), "+OK");
+    remove(&nodes, nodes[gone].id);
     wait_for_end(&mut nodes[gone]);
 }
 
@@ -97,15 +97,14 @@ fn a_healthy_member_is_not_removed_while_another_is_down(protocol: &str) {
         (contact.parse::<u64>().unwrap() > 3000).then_some(())
     });
     for word in ["REMOVE", "DEMOTE"] {
-        let refused = client.call(&["RAFT.NODE", word, &nodes[healthy].id.to_string()]);
+        let refused = ask_leader(&nodes, &["RAFT.NODE", word, &nodes[healthy].id.to_string()]);
         assert!(
             refused.starts_with("-ERR of the voters after this change"),
             "{refused}"
         );
     }
-    assert_eq!(client.call(&["SET", "a", "1"]), "+OK");
-    let id = nodes[down].id.to_string();
-    assert_eq!(client.call(&["RAFT.NODE", "REMOVE", &id]), "+OK");
+    set_at_leader(&nodes, "a", "1");
+    remove(&nodes, nodes[down].id);
 }
 
 fn a_newcomer_with_the_id_or_address_of_a_member_is_refused(protocol: &str) {

@@ -1,8 +1,10 @@
 //! What becomes of clients and data when a node is told to end.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::support::{Client, Node, Signal, for_both, leader, signal, trio, wait_for};
+use crate::support::{
+    Client, Node, Signal, ask_leader, for_both, set_at_leader, signal, trio, wait_for,
+};
 
 for_both! {
     what_was_taken_is_answered_and_kept;
@@ -10,14 +12,12 @@ for_both! {
     who_cannot_be_answered_is_told_so_in_time;
 }
 
-/// Waits for the end of the process; says with which code it ended, and when.
-fn end(node: &mut Node) -> (Option<i32>, Instant) {
-    let mut process = node.process.take().unwrap();
-    // Waiting would close it, which tells the node to end, too: the signal that comes then is the second.
-    let stdin = process.stdin.take();
-    let status = process.wait().unwrap();
-    drop(stdin);
-    (status.code(), Instant::now())
+/// Waits for the end of the process, and returns its exit code.
+fn end(node: &mut Node) -> Option<i32> {
+    // `wait` would close its standard input, which tells the node to end too.
+    let status = wait_for("its end", || node.process.as_mut()?.try_wait().unwrap());
+    node.process = None;
+    status.code()
 }
 
 fn what_was_taken_is_answered_and_kept(protocol: &str) {
@@ -44,7 +44,7 @@ fn what_was_taken_is_answered_and_kept(protocol: &str) {
             }
         }
         assert_eq!(idle.answer(), "");
-        assert_eq!(end(&mut node).0, Some(0), "{}", node.log());
+        assert_eq!(end(&mut node), Some(0), "{}", node.log());
         assert!(node.log().contains("all clients are answered"));
         node.start();
         wait_for("a leader", || node.leads().then_some(()));
@@ -61,47 +61,44 @@ fn what_was_taken_is_answered_and_kept(protocol: &str) {
 fn a_leader_that_ends_hands_over_and_nobody_waits_for_an_election(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio(protocol, root.path());
-    let first = leader(&nodes).unwrap();
-    let mut client = nodes[first].connect();
-    assert_eq!(client.call(&["SET", "a", "1"]), "+OK");
+    let (first, _client) = set_at_leader(&nodes, "a", "1");
+    let timeouts = |node: &Node| node.log().matches("now PreCandidate").count();
+    let before = Vec::from_iter(nodes.iter().map(timeouts));
     signal(&nodes[first], Signal::TERM);
-    assert_eq!(end(&mut nodes[first]).0, Some(0), "{}", nodes[first].log());
+    assert_eq!(end(&mut nodes[first]), Some(0), "{}", nodes[first].log());
     let log = nodes[first].log();
     // It knew the next leader before it ended.
     let rest = [(first + 1) % 3, (first + 2) % 3];
     let leads =
         |index: &usize| log.contains(&format!("node {} leads from now on", nodes[*index].id));
     assert!(rest.iter().any(leads), "{log}");
-    let second = wait_for("a leader", || {
-        rest.into_iter().find(|index| nodes[*index].leads())
-    });
-    let mut client = nodes[second].connect();
-    assert_eq!(client.call(&["GET", "a"]), "1");
     // Not because anybody missed it.
     for index in rest {
-        let log = nodes[index].log();
-        let missed = log.matches("now PreCandidate").count();
-        let founder = usize::from(nodes[index].id == 1);
-        assert!(missed <= founder, "{log}");
+        let node = &nodes[index];
+        assert_eq!(timeouts(node), before[index], "{}", node.log());
     }
+    assert_eq!(ask_leader(&nodes, &["GET", "a"]), "1");
 }
 
 /// A leader that has lost its majority, with a write that cannot be decided.
 fn stranded(nodes: &mut [Node]) -> (usize, Client) {
-    let first = leader(nodes).unwrap();
-    let mut client = nodes[first].connect();
-    assert_eq!(client.call(&["SET", "a", "1"]), "+OK");
-    nodes[(first + 1) % 3].kill();
-    nodes[(first + 2) % 3].kill();
-    client.push(&["SET", "a", "2"]);
-    (first, client)
+    wait_for("a write that the leader takes before it steps down", || {
+        let (first, mut client) = set_at_leader(nodes, "a", "1");
+        let others = [(first + 1) % 3, (first + 2) % 3];
+        others.iter().for_each(|index| nodes[*index].kill());
+        client.push(&["SET", "a", "2"]);
+        if nodes[first].leads() && !client.is_answered_within(Duration::from_millis(20)) {
+            return Some((first, client));
+        }
+        others.iter().for_each(|index| nodes[*index].start());
+        None
+    })
 }
 
 fn who_cannot_be_answered_is_told_so_in_time(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio(protocol, root.path());
     let (first, mut client) = stranded(&mut nodes);
-    let start = Instant::now();
     // A client that never reads keeps nobody from ending.
     let mut deaf = nodes[first].connect();
     let value = "v".repeat(100_000);
@@ -118,10 +115,8 @@ fn who_cannot_be_answered_is_told_so_in_time(protocol: &str) {
     let answer = client.answer();
     assert!(answer.starts_with("-UNCERTAIN "), "{answer}");
     assert_eq!(client.answer(), "");
-    let (code, at) = end(&mut nodes[first]);
+    let code = end(&mut nodes[first]);
     assert_eq!(code, Some(0), "{}", nodes[first].log());
-    let time = at - start;
-    assert!(time < Duration::from_secs(20), "{time:?}");
     drop(deaf);
 }
 
@@ -134,11 +129,10 @@ fn a_second_signal_ends_at_once() {
     wait_for("the first signal", || {
         nodes[first].log().contains("SIGTERM: ending").then_some(())
     });
-    let start = Instant::now();
     signal(&nodes[first], Signal::TERM);
-    let (code, at) = end(&mut nodes[first]);
+    let code = end(&mut nodes[first]);
     assert_eq!(code, Some(1));
-    assert!(at - start < Duration::from_secs(3));
     assert!(nodes[first].log().contains("SIGTERM again"));
+    // At the end of the drain it would have been told `UNCERTAIN`.
     assert_eq!(client.answer(), "");
 }

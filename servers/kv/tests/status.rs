@@ -1,6 +1,9 @@
 //! What an operator sees of a group, and how its members change.
 
-use crate::support::{Node, for_both, free_addresses, leader, refusal, run, trio, wait_for};
+use crate::support::{
+    Node, ask_leader, for_both, free_addresses, refusal, remove, run, set_at_leader, trio,
+    wait_for, with_one_leader,
+};
 
 for_both! {
     the_table_shows_who_lags_who_is_gone_and_who_was_removed;
@@ -25,26 +28,26 @@ fn row(lines: &[String], id: u64) -> Option<Vec<&str>> {
 fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio(protocol, root.path());
-    let first = leader(&nodes).unwrap();
-    let [other, third] = [(first + 1) % 3, (first + 2) % 3];
-    let mut client = nodes[first].connect();
-    assert_eq!(client.call(&["SET", "a", "1"]), "+OK");
+    set_at_leader(&nodes, "a", "1");
     // Any member can be asked.
-    let lines = wait_for("rows without lag", || {
-        let lines = status(&nodes[other]);
-        let is_level = |node: &Node| match row(&lines, node.id) {
-            Some(row) => row[2] == "leader" || (row[2] == "follower" && row[6] == "0"),
-            None => false,
-        };
-        nodes.iter().all(is_level).then_some(lines)
+    let (first, lines) = with_one_leader(&nodes, |first| {
+        wait_for("rows without lag", || {
+            let lines = status(&nodes[(first + 1) % 3]);
+            let is_level = |node: &Node| match row(&lines, node.id) {
+                Some(row) => row[2] == "leader" || (row[2] == "follower" && row[6] == "0"),
+                None => false,
+            };
+            nodes.iter().all(is_level).then_some(lines)
+        })
     });
+    let [other, third] = [(first + 1) % 3, (first + 2) % 3];
     let led = format!("led by node {} in term ", nodes[first].id);
     assert!(lines[0].contains(&led), "{lines:?}");
     assert_eq!(lines.len(), 5, "{lines:?}");
 
     nodes[other].kill();
     for number in 0..20 {
-        assert_eq!(client.call(&["INCR", &format!("n{number}")]), ":1");
+        set_at_leader(&nodes, &format!("n{number}"), "1");
     }
     let lines = wait_for("a row with lag", || {
         let lines = status(&nodes[third]);
@@ -54,13 +57,12 @@ fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
     assert_eq!(row(&lines, nodes[other].id).unwrap()[2], "-");
     let gone = format!("node {} does not answer: ", nodes[other].id);
     assert!(lines.last().unwrap().starts_with(&gone), "{lines:?}");
-    let info = client.call(&["RAFT.INFO"]);
+    let info = nodes[first].connect().call(&["RAFT.INFO"]);
     let expected = format!("id={},state=disconnected,voting=yes", nodes[other].id);
     assert!(info.contains(&expected), "{info}");
     assert!(info.contains("num_voting_nodes:3\r\n"), "{info}");
 
-    let id = nodes[other].id.to_string();
-    assert_eq!(client.call(&["RAFT.NODE", "REMOVE", &id]), "+OK");
+    remove(&nodes, nodes[other].id);
     wait_for("two rows", || {
         let lines = status(&nodes[first]);
         (lines.len() == 4 && row(&lines, nodes[other].id).is_none()).then_some(())
@@ -82,10 +84,8 @@ fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
 fn leadership_is_transferred_on_request(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let nodes = trio(protocol, root.path());
-    let first = leader(&nodes).unwrap();
+    let (first, mut client) = set_at_leader(&nodes, "a", "1");
     let other = (first + 1) % 3;
-    let mut client = nodes[first].connect();
-    assert_eq!(client.call(&["SET", "a", "1"]), "+OK");
     let own = nodes[first].id.to_string();
     let refused = client.call(&["RAFT.TRANSFER_LEADER", &own]);
     assert!(refused.contains("leads already"), "{refused}");
@@ -123,10 +123,10 @@ fn leadership_is_transferred_on_request(protocol: &str) {
     assert_eq!(client.call(&["SET", "a", "3"]), "+OK");
     // To the most up-to-date member.
     assert_eq!(client.call(&["RAFT.TRANSFER_LEADER"]), "+OK");
-    let next = wait_for("the next leader", || {
+    wait_for("the next leader", || {
         [first, third]
             .into_iter()
             .find(|index| nodes[*index].leads())
     });
-    assert_eq!(nodes[next].connect().call(&["GET", "a"]), "3");
+    assert_eq!(ask_leader(&nodes, &["GET", "a"]), "3");
 }

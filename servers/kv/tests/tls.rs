@@ -140,7 +140,7 @@ fn nodes_of_one_authority_agree_and_clients_see_who_they_are() {
         });
     }
     // And back in many records, to a client that takes its time.
-    assert_eq!(read_slowly(first.client, &ours, 40), 40 * 300_011 + 10);
+    read_slowly(first.client, &ours, 40, 40 * 300_011 + 10);
     // Without one of the three the others are a majority: each hears what the other sends.
     others[0].kill();
     wait_for("an answer of a majority", || {
@@ -190,8 +190,8 @@ fn nodes_of_one_authority_agree_and_clients_see_who_they_are() {
     assert!(live.ends_with("ok\n"), "{live}");
 }
 
-/// How many bytes a slow client receives when it requests `b` `times` times.
-fn read_slowly(address: SocketAddr, authority: &Authority, times: usize) -> usize {
+/// Checks that a slow client receives `expected` bytes when it requests `b` `times` times.
+fn read_slowly(address: SocketAddr, authority: &Authority, times: usize, expected: usize) {
     let connector = client(&authority.certificate()).unwrap();
     let auth = format!("AUTH \"{PASSWORD}\"\r\n");
     let request = format!("MGET{}\r\n", " b".repeat(times));
@@ -202,15 +202,15 @@ fn read_slowly(address: SocketAddr, authority: &Authority, times: usize) -> usiz
         stream.write_all(requests.as_bytes()).await.unwrap();
         stream.flush().await.unwrap();
         let (mut all, mut some) = (0, vec![0; 16 * 1024]);
-        loop {
-            let reading = timeout(Duration::from_secs(2), stream.read(&mut some)).await;
-            match reading {
-                Ok(len) => all += len.unwrap(),
-                Err(_) => return all,
-            }
+        while all < expected {
+            let reading = timeout(Duration::from_secs(120), stream.read(&mut some)).await;
+            let len = reading.expect("the end of the reply is held back").unwrap();
+            assert!(len > 0, "closed after {all} bytes");
+            all += len;
             sleep(Duration::from_micros(200));
         }
-    })
+        assert_eq!(all, expected);
+    });
 }
 
 fn tell(address: SocketAddr, bytes: &[u8]) -> String {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{scope, sleep};
 use std::time::Duration;
 
-use crate::support::{Client, Node, for_both, leader, trio, wait_for};
+use crate::support::{Client, Node, ask_leader, for_both, leader, trio, wait_for, with_one_leader};
 
 for_both! {
     a_transaction_takes_place_whole_and_is_answered_in_order;
@@ -89,13 +89,17 @@ fn a_transaction_takes_place_whole_and_is_answered_in_order(protocol: &str) {
     );
 
     // Times to live count from when it takes place.
-    pipeline(
-        &mut client,
-        &["MULTI", "SET soon 1 PX 600", "PEXPIRE to 600"],
-    );
-    sleep(Duration::from_millis(700));
-    let answers = pipeline(&mut client, &["EXEC", "EXISTS soon to"]);
-    assert_eq!(answers, ["+OK\n:1", ":2"]);
+    let requests = ["MULTI", "SET soon 1 PX 600000", "PEXPIRE to 600000"];
+    pipeline(&mut client, &requests);
+    sleep(Duration::from_millis(100));
+    pipeline(&mut node.connect(), &["SET earlier 1 PX 600000"]);
+    assert_eq!(client.call(&["EXEC"]), "+OK\n:1");
+    let [earlier, soon, to] = ["earlier", "soon", "to"].map(|key| {
+        client.call(&["PEXPIRETIME", key])[1..]
+            .parse::<u64>()
+            .unwrap()
+    });
+    assert!(earlier <= soon && earlier <= to, "{earlier} {soon} {to}");
 
     // A client that goes away in the middle leaves nothing behind.
     pipeline(&mut client, &["MULTI", "SET a 1", "DECRBY from 30"]);
@@ -156,8 +160,11 @@ fn a_transaction_whose_watched_keys_were_touched_does_not_take_place(protocol: &
         assert_eq!(answers[2], "0");
     }
     // A key that expires is touched by that.
-    assert_eq!(client.call(&["SET", "soon", "1", "PX", "50"]), "+OK");
-    assert_eq!(client.call(&["WATCH", "soon"]), "+OK");
+    wait_for("a watch that begins before the expiry", || {
+        let requests = ["UNWATCH", "SET soon 1 PX 50", "WATCH soon", "EXISTS soon"];
+        let answers = requests.map(|request| pipeline(&mut client, &[request]).concat());
+        (answers == ["+OK", "+OK", "+OK", ":1"]).then_some(())
+    });
     sleep(Duration::from_millis(80));
     assert_eq!(pipeline(&mut client, &["MULTI", "PING", "EXEC"])[2], "null");
     // Its own changes count too, and UNWATCH forgets them.
@@ -207,17 +214,15 @@ fn unwatch_outside_a_transaction_forgets_the_keys(protocol: &str) {
 fn a_transaction_goes_to_the_leader_and_reaches_everybody(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let nodes = trio(protocol, root.path());
-    let leading = leader(&nodes).unwrap();
-    let follower = &nodes[(leading + 1) % 3];
-    let [mut client, mut stray] = [nodes[leading].connect(), follower.connect()];
+    let (leading, (mut stray, refused, answers, mut client)) = with_one_leader(&nodes, |leading| {
+        let [mut client, mut stray] = [0, 1].map(|step| nodes[(leading + step) % 3].connect());
+        let refused = pipeline(&mut stray, &["MULTI", "SET a 1", "EXEC", "WATCH a"]);
+        client.call(&["DEL", "a"]);
+        let requests = ["WATCH a", "MULTI", "INCR a", "INCR a", "EXEC"];
+        (stray, refused, pipeline(&mut client, &requests), client)
+    });
     let moved = format!("-MOVED 15495 {}", nodes[leading].client);
-    let answers = pipeline(&mut stray, &["MULTI", "SET a 1", "EXEC", "WATCH a"]);
-    assert_eq!(answers, ["+OK", &moved, ABORTED, &moved]);
-
-    let answers = pipeline(
-        &mut client,
-        &["WATCH a", "MULTI", "INCR a", "INCR a", "EXEC"],
-    );
+    assert_eq!(refused, ["+OK", &moved, ABORTED, &moved]);
     assert_eq!(answers[4], ":1\n:2");
     // A node that reads by itself does so in transactions, too.
     assert_eq!(stray.call(&["READONLY"]), "+OK");
@@ -296,11 +301,10 @@ fn transfer(teller: usize, nodes: &[SocketAddr], is_over: &AtomicBool) -> (usize
 fn transfers_between_accounts_keep_their_sum_while_leaders_are_killed(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio(protocol, root.path());
-    let leading = leader(&nodes).unwrap();
     let accounts = [
         "MSET", "account0", "0", "account1", "0", "account2", "0", "account3", "0",
     ];
-    assert_eq!(nodes[leading].connect().call(&accounts), "+OK");
+    assert_eq!(ask_leader(&nodes, &accounts), "+OK");
     let addresses: Vec<SocketAddr> = nodes.iter().map(|node| node.client).collect();
     let is_over = AtomicBool::new(false);
     let counts: Vec<(usize, usize)> = scope(|scope| {

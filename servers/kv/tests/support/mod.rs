@@ -15,6 +15,9 @@ use loopback::process::{Process, is_paused};
 use resp::encode;
 use resp::reply;
 
+mod leaders;
+pub use leaders::*;
+
 /// After this a test fails instead of hanging: far longer than anything takes on the slowest machine.
 const HANG: Duration = Duration::from_secs(120);
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
@@ -311,39 +314,6 @@ pub fn form_group(protocol: &str, nodes: &mut [Node]) {
     });
     // With Paxos a change of members is followed by an election, and a member may need a snapshot.
     settled_leader(nodes);
-}
-
-/// Waits until all of the nodes follow one leader in one term, and says which.
-#[track_caller]
-pub fn settled_leader(nodes: &[Node]) -> usize {
-    let view = |node: &Node| node.field("raft_term").zip(node.field("raft_leader_id"));
-    wait_for("a leader that all follow", || {
-        let leading = leader(nodes)?;
-        let own = view(&nodes[leading])?;
-        let is_shared = nodes.iter().all(|node| view(node).as_ref() == Some(&own));
-        (is_shared && nodes[leading].leads()).then_some(leading)
-    })
-}
-
-/// Which of the nodes leads.
-pub fn leader(nodes: &[Node]) -> Option<usize> {
-    nodes.iter().position(Node::leads)
-}
-
-/// What a client that asks the wrong node, or at the wrong time, is told.
-pub fn is_excuse(answer: &str) -> bool {
-    let words = ["-MOVED ", "-CLUSTERDOWN ", "-TRYAGAIN ", "-UNCERTAIN "];
-    words.iter().any(|word| answer.starts_with(word))
-}
-
-/// The reply of the current leader. With Paxos an election follows a membership change. That can
-/// end a term while a write is in flight, so a write may be applied twice.
-#[track_caller]
-pub fn ask_leader(nodes: &[Node], words: &[&str]) -> String {
-    wait_for("an answer of the leader", || {
-        let answer = nodes[leader(nodes)?].connect().call(words);
-        (!is_excuse(&answer)).then_some(answer)
-    })
 }
 
 /// A connection that says what came back in words.

@@ -21,7 +21,7 @@ fn a_follower_forwards_with_tls_and_its_password() {
     second.options.push("--forward".into());
     second.start();
     set(&second, "b");
-    assert_eq!(read_slowly(second.client, &ours, 10), 10 * 300_011 + 10);
+    read_slowly(second.client, &ours, 10, 10 * 300_011 + 10);
     let stranger = Access {
         tls: Some(client(&ours.certificate()).unwrap()),
         ..Access::default()
