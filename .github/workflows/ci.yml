@@ -27,7 +27,7 @@ jobs:
           - name: integration
             command: cargo xtask integration on-paxos
           - name: text
-            command: cargo xtask fmt style deny workflows scripts book
+            command: cargo xtask fmt style deny workflows monitoring scripts book
           - name: lints
             command: cargo xtask clippy doc compat
           - name: faults
