@@ -1,24 +1,37 @@
 //! Checks the alert rules and the dashboard's queries with promtool.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use crate::install;
 use crate::tools::{self, Context, Scratch};
 
-const PROMETHEUS: &str = "prometheus=2.34.0";
+/// Installing Debian's package would start a server, and conda-forge's has no promtool. Since
+/// Debian 13, promtool has a package of its own.
+const UNPACK: &str = "get() { apt-get download promtool || apt-get download prometheus; }
+    { get || { apt-get update -q && get; }; } && dpkg-deb -x ./*.deb .";
+
+/// The one on the `PATH`, or else Debian's, unpacked below the build output.
+fn promtool(context: &Context) -> Result<PathBuf> {
+    if tools::found("promtool") {
+        return Ok("promtool".into());
+    }
+    let home = context.target.join("promtool");
+    let unpacked = home.join("usr/bin/promtool");
+    fs::create_dir_all(&home)?;
+    let mut shell = Command::new("sh");
+    shell.args(["-c", UNPACK]).current_dir(&home);
+    if !(unpacked.exists() || tools::succeeds(&mut shell)) {
+        return tools::skip("promtool is missing; put it on the PATH, or run `apt-get update`");
+    }
+    Ok(unpacked)
+}
 
 pub(crate) fn step(context: &Context) -> Result<()> {
-    let prefix = context.target.join(PROMETHEUS.replace('=', "-"));
-    let mut promtool = prefix.join("bin/promtool");
-    if tools::found("promtool") {
-        promtool = "promtool".into();
-    } else if !promtool.exists() {
-        install::conda(&prefix, &[PROMETHEUS.into()], "put promtool on the PATH")?;
-    }
+    let promtool = promtool(context)?;
     let folder = context.root.join("deploy/monitoring");
     let scratch = Scratch::new("monitoring")?;
     let dashboard = fs::read_to_string(folder.join("dashboard.json"))?;
