@@ -10,10 +10,8 @@ use raft_core::{
 
 use crate::support;
 use crate::support::msg::entry_id;
-use crate::support::past::{
-    GROUP, Item, Past, commands, encode_entries, encode_members, seats, voters,
-};
-use crate::support::solo::{Msg, Solo, ack, append};
+use crate::support::past::{GROUP, Item, Past, commands, encode_entries, seats, voters};
+use crate::support::solo::{Msg, Solo, ack, append, chunk_at};
 
 /// The voters {1, 2, 3} and these learners.
 fn three_and(learners: &[u64]) -> Vec<raft_core::Seat> {
@@ -79,10 +77,7 @@ fn a_write_says_the_same_in_every_form() {
 #[test]
 fn granted_pre_vote_of_a_later_term_is_not_entered() {
     let mut solo = Past::new(2).term(1).start();
-    let msg = |granted| Msg::PreVoteReply {
-        attempt: 1,
-        granted,
-    };
+    let msg = |granted| Msg::pre_vote_reply(1, granted);
     solo.say(3, 5, msg(true));
     assert_eq!(solo.term(), 1);
     solo.say(3, 5, msg(false));
@@ -299,14 +294,7 @@ fn last_index_of_a_snapshot() {
 #[test]
 fn snapshot_of_another_leader_waits_for_the_chunk_being_stored() {
     let mut solo = Past::new(3).start();
-    let piece = |offset, data: &[u8]| Msg::Chunk {
-        last: (9, 1),
-        size: 8,
-        offset,
-        round: 1,
-        data: data.to_vec(),
-        configuration: encode_members(&voters(&[1, 2, 3]), 100_000),
-    };
+    let piece = |offset, data: &[u8]| chunk_at((9, 1), data, offset, 8);
     let now = solo.now;
     let offer = |solo: &mut Solo, from, term, msg: Msg| {
         msg.with(from, term, 0, |message| {
@@ -345,10 +333,7 @@ fn answered_pre_vote_leaves_nothing_behind() {
         solo.tick(0);
         solo.drain();
         let before = solo.raft.clone();
-        let msg = Msg::PreVote {
-            last: (0, 0),
-            attempt: 1,
-        };
+        let msg = Msg::pre_vote((0, 0), 1);
         assert_eq!(solo.say(from, 3, msg).sent.len(), 1);
         assert_eq!(solo.raft, before, "asked by {from}");
     }

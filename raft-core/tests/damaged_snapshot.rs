@@ -3,21 +3,19 @@
 use quorum::NodeId;
 use raft_core::Receipt;
 
-use crate::support::past::{Past, STICKINESS_MICROS, encode_members, voters};
-use crate::support::solo::{Msg, Solo, reject};
+use crate::support::past::Past;
+use crate::support::solo::{Msg, Solo, chunk_at, reject};
 
 const SNAPSHOT: &[u8] = b"snapshot";
 
 /// Delivers the half of the snapshot at `offset`. The driver has not reported it yet.
 fn half(solo: &mut Solo, offset: usize) -> Receipt {
-    let half = Msg::Chunk {
-        last: (5, 1),
-        size: SNAPSHOT.len() as u64,
-        offset: offset as u64,
-        round: 1,
-        data: SNAPSHOT[offset..][..4].to_vec(),
-        configuration: encode_members(&voters(&[1, 2, 3]), STICKINESS_MICROS),
-    };
+    let half = chunk_at(
+        (5, 1),
+        &SNAPSHOT[offset..][..4],
+        offset as u64,
+        SNAPSHOT.len() as u64,
+    );
     half.with(1, 1, 0, |message| {
         let piece = solo.raft.handle_message(solo.now, NodeId::new(1), message);
         piece.unwrap().expect("to be stored").into_receipt()
@@ -64,12 +62,7 @@ fn leader_restarts_the_transfer_when_nothing_is_stored() {
     let term = solo.term();
     solo.say(3, term, reject(0, 1, 8, (0, 0)));
     for (stored, offset) in [(4000, 4000), (8000, 8000), (0, 0), (4000, 4000)] {
-        let answer = Msg::Ack {
-            verified: 0,
-            round: 1,
-            reject: None,
-            chunk: Some((8, stored)),
-        };
+        let answer = Msg::chunk_ack(8, stored, 1);
         let sent = solo.say(3, term, answer).to(3);
         let is_next = |msg: &Msg| matches!(msg, Msg::Chunk { offset: it, .. } if *it == offset);
         assert!(sent.len() == 1 && sent.iter().all(is_next), "{sent:?}");

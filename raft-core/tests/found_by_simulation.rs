@@ -250,10 +250,7 @@ fn pre_vote_of_an_earlier_start_counted() {
     solo.crash();
     solo.pass(1);
     let after = solo.start_pre_vote();
-    let granted = |attempt| Msg::PreVoteReply {
-        attempt,
-        granted: true,
-    };
+    let granted = |attempt| Msg::pre_vote_reply(attempt, true);
     for peer in [2, 3] {
         solo.say(peer, 3, granted(before));
     }
@@ -267,18 +264,12 @@ fn pre_vote_of_an_earlier_start_counted() {
 #[test]
 fn non_member_that_became_a_member_was_answered_twice() {
     let mut solo = Past::new(2).term(1).start();
-    let ask = Msg::PreVote {
-        last: (9, 1),
-        attempt: 6,
-    };
+    let ask = Msg::pre_vote((9, 1), 6);
     solo.hear(4, 1, &ask);
     let with_4 = (1, Item::Seats(voters(&[1, 2, 3, 4])));
     solo.hear(1, 1, &append((0, 0), 0, 1, &[with_4]));
     solo.hear(4, 1, &ask);
-    let refused = Msg::PreVoteReply {
-        attempt: 6,
-        granted: false,
-    };
+    let refused = Msg::pre_vote_reply(6, false);
     assert_eq!(solo.drain().to(4), [refused]);
 }
 

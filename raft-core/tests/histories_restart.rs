@@ -223,21 +223,11 @@ fn snapshot_moved_back_by_stale_answers() {
         if offset == stored {
             stored += data.len() as u64;
         }
-        let progress = |stored| Msg::Ack {
-            verified: 0,
-            round: 1,
-            reject: None,
-            chunk: Some((5, stored)),
-        };
+        let progress = |stored| Msg::chunk_ack(5, stored, 1);
         // Responses for another snapshot, late rejections and duplicates change nothing.
         let outcome = solo.say(2, 2, reject(0, 1, 5, (0, 0)));
         assert_eq!(outcome.to(2), []);
-        let other = Msg::Ack {
-            verified: 0,
-            round: 1,
-            reject: None,
-            chunk: Some((4, 77)),
-        };
+        let other = Msg::chunk_ack(4, 77, 1);
         assert_eq!(solo.say(2, 2, other).to(2), []);
         sent = solo.say(2, 2, progress(stored)).to(2);
         assert_eq!(solo.say(2, 2, progress(stored)).to(2), []);
@@ -249,12 +239,7 @@ fn snapshot_moved_back_by_stale_answers() {
 #[test]
 fn chunks_out_of_order_were_stored() {
     let mut solo = Past::new(2).term(1).start();
-    let stored = |stored| Msg::Ack {
-        verified: 0,
-        round: 1,
-        reject: None,
-        chunk: Some((9, stored)),
-    };
+    let stored = |stored| Msg::chunk_ack(9, stored, 1);
     let outcome = solo.say(1, 1, chunk_at((9, 1), b"cd", 2, 6));
     assert_eq!(outcome.to(1), [stored(0)], "it starts at the beginning");
     let outcome = solo.say(1, 1, chunk_at((9, 1), b"ab", 0, 6));
@@ -273,12 +258,7 @@ fn chunks_out_of_order_were_stored() {
 /// E-74: chunks of a later snapshot, or another leader's, were appended to an earlier one.
 #[test]
 fn chunks_of_another_snapshot_were_added() {
-    let stored = |index, stored| Msg::Ack {
-        verified: 0,
-        round: 1,
-        reject: None,
-        chunk: Some((index, stored)),
-    };
+    let stored = |index, stored| Msg::chunk_ack(index, stored, 1);
     let with_last = |last| {
         let Msg::Chunk {
             round,

@@ -66,12 +66,7 @@ fn piece(msg: &[Msg]) -> Option<(u64, u64)> {
 }
 
 fn stored(index: u64, stored: u64) -> Msg {
-    Msg::Ack {
-        verified: 0,
-        round: 0,
-        reject: None,
-        chunk: Some((index, stored)),
-    }
+    Msg::chunk_ack(index, stored, 0)
 }
 
 /// Advances time, while node 3 acknowledges heartbeats.

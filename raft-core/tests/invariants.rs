@@ -258,11 +258,8 @@ fn any_said() -> impl Strategy<Value = Msg> {
         (0_u64..8).prop_map(|round| Msg::Agree { round }),
         (0_u64..8).prop_map(|round| Msg::Awake { round }),
         (0_u64..2, 0_u64..3).prop_map(|(nonce, number)| Msg::ReadRequest { nonce, number }),
-        (0_u64..2, 0_u64..3, any::<u64>()).prop_map(|(nonce, number, index)| Msg::ReadReply {
-            nonce,
-            number,
-            index
-        }),
+        (0_u64..2, 0_u64..3, any::<u64>())
+            .prop_map(|(nonce, number, index)| Msg::read_reply(nonce, number, index)),
         any::<bool>().prop_map(Msg::VoteReply),
         (id.clone(), 0_u64..12, 0_u64..5, entries)
             .prop_map(|(prev, commit, round, entries)| append(prev, commit, round, &entries)),

@@ -261,10 +261,7 @@ fn successor_whose_entries_were_lost_waited_for_the_next_heartbeat() {
 fn campaign_on_a_pre_candidate_sent_nothing() {
     let mut solo = Past::new(1).log(&[1]).start();
     let attempt = solo.start_pre_vote();
-    let asked = Msg::PreVote {
-        last: (1, 1),
-        attempt,
-    };
+    let asked = Msg::pre_vote((1, 1), attempt);
     let everybody = [(2, 1, asked.clone()), (3, 1, asked)];
     solo.raft.campaign(solo.now).unwrap();
     assert_eq!(solo.drain().sent, everybody);

@@ -137,15 +137,9 @@ fn lease_of_a_slow_clock_outlasts_a_promise_by_a_fast_one() {
         (0..200_u64).any(|millis| {
             voter.now = heard.saturating_add(Duration::from_micros(millis * 1200));
             leader.now = begin.saturating_add(Duration::from_micros(millis * 800));
-            let question = Msg::PreVote {
-                last: (9, 9),
-                attempt: 1,
-            };
+            let question = Msg::pre_vote((9, 9), 1);
             let answer = voter.clone().say(3, 9, question).to(3);
-            let is_free = answer.contains(&Msg::PreVoteReply {
-                attempt: 1,
-                granted: true,
-            });
+            let is_free = answer.contains(&Msg::pre_vote_reply(1, true));
             is_free && lease(&leader).is_some()
         })
     };

@@ -165,14 +165,7 @@ fn elections_match_the_model() {
                     );
                     if members.contains(&from) {
                         let granted_now = is_granted;
-                        solo.say(
-                            from,
-                            0,
-                            Msg::PreVoteReply {
-                                attempt,
-                                granted: granted_now,
-                            },
-                        );
+                        solo.say(from, 0, Msg::pre_vote_reply(attempt, granted_now));
                         is_granted.then(|| granted.insert(from));
                     }
                     if naive.is_enough(&granted) {

@@ -150,10 +150,7 @@ fn smaller_term_gives_way_to_larger() {
         ack(0, 0),
         Msg::Vote { last: (0, 0) },
         Msg::VoteReply(false),
-        Msg::PreVoteReply {
-            attempt: 0,
-            granted: false,
-        },
+        Msg::pre_vote_reply(0, false),
     ];
     for msg in bodies {
         let mut solo = Past::new(2).term(4).start();

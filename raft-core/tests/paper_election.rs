@@ -72,10 +72,7 @@ fn silence_begins_an_election() {
     solo.drain();
     solo.wake();
     let outcome = solo.drain();
-    let asked = Msg::PreVote {
-        last: (2, 3),
-        attempt: solo.attempt(),
-    };
+    let asked = Msg::pre_vote((2, 3), solo.attempt());
     assert_eq!(outcome.sent, [(1, 3, asked.clone()), (3, 3, asked)]);
     let changed = Event::RoleChanged {
         role: Role::PreCandidate,

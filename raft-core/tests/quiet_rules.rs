@@ -144,14 +144,7 @@ fn awake_member_wakes_a_quiescent_leader() {
         (2, term, Msg::Awake { round: 0 }),
         (2, term - 1, Msg::Awake { round: 0 }),
         (2, term, Msg::PreVote { last, attempt }),
-        (
-            2,
-            term,
-            Msg::PreVote {
-                last: (1, 1),
-                attempt,
-            },
-        ),
+        (2, term, Msg::pre_vote((1, 1), attempt)),
         (2, term + 1, Msg::Vote { last }),
         (
             2,
@@ -180,14 +173,7 @@ fn awake_member_wakes_a_quiescent_leader() {
     // A node that was removed long ago keeps requesting pre-votes.
     let mut solo = quiet_leader();
     solo.pass(1_000_000);
-    solo.say(
-        9,
-        term,
-        Msg::PreVote {
-            last: (1, 1),
-            attempt,
-        },
-    );
+    solo.say(9, term, Msg::pre_vote((1, 1), attempt));
     assert!(solo.raft.is_quiet());
 }
 

@@ -238,11 +238,7 @@ fn follower_asks_once_for_many() {
     };
     let second = [(); 5].map(|()| read(&mut solo));
     assert_eq!(solo.drain().sent, []);
-    let reply = |nonce, number, index| Msg::ReadReply {
-        nonce,
-        number,
-        index,
-    };
+    let reply = Msg::read_reply;
     // A wrong nonce, a wrong number, and a wrong sender.
     for (from, msg) in [
         (1, reply(nonce ^ 1, number, 1)),
@@ -308,11 +304,7 @@ fn read_that_waits_for_entries_ends_in_time() {
         panic!("{sent:?}")
     };
     let index = u64::MAX;
-    let reply = Msg::ReadReply {
-        nonce,
-        number,
-        index,
-    };
+    let reply = Msg::read_reply(nonce, number, index);
     solo.say(1, 1, reply);
     assert_eq!(solo.ended(), []);
     solo.tick(200);
@@ -394,11 +386,7 @@ fn unfetched_outcomes_block_new_reads() {
         let sent = solo.drain().sent;
         if let (1, [(_, _, Msg::ReadRequest { nonce, number })]) = (term % 2, &sent[..]) {
             let (nonce, number, index) = (*nonce, *number, 1);
-            let reply = Msg::ReadReply {
-                nonce,
-                number,
-                index,
-            };
+            let reply = Msg::read_reply(nonce, number, index);
             solo.say(1, term, reply);
         }
     }
@@ -440,12 +428,7 @@ fn read_joined_a_round_that_was_sent_with_a_chunk() {
     );
     assert_eq!(to, node);
     let ticket = read(&mut solo);
-    let stored = |round| Msg::Ack {
-        verified: 0,
-        round,
-        reject: None,
-        chunk: Some((index, 4)),
-    };
+    let stored = |round| Msg::chunk_ack(index, 4, round);
     solo.say(2, term, stored(round));
     assert_eq!(solo.ended(), [], "it was handed over before the read");
     solo.say(2, term, stored(round + 1));

@@ -111,15 +111,7 @@ fn fetched_outcome_lets_a_follower_send_the_next_request() {
             break;
         };
         let index = 2;
-        solo.say(
-            1,
-            1,
-            Msg::ReadReply {
-                nonce,
-                number,
-                index,
-            },
-        );
+        solo.say(1, 1, Msg::read_reply(nonce, number, index));
     }
     solo.say(1, 1, append((1, 1), 2, 1, &commands(2, &[1])));
     assert!(solo.raft.poll_read().is_some());

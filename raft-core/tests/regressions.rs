@@ -11,7 +11,7 @@ use raft_core::{
 use crate::support::past::{
     Item, Past, command, commands, encode_entries, encode_members, identity, record_header, voters,
 };
-use crate::support::solo::{Msg, append, reject};
+use crate::support::solo::{Msg, append, chunk_at, reject};
 
 /// At `Instant::MAX` every timer was due as soon as it was set, so the call never returned.
 #[test]
@@ -195,18 +195,8 @@ fn lost_proposal_was_taken_for_one_that_is_never_committed() {
 fn log_from_the_future_won_votes() {
     let mut solo = Past::new(3).start();
     let attempt = 5;
-    let msg = solo.say(
-        1,
-        3,
-        Msg::PreVote {
-            last: (9, 4),
-            attempt,
-        },
-    );
-    let refused = Msg::PreVoteReply {
-        attempt,
-        granted: false,
-    };
+    let msg = solo.say(1, 3, Msg::pre_vote((9, 4), attempt));
+    let refused = Msg::pre_vote_reply(attempt, false);
     assert_eq!(msg.to(1), [refused]);
     let msg = solo.say(1, 4, Msg::Vote { last: (9, 5) });
     assert_eq!(msg.dropped(), Some(DropReason::Malformed));
@@ -220,14 +210,7 @@ fn log_from_the_future_won_votes() {
 #[test]
 fn snapshot_being_stored_was_replaced_by_a_later_one() {
     let mut solo = Past::new(3).start();
-    let piece = |last| Msg::Chunk {
-        last,
-        size: 8,
-        offset: 0,
-        round: 1,
-        data: b"half".to_vec(),
-        configuration: encode_members(&voters(&[1, 2, 3]), 100_000),
-    };
+    let piece = |last| chunk_at(last, b"half", 0, 8);
     let now = solo.now;
     let mut offer = |last| {
         piece(last).with(1, 1, 0, |message| {

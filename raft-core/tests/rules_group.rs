@@ -106,10 +106,7 @@ fn stickiness_of_the_bootstrap_node_is_replicated() {
     // Within it the second node refuses a pre-vote, after it it would grant.
     let mut solo = Past::new(2).term(1).start();
     solo.say(1, 1, append((0, 0), 0, 1, &[]));
-    let ask = |attempt| Msg::PreVote {
-        last: (0, 0),
-        attempt,
-    };
+    let ask = |attempt| Msg::pre_vote((0, 0), attempt);
     let (attempt, granted) = (1, false);
     let outcome = solo.say(3, 1, ask(1));
     assert_eq!(

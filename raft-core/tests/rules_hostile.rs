@@ -23,12 +23,7 @@ use crate::support::solo::{Msg, Solo, ack, append, chunk, chunk_at, reject};
 use crate::support::{self, config};
 
 fn stored(index: u64, stored: u64) -> Msg {
-    Msg::Ack {
-        verified: 0,
-        round: 1,
-        reject: None,
-        chunk: Some((index, stored)),
-    }
+    Msg::chunk_ack(index, stored, 1)
 }
 
 /// Delivers a message, and checks that it is dropped for this reason with no other effect.

@@ -170,14 +170,7 @@ fn busy_member_blocks_no_other_and_loses_nothing() {
     // The same for votes and answers.
     let mut solo = Past::new(1).start();
     solo.raft.campaign(solo.now).unwrap();
-    solo.hear(
-        2,
-        0,
-        &Msg::PreVote {
-            last: (0, 0),
-            attempt: 1,
-        },
-    );
+    solo.hear(2, 0, &Msg::pre_vote((0, 0), 1));
     let all_busy = [2, 3].map(NodeId::new);
     assert!(
         solo.raft

@@ -129,12 +129,7 @@ fn chunk_was_repeated_to_a_member_that_is_gone() {
 fn chunk_was_repeated_because_an_older_heartbeat_was_answered() {
     let (mut solo, _) = sending();
     let term = solo.term();
-    let stored = |stored, round| Msg::Ack {
-        verified: 0,
-        round,
-        reject: None,
-        chunk: Some((8, stored)),
-    };
+    let stored = |stored, round| Msg::chunk_ack(8, stored, round);
     for _ in 0..3 {
         solo.tick(20);
         solo.drain();

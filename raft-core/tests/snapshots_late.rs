@@ -3,19 +3,12 @@
 use quorum::NodeId;
 use raft_core::{Committed, Receipt};
 
-use crate::support::past::{Past, commands, encode_members, voters};
-use crate::support::solo::{Msg, Solo, ack, append};
+use crate::support::past::{Past, commands};
+use crate::support::solo::{Msg, Solo, ack, append, chunk};
 
 /// A snapshot up to entry 5, in one chunk.
 fn piece(round: u64) -> Msg {
-    Msg::Chunk {
-        last: (5, 1),
-        size: 4,
-        offset: 0,
-        round,
-        data: b"five".to_vec(),
-        configuration: encode_members(&voters(&[1, 2, 3]), 100_000),
-    }
+    chunk((5, 1), b"five", round)
 }
 
 /// Delivers the chunk. The driver starts to store it.

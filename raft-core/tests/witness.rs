@@ -171,15 +171,7 @@ fn read_of_a_node_that_becomes_a_witness_fails() {
         let (nonce, number) = asked.expect("it asks the leader");
         if is_confirmed {
             let index = 2;
-            solo.say(
-                1,
-                1,
-                Msg::ReadReply {
-                    nonce,
-                    number,
-                    index,
-                },
-            );
+            solo.say(1, 1, Msg::read_reply(nonce, number, index));
         }
         solo.say(1, 1, hollow((0, 0), 3, 2, &[(1, Run::Entries(3))]));
         assert!(solo.raft.is_witness());

@@ -155,22 +155,15 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             .into_iter()
             .map(point)
             .collect::<Result<_>>()?;
-        lines.push(Line {
-            name: name.into(),
-            points,
-        });
+        lines.push(Line::new(name, points));
     }
     table.print();
     answer(&rows, requests)?;
-    let chart = Chart {
-        title: format!("Tail latency, with a slowdown of {slowdown} on one of {SERVERS} servers"),
-        x: "load, % of capacity",
-        y: "99th percentile of latency, ms",
-        scale: Scale::LogLog,
-        spans: Vec::new(),
-        lines,
-    };
-    chart.write(&arguments.output)?;
+    let title = format!("Tail latency, with a slowdown of {slowdown} on one of {SERVERS} servers");
+    Chart::new(title, lines)
+        .with_labels("load, % of capacity", "99th percentile of latency, ms")
+        .with_scale(Scale::LogLog)
+        .write(&arguments.output)?;
     say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

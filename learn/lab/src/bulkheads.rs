@@ -12,7 +12,7 @@ use resilience_core::bulkhead::Place;
 use resilience_core::health::{Check, Rules};
 use resilience_core::{Bulkhead, Deadline};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
 use crate::summary::percent;
 use crate::time;
@@ -188,10 +188,7 @@ fn line(name: &str, requests: &[Request]) -> Line {
         let middle = sample[0].at_ms / SAMPLE_MS * SAMPLE_MS + SAMPLE_MS / 2;
         (middle as f64, 100.0 * served as f64 / sample.len() as f64)
     });
-    Line {
-        name: name.into(),
-        points: points.collect(),
-    }
+    Line::new(name, points.collect())
 }
 
 /// Runs it.
@@ -235,15 +232,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             (tally, bad)
         });
     table.print();
-    let chart = Chart {
-        title: "Checkouts and product pages while one dependency hangs".into(),
-        x: "time of arrival, ms",
-        y: "requests served, %",
-        scale: Scale::Linear,
-        spans: vec![(start as f64, end as f64, "recommendations hang")],
+    Chart::new(
+        "Checkouts and product pages while one dependency hangs",
         lines,
-    };
-    chart.write(&arguments.output)?;
+    )
+    .with_labels("time of arrival, ms", "requests served, %")
+    .with_spans(vec![(start as f64, end as f64, "recommendations hang")])
+    .write(&arguments.output)?;
     let cascade = match (plain.checkouts_failed, bulkhead.checkouts_failed) {
         (0, 0) => "No: a worker was free for every checkout, even without the bulkhead.".into(),
         (without, 0) => format!(

@@ -12,7 +12,7 @@ use clap::{Args, value_parser};
 use clocks::Duration;
 use coordination_core::election::{Bully, Ring};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, seeds};
 use crate::time;
@@ -117,10 +117,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             ]);
             points.extend(messages.map(|count| (*size as f64, count as f64)));
         }
-        lines.push(Line {
-            name: name.into(),
-            points,
-        });
+        lines.push(Line::new(name, points));
     }
     table.print();
     let splits = [
@@ -143,15 +140,10 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     }
     table.print();
     answer(nodes, &rows[rows.len() - 1].1, &splits);
-    let chart = Chart {
-        title: "Messages from a leader's crash until all nodes know its successor".into(),
-        x: "nodes",
-        y: "messages, median",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines,
-    };
-    chart.write(&arguments.output)?;
+    let title = "Messages from a leader's crash until all nodes know its successor";
+    Chart::new(title, lines)
+        .with_labels("nodes", "messages, median")
+        .write(&arguments.output)?;
     say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

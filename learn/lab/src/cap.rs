@@ -14,7 +14,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::Duration;
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, ms};
 use workload::{End, Log, Operation, Phase};
@@ -232,31 +232,29 @@ fn draw(arguments: &Arguments, quorum: &Log, at_once: &Log) -> Result<()> {
         workload::END,
     ]
     .map(time::in_ms);
-    let chart = Chart {
-        title: format!(
-            "{} nodes under a partition: refuse, or answer with what may be old",
-            arguments.hosts
-        ),
-        x: "time, ms",
-        y: "requests in 100 ms",
-        scale: Scale::Linear,
-        spans: vec![
-            (cut, healed, "partition"),
-            (healed, resumed, "clients pause"),
-            (resumed, end, "clients only read"),
-        ],
-        lines: vec![
-            line("quorum: answered", quorum, &|end| end.end.is_answer()),
-            line("quorum: refused, or no answer", quorum, &|end| {
-                !end.end.is_answer()
-            }),
-            line("eventual: answered", at_once, &|end| end.end.is_answer()),
-            line("eventual: stale reads", at_once, &|end| {
-                at_once.is_stale(end)
-            }),
-        ],
-    };
-    chart.write(&arguments.output)
+    let title = format!(
+        "{} nodes under a partition: refuse, or answer with what may be old",
+        arguments.hosts
+    );
+    let spans = vec![
+        (cut, healed, "partition"),
+        (healed, resumed, "clients pause"),
+        (resumed, end, "clients only read"),
+    ];
+    let lines = vec![
+        line("quorum: answered", quorum, &|end| end.end.is_answer()),
+        line("quorum: refused, or no answer", quorum, &|end| {
+            !end.end.is_answer()
+        }),
+        line("eventual: answered", at_once, &|end| end.end.is_answer()),
+        line("eventual: stale reads", at_once, &|end| {
+            at_once.is_stale(end)
+        }),
+    ];
+    Chart::new(title, lines)
+        .with_labels("time, ms", "requests in 100 ms")
+        .with_spans(spans)
+        .write(&arguments.output)
 }
 
 const BIN: Duration = Duration::from_millis(100);

@@ -30,6 +30,13 @@ pub(crate) struct Line {
     pub(crate) points: Vec<(f64, f64)>,
 }
 
+impl Line {
+    pub(crate) fn new(name: impl Into<String>, points: Vec<(f64, f64)>) -> Self {
+        let name = name.into();
+        Self { name, points }
+    }
+}
+
 /// Which axes are logarithmic. Such an axis leaves out points at zero.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scale {
@@ -71,6 +78,31 @@ type Area<'s> = DrawingArea<SVGBackend<'s>, Shift>;
 type Drawn = Result<(), Box<dyn Error>>;
 
 impl Chart {
+    /// A chart with linear axes and nothing shaded.
+    pub(crate) fn new(title: impl Into<String>, lines: Vec<Line>) -> Self {
+        Self {
+            title: title.into(),
+            x: "",
+            y: "",
+            scale: Scale::Linear,
+            spans: Vec::new(),
+            lines,
+        }
+    }
+
+    /// Names the axes.
+    pub(crate) fn with_labels(self, x: &'static str, y: &'static str) -> Self {
+        Self { x, y, ..self }
+    }
+
+    pub(crate) fn with_scale(self, scale: Scale) -> Self {
+        Self { scale, ..self }
+    }
+
+    pub(crate) fn with_spans(self, spans: Vec<(f64, f64, &'static str)>) -> Self {
+        Self { spans, ..self }
+    }
+
     /// Draws it.
     ///
     /// # Errors

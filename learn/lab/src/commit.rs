@@ -14,7 +14,7 @@ use banks::{Outcome, Protocol, Trouble, pay};
 use clap::Args;
 use clocks::Duration;
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, ms, seeds};
 use crate::time;
@@ -159,15 +159,15 @@ fn draw(arguments: &Arguments, payments: [&[Outcome]; 3]) -> Result<()> {
             })
             .collect(),
     };
-    let chart = Chart {
-        title: "A payment, and its coordinator is gone".into(),
-        x: "time since the payment began, ms",
-        y: "undecided payments, %",
-        scale: Scale::Linear,
-        spans: vec![(0.0, time::in_ms(arguments.away), "the coordinator is gone")],
-        lines: PROTOCOLS.iter().zip(payments).map(line).collect(),
-    };
-    chart.write(&arguments.output)
+    let lines = PROTOCOLS.iter().zip(payments).map(line).collect();
+    Chart::new("A payment, and its coordinator is gone", lines)
+        .with_labels("time since the payment began, ms", "undecided payments, %")
+        .with_spans(vec![(
+            0.0,
+            time::in_ms(arguments.away),
+            "the coordinator is gone",
+        )])
+        .write(&arguments.output)
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use clocks::Duration;
 use simulator::stage::{self, Stage};
 use simulator::world::stats::Count;
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::paxos::group::{self, Group};
 use crate::paxos::network::Links;
 use crate::report::{Table, conclude, say};
@@ -313,24 +313,19 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             if let (Trouble::Crash, Some(course)) = (trouble, courses.first()) {
                 let points = course.decisions.iter();
                 let points = points.map(|(at, count)| (*at as f64 / 1_000.0, *count as f64));
-                lines.push(Line {
-                    name: format!("{by}: {meaning} {}", time::text(arguments.timeout)),
-                    points: points.collect(),
-                });
+                lines.push(Line::new(
+                    format!("{by}: {meaning} {}", time::text(arguments.timeout)),
+                    points.collect(),
+                ));
             }
         }
     }
     table.print();
     answer(arguments, &pauses);
-    let chart = Chart {
-        title: "After a leader crash: the pause follows from the timeout settings".into(),
-        x: "ms since the crash",
-        y: "decisions",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines,
-    };
-    chart.write(&arguments.output)?;
+    let title = "After a leader crash: the pause follows from the timeout settings";
+    Chart::new(title, lines)
+        .with_labels("ms since the crash", "decisions")
+        .write(&arguments.output)?;
     say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

@@ -19,7 +19,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::Duration;
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{ms, percent};
 use crate::time;
@@ -192,35 +192,36 @@ fn draw(arguments: &Arguments, setting: &Setting, tallies: [&Tally; 3]) -> Resul
     };
     let [last_writer, one_vector, dotted] = tallies;
     let (from, to) = setting.cut();
-    let chart = Chart {
-        title: format!(
-            "Edits lost, and versions side by side: {} histories of one document",
-            arguments.seeds
+    let title = format!(
+        "Edits lost, and versions side by side: {} histories of one document",
+        arguments.seeds
+    );
+    let spans = vec![(
+        f64::from(from),
+        f64::from(to),
+        "one of 3 replicas is cut off",
+    )];
+    let lines = vec![
+        line("last writer wins: edits lost", last_writer, |sums| sums.0),
+        line(
+            "version vector: versions side by side",
+            one_vector,
+            |sums| sums.1,
         ),
-        x: "edits, one a second",
-        y: "edits or versions, mean of all histories",
-        scale: Scale::Linear,
-        spans: vec![(
-            f64::from(from),
-            f64::from(to),
-            "one of 3 replicas is cut off",
-        )],
-        lines: vec![
-            line("last writer wins: edits lost", last_writer, |sums| sums.0),
-            line(
-                "version vector: versions side by side",
-                one_vector,
-                |sums| sums.1,
-            ),
-            line(
-                "dotted version vectors: versions side by side",
-                dotted,
-                |sums| sums.1,
-            ),
-            line("dotted version vectors: edits lost", dotted, |sums| sums.0),
-        ],
-    };
-    chart.write(&arguments.output)
+        line(
+            "dotted version vectors: versions side by side",
+            dotted,
+            |sums| sums.1,
+        ),
+        line("dotted version vectors: edits lost", dotted, |sums| sums.0),
+    ];
+    Chart::new(title, lines)
+        .with_labels(
+            "edits, one a second",
+            "edits or versions, mean of all histories",
+        )
+        .with_spans(spans)
+        .write(&arguments.output)
 }
 
 #[cfg(test)]

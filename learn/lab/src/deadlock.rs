@@ -11,7 +11,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 use clocks::Duration;
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::ms;
 use crate::time;
@@ -91,28 +91,20 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             )
         };
         let points = (0..=100).map(|step| point(END * step / 100)).collect();
-        lines.push(Line {
-            name: name.into(),
-            points,
-        });
+        lines.push(Line::new(name, points));
     }
     table.print();
     say(
         "Needless: the victim was in no cycle, and the request would not have closed one through it.",
     );
     answer(&tallies);
-    let chart = Chart {
-        title: format!(
-            "{} clients compete for {} locks",
-            arguments.clients, arguments.locks
-        ),
-        x: "time, s",
-        y: "committed transactions",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines,
-    };
-    chart.write(&arguments.output)?;
+    let title = format!(
+        "{} clients compete for {} locks",
+        arguments.clients, arguments.locks
+    );
+    Chart::new(title, lines)
+        .with_labels("time, s", "committed transactions")
+        .write(&arguments.output)?;
     say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

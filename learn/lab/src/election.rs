@@ -13,7 +13,7 @@ use clocks::Duration;
 use raft_core::Role;
 use simulator::stage::{Setting, Stage};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, ms, seeds};
 use crate::time;
@@ -79,14 +79,9 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "terms without a leader",
     ]);
     let mut course = Vec::new();
-    let mut lines = [("new leader, median", 50), ("new leader, 95 %", 95)].map(|(name, _)| Line {
-        name: name.into(),
-        points: Vec::new(),
-    });
-    let mut commits = Line {
-        name: "first commit, median".into(),
-        points: Vec::new(),
-    };
+    let mut lines = [("new leader, median", 50), ("new leader, 95 %", 95)]
+        .map(|(name, _)| Line::new(name, Vec::new()));
+    let mut commits = Line::new("first commit, median", Vec::new());
     for latency in arguments.latencies.iter().map(|it| it.as_micros()) {
         let elections: Result<Vec<_>> = seeds(arguments.seed, arguments.seeds)
             .map(|seed| elect(arguments, latency, seed))
@@ -120,18 +115,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     course.sort_by_key(|row| row.0);
     answer(arguments, &course);
     let [median, high] = lines;
-    let chart = Chart {
-        title: format!(
-            "Time from the crash of a leader, {} nodes, timeouts {timeouts}",
-            arguments.hosts
-        ),
-        x: "one-way latency (ms)",
-        y: "time since the crash, ms",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines: vec![median, high, commits],
-    };
-    chart.write(&arguments.output)?;
+    let title = format!(
+        "Time from the crash of a leader, {} nodes, timeouts {timeouts}",
+        arguments.hosts
+    );
+    Chart::new(title, vec![median, high, commits])
+        .with_labels("one-way latency (ms)", "time since the crash, ms")
+        .write(&arguments.output)?;
     say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

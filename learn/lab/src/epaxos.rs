@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, ValueEnum as _, value_parser};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
 use crate::summary::{Summary, ms};
 use replicas::{EPaxos, MultiPaxos, RaftLog};
@@ -197,28 +197,22 @@ fn answer(rows: &[Comparison], leader: usize) {
 fn chart(rows: &[Comparison]) -> Chart {
     let line = |name: &str, figure: &dyn Fn(&Comparison) -> u64| {
         let point = |row: &Comparison| (row.conflicts as f64, figure(row) as f64 / 1_000.0);
-        Line {
-            name: name.into(),
-            points: rows.iter().map(point).collect(),
-        }
+        Line::new(name, rows.iter().map(point).collect())
     };
-    Chart {
-        title: "Latency on five distant sites".into(),
-        x: "commands that write the shared key, %",
-        y: "ms until the client has its result",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines: vec![
-            line("EPaxos: mean", &|row| row.leaderless(mean)),
-            line("EPaxos: p99", &|row| row.leaderless(tail)),
-            line("the better of Multi-Paxos and Raft: mean", &|row| {
-                row.with_leader(mean)
-            }),
-            line("the better of Multi-Paxos and Raft: p99", &|row| {
-                row.with_leader(tail)
-            }),
-        ],
-    }
+    let lines = vec![
+        line("EPaxos: mean", &|row| row.leaderless(mean)),
+        line("EPaxos: p99", &|row| row.leaderless(tail)),
+        line("the better of Multi-Paxos and Raft: mean", &|row| {
+            row.with_leader(mean)
+        }),
+        line("the better of Multi-Paxos and Raft: p99", &|row| {
+            row.with_leader(tail)
+        }),
+    ];
+    Chart::new("Latency on five distant sites", lines).with_labels(
+        "commands that write the shared key, %",
+        "ms until the client has its result",
+    )
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use service::{CLIENTS, Design, TIMEOUT, Tally};
 
@@ -100,22 +100,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             .into_iter()
             .map(point)
             .collect::<Result<_>>()?;
-        lines.push(Line {
-            name: name.into(),
-            points,
-        });
+        lines.push(Line::new(name, points));
     }
     table.print();
     answer([0, 1, 2, 3].map(|index| &rows[index]));
-    let chart = Chart {
-        title: "Payments that were not charged exactly once".into(),
-        x: "lost requests and replies, %",
-        y: "payments, %",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines,
-    };
-    chart.write(&arguments.output)?;
+    Chart::new("Payments that were not charged exactly once", lines)
+        .with_labels("lost requests and replies, %", "payments, %")
+        .write(&arguments.output)?;
     say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

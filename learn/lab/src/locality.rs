@@ -14,7 +14,7 @@ use hashring::replicas::Candidates;
 use hashring::{Key, Rendezvous};
 use simulator::world::random::{Random, Stream};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::epaxos::sites::{ROUND_TRIPS, SITES, Site};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, ms, percent};
@@ -215,24 +215,18 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             let reads = measure(arguments, design, &layout, local).reads;
             (local as f64, reads.mean_hundredths() as f64 / 100_000.0)
         };
-        lines.push(Line {
-            name: name.into(),
-            points: [0, 25, 50, 75, 100].map(point).into(),
-        });
+        lines.push(Line::new(name, [0, 25, 50, 75, 100].map(point).into()));
         rows.push((tally, layout));
     }
     table.print();
     say("The last column is the worst outage of one region, after cached copies expire.");
     answer([0, 1, 2, 3, 4].map(|index| &rows[index]));
-    let chart = Chart {
-        title: "Read latency by where the data is".into(),
-        x: "requests from the key's home region, %",
-        y: "mean read latency, ms",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines,
-    };
-    chart.write(&arguments.output)?;
+    Chart::new("Read latency by where the data is", lines)
+        .with_labels(
+            "requests from the key's home region, %",
+            "mean read latency, ms",
+        )
+        .write(&arguments.output)?;
     say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

@@ -15,7 +15,7 @@ use coordination_core::fence::{Fence, Mark, Refused, Token};
 use coordination_core::lock::{Lease, Mode, Owner, Stamp, Standing, Table as Locks};
 use simulator::world::random::{Random, Stream};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::seeds;
 use crate::time;
@@ -375,15 +375,13 @@ fn draw(arguments: &Arguments, rows: &[[Figures; 4]; PAUSED.len()]) -> Result<()
             .map(|(paused, row)| (*paused as f64 / 10.0, row[index].lost_permille()))
             .collect(),
     };
-    let chart = Chart {
-        title: format!("{} clients change one file", arguments.clients),
-        x: "turns with a pause, %",
-        y: "changes lost, of 1,000",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines: GUARDS.iter().enumerate().map(line).collect(),
-    };
-    chart.write(&arguments.output)
+    let lines = GUARDS.iter().enumerate().map(line).collect();
+    Chart::new(
+        format!("{} clients change one file", arguments.clients),
+        lines,
+    )
+    .with_labels("turns with a pause, %", "changes lost, of 1,000")
+    .write(&arguments.output)
 }
 
 #[cfg(test)]

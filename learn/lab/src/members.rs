@@ -177,20 +177,13 @@ fn draw(arguments: &Arguments) -> Result<()> {
         });
         // On a logarithmic scale there is no zero.
         let seen = figures.iter().filter(|it| it.mistakes > 0.0);
-        Line {
-            name: name.into(),
-            points: seen.map(|it| (it.noticed, it.mistakes)).collect(),
-        }
+        Line::new(name, seen.map(|it| (it.noticed, it.mistakes)).collect())
     };
-    let chart = Chart {
-        title: "Failure detectors at several settings, with loss and a sender that pauses".into(),
-        x: "time to detect a crash, ms",
-        y: "false alarms per hour",
-        scale: Scale::LogLog,
-        spans: Vec::new(),
-        lines: KINDS.map(line).into(),
-    };
-    chart.write(&arguments.output)
+    let title = "Failure detectors at several settings, with loss and a sender that pauses";
+    Chart::new(title, KINDS.map(line).into())
+        .with_labels("time to detect a crash, ms", "false alarms per hour")
+        .with_scale(Scale::LogLog)
+        .write(&arguments.output)
 }
 
 #[cfg(test)]

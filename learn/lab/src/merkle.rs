@@ -57,10 +57,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "round trips",
         "keys read",
     ]);
-    let mut lines = METHODS.map(|name| Line {
-        name: name.into(),
-        points: Vec::new(),
-    });
+    let mut lines = METHODS.map(|name| Line::new(name, Vec::new()));
     let mut verdicts = Vec::new();
     for count in DIFFERENCES {
         let mut changed = items.clone();
@@ -87,15 +84,13 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         verdicts.push(verdict(&costs));
     }
     table.print();
-    let chart = Chart {
-        title: format!("Finding the differences among {} keys", arguments.keys),
-        x: "keys that differ",
-        y: "bytes exchanged",
-        scale: Scale::LogLog,
-        spans: Vec::new(),
-        lines: lines.into(),
-    };
-    chart.write(&arguments.output)?;
+    Chart::new(
+        format!("Finding the differences among {} keys", arguments.keys),
+        lines.into(),
+    )
+    .with_labels("keys that differ", "bytes exchanged")
+    .with_scale(Scale::LogLog)
+    .write(&arguments.output)?;
     conclude(
         [
             ("What does it take to find one key?", verdicts[0].clone()),

@@ -13,7 +13,7 @@ use clocks::Duration;
 use raft_core::EntryId;
 use simulator::stage::{Setting, Stage};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, seeds};
 use crate::time;
@@ -298,23 +298,20 @@ fn draw(arguments: &Arguments, samples: &[Sample]) -> Result<()> {
             .map(|sample| (time::in_ms(sample.at), pick(sample) as f64))
             .collect(),
     };
-    let chart = Chart {
-        title: format!(
-            "{} nodes, the leader cut off without a majority (first run)",
-            arguments.hosts
-        ),
-        x: "time since the partition began, ms",
-        y: "commands",
-        scale: Scale::Linear,
-        spans: vec![(0.0, time::in_ms(arguments.cut), "partition")],
-        lines: vec![
-            line("other side: accepted", &|sample| sample.accepted[1]),
-            line("old leader: accepted", &|sample| sample.accepted[0]),
-            line("other side: committed", &|sample| sample.committed[1]),
-            line("old leader: committed", &|sample| sample.committed[0]),
-        ],
-    };
-    chart.write(&arguments.output)
+    let title = format!(
+        "{} nodes, the leader cut off without a majority (first run)",
+        arguments.hosts
+    );
+    let lines = vec![
+        line("other side: accepted", &|sample| sample.accepted[1]),
+        line("old leader: accepted", &|sample| sample.accepted[0]),
+        line("other side: committed", &|sample| sample.committed[1]),
+        line("old leader: committed", &|sample| sample.committed[0]),
+    ];
+    Chart::new(title, lines)
+        .with_labels("time since the partition began, ms", "commands")
+        .with_spans(vec![(0.0, time::in_ms(arguments.cut), "partition")])
+        .write(&arguments.output)
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use clap::Args;
 use clocks::Duration;
 use simulator::world::random::{Random, Stream};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, ms, seeds};
 use crate::time;
@@ -88,10 +88,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "random, growing: 95 %",
         "random, growing: median",
     ]
-    .map(|name| Line {
-        name: name.into(),
-        points: Vec::new(),
-    });
+    .map(|name| Line::new(name, Vec::new()));
     for proposers in &arguments.proposers {
         let both = compare(arguments, *proposers, LATENCY, &mut table);
         for (which, ends) in both.iter().enumerate() {
@@ -135,15 +132,10 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             "--latencies 45ms: how many rounds does a new leader take now?",
         ],
     );
-    let chart = Chart {
-        title: "Time until a value is chosen, by backoff (duels are stopped after 10 s)".into(),
-        x: "proposers",
-        y: "time until a value is chosen, ms",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines: lines.into(),
-    };
-    chart.write(&arguments.output)?;
+    let title = "Time until a value is chosen, by backoff (duels are stopped after 10 s)";
+    Chart::new(title, lines.into())
+        .with_labels("proposers", "time until a value is chosen, ms")
+        .write(&arguments.output)?;
     say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

@@ -10,7 +10,7 @@ use anyhow::Result;
 use chains::stake::{Config, Evidence, Offence, SignedVote};
 use clap::{Args, value_parser};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use network::{Network, VALIDATORS};
 
@@ -52,10 +52,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     ));
     let mut network = Network::new(config, &members)?;
     let mut lines = SIDES.map(|side| {
-        ["head", "final checkpoint"].map(|what| Line {
-            name: format!("{side}: {what}"),
-            points: Vec::new(),
-        })
+        ["head", "final checkpoint"].map(|what| Line::new(format!("{side}: {what}"), Vec::new()))
     });
     let (mut conflict, mut shared) = (None, Vec::new());
     for slot in 0..=SLOTS {
@@ -125,19 +122,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         title += &format!(": conflict from slot {slot}");
         spans.push((slot as f64, SLOTS as f64, "final checkpoints conflict"));
     }
-    lines.push(Line {
-        name: "last block that both sides share".into(),
-        points: shared,
-    });
-    let chart = Chart {
-        title,
-        x: "slot",
-        y: "height, blocks",
-        scale: Scale::Linear,
-        spans,
-        lines,
-    };
-    chart.write(&arguments.output)?;
+    lines.push(Line::new("last block that both sides share", shared));
+    Chart::new(title, lines)
+        .with_labels("slot", "height, blocks")
+        .with_spans(spans)
+        .write(&arguments.output)?;
     conclude(
         [
             (

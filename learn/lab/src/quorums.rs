@@ -15,7 +15,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::Duration;
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
 use crate::summary::{Summary, ms};
 use crate::time;
@@ -234,18 +234,17 @@ fn draw(arguments: &Arguments, setting: &Setting) -> Result<()> {
             })
             .collect(),
     };
-    let chart = Chart {
-        title: format!(
-            "Reads that miss an acknowledged write, on {} nodes",
-            setting.nodes
-        ),
-        x: "ms since the last write was acknowledged",
-        y: "stale reads per 1,000",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines: choices.into_iter().zip(&tallies).map(line).collect(),
-    };
-    chart.write(&arguments.output)
+    let title = format!(
+        "Reads that miss an acknowledged write, on {} nodes",
+        setting.nodes
+    );
+    let lines = choices.into_iter().zip(&tallies).map(line).collect();
+    Chart::new(title, lines)
+        .with_labels(
+            "ms since the last write was acknowledged",
+            "stale reads per 1,000",
+        )
+        .write(&arguments.output)
 }
 
 #[cfg(test)]

@@ -242,15 +242,14 @@ fn draw(arguments: &Arguments) -> Result<()> {
             })
             .to_vec(),
     };
-    let chart = Chart {
-        title: "Keys that move when a node fails, over the least possible".into(),
-        x: "nodes",
-        y: "times the keys of the node that failed",
-        scale: Scale::LogLog,
-        spans: Vec::new(),
-        lines: WAYS.iter().filter(|way| way.is_drawn).map(line).collect(),
-    };
-    chart.write(&arguments.output)
+    let lines = WAYS.iter().filter(|way| way.is_drawn).map(line).collect();
+    Chart::new(
+        "Keys that move when a node fails, over the least possible",
+        lines,
+    )
+    .with_labels("nodes", "times the keys of the node that failed")
+    .with_scale(Scale::LogLog)
+    .write(&arguments.output)
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 use clocks::Duration;
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, ms, seeds};
 use crate::time;
@@ -137,25 +137,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             .into_iter()
             .map(point)
             .collect::<Result<_>>()?;
-        lines.push(Line {
-            name: name.into(),
-            points,
-        });
+        lines.push(Line::new(name, points));
     }
     table.print();
     say(
         "Wrong: a step was left behind, or done twice. Stuck: the saga reports that a compensation got no answer.",
     );
     answer([0, 1, 2, 3].map(|index| &rows[index]));
-    let chart = Chart {
-        title: "Trips that end half booked, or booked twice".into(),
-        x: "lost messages, %",
-        y: "wrong trips, %",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines,
-    };
-    chart.write(&arguments.output)?;
+    Chart::new("Trips that end half booked, or booked twice", lines)
+        .with_labels("lost messages, %", "wrong trips, %")
+        .write(&arguments.output)?;
     say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

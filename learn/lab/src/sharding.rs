@@ -11,7 +11,7 @@ use hashring::shards::Shards;
 use hashring::{Key, Placement};
 use proof_kit::random::{Random, Stream};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
 
 /// Options of `sharding`.
@@ -166,22 +166,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
                 format!("{:.1} %", busiest(&owners)),
                 format!("{scan:.1}"),
             ]);
-            lines.push(Line {
-                name: format!("{name} sharding"),
-                points,
-            });
+            lines.push(Line::new(format!("{name} sharding"), points));
             (load, scan)
         });
     table.print();
-    let chart = Chart {
-        title: format!("Write load on {nodes} nodes when the keys are {kind}"),
-        x: "keys written",
-        y: "writes on the busiest node, %",
-        scale: Scale::Linear,
-        spans: Vec::new(),
+    Chart::new(
+        format!("Write load on {nodes} nodes when the keys are {kind}"),
         lines,
-    };
-    chart.write(&arguments.output)?;
+    )
+    .with_labels("keys written", "writes on the busiest node, %")
+    .write(&arguments.output)?;
     let verdict = if range_load > 1.5 * hash_load {
         "Yes"
     } else {

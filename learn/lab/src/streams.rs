@@ -10,7 +10,7 @@ use clap::Args;
 use clocks::Duration;
 use proof_kit::random::{Random, Stream};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
 use crate::summary::{Summary, ms};
 use crate::time;
@@ -131,15 +131,9 @@ fn compare_times(arguments: &Arguments, log: &[Event]) -> Result<[String; 2]> {
         }
     }
     table.print();
-    let chart = Chart {
-        title: "Clicks counted in windows of one second".into(),
-        x: "start of the window, s",
-        y: "clicks",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines,
-    };
-    chart.write(&arguments.output)?;
+    Chart::new("Clicks counted in windows of one second", lines)
+        .with_labels("start of the window, s", "clicks")
+        .write(&arguments.output)?;
     Ok([processing, chosen])
 }
 

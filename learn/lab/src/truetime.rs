@@ -11,7 +11,7 @@ use clocks::bounded::{Clock, Drift};
 use clocks::{Duration, Estimate, Instant, Offset};
 use simulator::world::random::{Random, Stream};
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, percent, seeds};
 use crate::time;
@@ -146,10 +146,7 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         "commit wait: wrong order",
         "ms, median",
     ]);
-    let mut lines = ["no wait", "commit wait"].map(|name| Line {
-        name: name.into(),
-        points: Vec::new(),
-    });
+    let mut lines = ["no wait", "commit wait"].map(|name| Line::new(name, Vec::new()));
     let eighths = |count| {
         arguments
             .uncertainty
@@ -172,15 +169,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     }
     table.print();
     answer(arguments, pairs, &both(arguments.uncertainty)?);
-    let chart = Chart {
-        title: "What commit wait costs".into(),
-        x: "declared clock uncertainty, ms",
-        y: "commit latency, median, ms",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines: lines.into(),
-    };
-    chart.write(&arguments.output)?;
+    Chart::new("What commit wait costs", lines.into())
+        .with_labels(
+            "declared clock uncertainty, ms",
+            "commit latency, median, ms",
+        )
+        .write(&arguments.output)?;
     say(format_args!("\npicture: {}", arguments.output.display()));
     Ok(())
 }

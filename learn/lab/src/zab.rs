@@ -11,7 +11,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, value_parser};
 use paxos_core::multi::Chain;
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
 use cluster::{Cluster, Mode, Plain};
 
@@ -161,13 +161,7 @@ impl History {
             "{order} The balance is {}; the delivered requests add up to {right}.",
             self.balance(last)
         );
-        (
-            Line {
-                name: title.into(),
-                points,
-            },
-            verdict,
-        )
+        (Line::new(title, points), verdict)
     }
 }
 
@@ -183,15 +177,12 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let (plain, plain_verdict) = History::run::<Plain>(arguments)?.report("Plain Multi-Paxos");
     let (prefix, prefix_verdict) =
         History::run::<Chain>(arguments)?.report("Prefix mode (Zab's guarantee)");
-    let chart = Chart {
-        title: "One history, with and without the guarantee of primary order".into(),
-        x: "slots decided",
-        y: "balance of the account",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines: vec![plain, prefix],
-    };
-    chart.write(&arguments.output)?;
+    Chart::new(
+        "One history, with and without the guarantee of primary order",
+        vec![plain, prefix],
+    )
+    .with_labels("slots decided", "balance of the account")
+    .write(&arguments.output)?;
     conclude(
         [
             ("Did plain Multi-Paxos keep primary order?", plain_verdict),

@@ -6,7 +6,7 @@ use paxos_core::{Config, Epoch};
 use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
 
-use crate::cluster::replayed;
+use crate::cluster::{first_config, replayed};
 
 const WINDOW: usize = 8;
 const COUNT: usize = 3;
@@ -73,13 +73,7 @@ impl Simulation {
 
     fn started(&mut self, index: usize, journal: &[Vec<u8>], applied: u64) -> Node {
         let rule = read_write(MemberSet::first(COUNT), 2, 2).expect("the quorums intersect");
-        let config = Config {
-            me: member(index),
-            epoch: Epoch::FIRST,
-            rule,
-            learners: MemberSet::EMPTY,
-            patience: Duration::from_millis(50),
-        };
+        let config = first_config(member(index), rule, Duration::from_millis(50));
         let recovered = replayed(journal);
         let seed = self.random.next_u64();
         let applied = Slot::new(applied);

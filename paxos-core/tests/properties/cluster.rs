@@ -3,7 +3,7 @@
 use clocks::{Canonical, Duration, Instant};
 use paxos_core::multi::{Entry, Multi, Recovered, Role, Slot};
 use paxos_core::{Config, Epoch};
-use quorum::systems::{Threshold, read_write};
+use quorum::systems::{ReadWrite, Threshold, read_write};
 use quorum::{Member, MemberSet};
 
 pub(crate) const WINDOW: usize = 8;
@@ -20,6 +20,21 @@ pub(crate) fn replayed<V: Canonical + Clone + Eq>(journal: &[Vec<u8>]) -> Recove
 
 pub(crate) fn member(index: usize) -> Member {
     Member::new(index).expect("few members")
+}
+
+/// The configuration of the first epoch, without learners.
+pub(crate) fn first_config<P, A>(
+    me: Member,
+    rule: ReadWrite<P, A>,
+    patience: Duration,
+) -> Config<P, A> {
+    Config {
+        me,
+        epoch: Epoch::FIRST,
+        rule,
+        learners: MemberSet::EMPTY,
+        patience,
+    }
 }
 
 pub(crate) fn config(me: usize, count: usize, epoch: Epoch) -> Config<Threshold, Threshold> {

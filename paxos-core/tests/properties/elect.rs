@@ -1,10 +1,12 @@
 //! The election finds a leader that can decide whenever the topology allows one, and keeps it.
 
 use clocks::{Duration, Instant, Jitter};
+use paxos_core::Ballot;
 use paxos_core::elect::{Election, Transmit};
-use paxos_core::{Ballot, Config, Epoch};
 use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
+
+use crate::cluster::first_config;
 
 type Node = Election<Threshold, Threshold, 5>;
 
@@ -29,13 +31,7 @@ impl Simulation {
         let majority = count / 2 + 1;
         let rule = read_write(MemberSet::first(count), majority, majority);
         let started = |index| {
-            let config = Config {
-                me: member(index),
-                epoch: Epoch::FIRST,
-                rule: rule.expect("majorities intersect"),
-                learners: MemberSet::EMPTY,
-                patience: ROUND,
-            };
+            let config = first_config(member(index), rule.expect("majorities intersect"), ROUND);
             let node = Node::restore(config, None, 0, seed + index as u64, Instant::ZERO);
             node.expect("room for all")
         };

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use clocks::{Duration, Instant, Jitter};
-use paxos_core::{Ballot, Epoch};
+use paxos_core::Ballot;
 use quorum::expression::{Builder, Expression};
 use quorum::systems::{ReadWrite, grid, weighted_majority};
 use quorum::{Member, MemberSet};
 
+use crate::cluster::first_config;
 use crate::host::{Config, Host, TIMEOUT};
 
 pub(crate) type Rule = ReadWrite<Expression<9>, Expression<9>>;
@@ -70,13 +71,7 @@ impl<H: Host> Group<H> {
     pub(crate) fn with_timeout(rule: Rule, seed: u64, patience: Duration) -> Self {
         let mut random = Jitter::new(seed);
         let members = rule.read().members().union(rule.write().members());
-        let configured = |me| Config {
-            me,
-            epoch: Epoch::FIRST,
-            rule,
-            learners: MemberSet::EMPTY,
-            patience,
-        };
+        let configured = |me| first_config(me, rule, patience);
         let configs: Vec<Config> = members.iter().map(configured).collect();
         let mut started = |config: &Config| {
             (

@@ -8,11 +8,10 @@ use clocks::{BufferTooSmall, Canonical, DecodeError, Duration, Instant, Jitter};
 use paxos_core::multi::{
     Entry, Multi, ReadState, ReadTicket, Recovered, Role, Slot, Survey, SurveyTicket,
 };
-use paxos_core::{Config, Epoch};
 use quorum::systems::{ReadWrite, Threshold, read_write};
 use quorum::{Member, MemberSet};
 
-use crate::cluster::replayed;
+use crate::cluster::{first_config, replayed};
 
 const WINDOW: usize = 8;
 type Node = Multi<u32, Threshold, Threshold, 5, WINDOW>;
@@ -85,13 +84,7 @@ impl Simulation {
     }
 
     fn started(&mut self, index: usize, journal: &[Vec<u8>], applied: usize) -> Node {
-        let config = Config {
-            me: member(index),
-            epoch: Epoch::FIRST,
-            rule: self.rule,
-            learners: MemberSet::EMPTY,
-            patience: Duration::from_millis(150),
-        };
+        let config = first_config(member(index), self.rule, Duration::from_millis(150));
         let recovered = replayed(journal);
         let seed = self.random.next_u64();
         let applied = Slot::new(applied as u64);
@@ -339,13 +332,11 @@ impl Canonical for Shared {
 
 #[test]
 fn compaction_frees_the_values() {
-    let config = Config {
-        me: member(0),
-        epoch: Epoch::FIRST,
-        rule: read_write(MemberSet::first(1), 1, 1).expect("the quorums intersect"),
-        learners: MemberSet::EMPTY,
-        patience: Duration::from_millis(150),
-    };
+    let config = first_config(
+        member(0),
+        read_write(MemberSet::first(1), 1, 1).expect("the quorums intersect"),
+        Duration::from_millis(150),
+    );
     let blank = Recovered::blank();
     let restored = Multi::restore(config, blank, Slot::ZERO, 0, 7, Instant::ZERO);
     let mut node: Multi<Shared, Threshold, Threshold, 1, WINDOW> = restored.expect("a valid state");

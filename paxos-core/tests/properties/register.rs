@@ -3,11 +3,13 @@
 //! Its value lists all changes that led to it, which exposes duplicated, lost and late changes.
 
 use clocks::{Duration, Instant, Jitter};
+use paxos_core::Config;
 use paxos_core::register::{Outcome, Register, State};
 use paxos_core::synod::{Memory, Message, Transmit, Witness};
-use paxos_core::{Config, Epoch};
 use quorum::systems::{ReadWrite, Threshold, read_write};
 use quorum::{Member, MemberSet};
+
+use crate::cluster::first_config;
 
 type List = Vec<u32>;
 type Node = Register<List, Threshold, Threshold>;
@@ -99,13 +101,7 @@ impl Simulation {
     }
 
     fn config(&self, index: usize) -> Config<Threshold, Threshold> {
-        Config {
-            me: member(index),
-            epoch: Epoch::FIRST,
-            rule: self.rule,
-            learners: MemberSet::EMPTY,
-            patience: Duration::from_millis(10),
-        }
+        first_config(member(index), self.rule, Duration::from_millis(10))
     }
 
     fn started(&mut self, index: usize, storage: Memory<State<List>>) -> Node {

@@ -7,19 +7,19 @@ use paxos_core::{Config, Epoch};
 use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
 
+use crate::cluster::first_config;
+
 type Node = Register<u8, Threshold, Threshold>;
 
 /// At `Instant::MAX` every timer is due.
 const NOW: Instant = Instant::MAX;
 
 fn config(index: usize) -> Config<Threshold, Threshold> {
-    Config {
-        me: Member::new(index).expect("few members"),
-        epoch: Epoch::FIRST,
-        rule: read_write(MemberSet::first(3), 2, 2).expect("the quorums intersect"),
-        learners: MemberSet::EMPTY,
-        patience: Duration::ZERO,
-    }
+    first_config(
+        Member::new(index).expect("few members"),
+        read_write(MemberSet::first(3), 2, 2).expect("the quorums intersect"),
+        Duration::ZERO,
+    )
 }
 
 fn node(index: usize) -> Node {

@@ -5,9 +5,10 @@
 
 use clocks::{Duration, Instant};
 use paxos_core::multi::{Multi, Recovered, Role, Slot};
-use paxos_core::{Config, Epoch};
 use quorum::systems::ReadWrite;
 use quorum::{Majority, Member, MemberSet};
+
+use crate::cluster::first_config;
 
 type Node = Multi<u8, Majority, Majority, 5, 8>;
 
@@ -21,13 +22,11 @@ fn member(index: usize) -> Member {
 
 fn started(index: usize, count: usize, seed: u64) -> Node {
     let majority = Majority::new(MemberSet::first(count));
-    let config = Config {
-        me: member(index),
-        epoch: Epoch::FIRST,
-        rule: ReadWrite::new(majority, majority).expect("majorities intersect"),
-        learners: MemberSet::EMPTY,
-        patience: STEP.saturating_mul(ROUND_STEPS as u64),
-    };
+    let config = first_config(
+        member(index),
+        ReadWrite::new(majority, majority).expect("majorities intersect"),
+        STEP.saturating_mul(ROUND_STEPS as u64),
+    );
     let (blank, seed) = (Recovered::blank(), seed << 8 | index as u64);
     Node::restore(config, blank, Slot::ZERO, 0, seed, Instant::ZERO).expect("valid settings")
 }

@@ -3,9 +3,10 @@
 
 use clocks::{Duration, Instant, Jitter};
 use paxos_core::synod::{Memory, Synod, Transmit};
-use paxos_core::{Config, Epoch};
 use quorum::systems::{ReadWrite, Threshold, read_write};
 use quorum::{Member, MemberSet};
+
+use crate::cluster::first_config;
 
 type Node = Synod<u8, Threshold, Threshold>;
 
@@ -41,13 +42,7 @@ impl Simulation {
     }
 
     fn started(&mut self, index: usize) -> Node {
-        let config = Config {
-            me: member(index),
-            epoch: Epoch::FIRST,
-            rule: self.rule,
-            learners: MemberSet::EMPTY,
-            patience: TIMEOUT,
-        };
+        let config = first_config(member(index), self.rule, TIMEOUT);
         let seed = self.random.next_u64();
         Node::restore(config, self.disks[index], seed, self.now)
     }

@@ -120,14 +120,7 @@ fn full_events() {
 fn full_non_members() {
     let mut solo = Past::new(2).term(5).start();
     for stranger in 10..30 {
-        solo.hear(
-            stranger,
-            5,
-            &Msg::PreVote {
-                last: (0, 0),
-                attempt: 1,
-            },
-        );
+        solo.hear(stranger, 5, &Msg::pre_vote((0, 0), 1));
     }
     let sent: Vec<u64> = solo.sends().iter().map(|(to, _, _)| *to).collect();
     assert_eq!(sent, [28, 29]);

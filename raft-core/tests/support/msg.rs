@@ -173,6 +173,32 @@ pub fn pair(id: EntryId) -> (u64, u32) {
 }
 
 impl Msg {
+    pub fn pre_vote(last: (u64, u32), attempt: u32) -> Msg {
+        Msg::PreVote { last, attempt }
+    }
+
+    pub fn pre_vote_reply(attempt: u32, granted: bool) -> Msg {
+        Msg::PreVoteReply { attempt, granted }
+    }
+
+    pub fn read_reply(nonce: u64, number: u64, index: u64) -> Msg {
+        Msg::ReadReply {
+            nonce,
+            number,
+            index,
+        }
+    }
+
+    /// A follower that has verified no entry has stored this many bytes of the snapshot at `index`.
+    pub fn chunk_ack(index: u64, stored: u64, round: u64) -> Msg {
+        Msg::Ack {
+            verified: 0,
+            round,
+            reject: None,
+            chunk: Some((index, stored)),
+        }
+    }
+
     /// Calls `then` with this message, sent by the first incarnation of `from` in `term`.
     pub fn with<R>(
         &self,

@@ -132,12 +132,7 @@ mod tests {
             seconds,
             dropped: &[],
         };
-        let finding = |by: Option<&str>| Finding {
-            by: by.map(str::to_owned),
-            tries: 3,
-            unit: "seeds".into(),
-            micros: 55,
-        };
+        let finding = |by: Option<&str>| Finding::new(by.map(str::to_owned), 3, "seeds", 55);
         let mut findings = Findings::read(path.clone(), subject(1, 1));
         findings.add(10, &trial(5), &finding(None)).unwrap();
         findings
@@ -173,12 +168,7 @@ mod tests {
             seconds: 0,
             dropped: &[],
         };
-        let finding = |by: Option<&str>| Finding {
-            by: by.map(str::to_owned),
-            tries: 1,
-            unit: "tests".into(),
-            micros: 55,
-        };
+        let finding = |by: Option<&str>| Finding::new(by.map(str::to_owned), 1, "tests", 55);
         let mut findings = Findings::read(path.clone(), subject(1));
         findings.add(10, &trial, &finding(None)).unwrap();
         findings.add(11, &trial, &finding(Some("laws"))).unwrap();

@@ -109,12 +109,7 @@ mod tests {
     use super::*;
 
     fn finding(by: Option<&str>, tries: u64, micros: u64) -> Finding {
-        Finding {
-            by: by.map(str::to_owned),
-            tries,
-            unit: "seeds".into(),
-            micros,
-        }
+        Finding::new(by.map(str::to_owned), tries, "seeds", micros)
     }
 
     #[test]

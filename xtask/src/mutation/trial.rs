@@ -65,6 +65,17 @@ pub(crate) struct Finding {
     pub(crate) micros: u64,
 }
 
+impl Finding {
+    pub(crate) fn new(by: Option<String>, tries: u64, unit: &str, micros: u64) -> Self {
+        Self {
+            by,
+            tries,
+            unit: unit.to_owned(),
+            micros,
+        }
+    }
+}
+
 impl Arms {
     pub(crate) fn hunt(&self, trial: &Trial<'_>) -> Result<Finding> {
         if trial.checker == TESTS {
@@ -87,12 +98,7 @@ impl Arms {
             return Ok(hung(ended.micros));
         };
         // A process that printed no result was crashed by the mutant, as by a stack overflow.
-        Ok(parse(&output).unwrap_or(Finding {
-            by: Some("abort".into()),
-            tries: 1,
-            unit: "run".into(),
-            micros: ended.micros,
-        }))
+        Ok(parse(&output).unwrap_or(Finding::new(Some("abort".into()), 1, "run", ended.micros)))
     }
 
     /// Repeats a trial only in the model that caught the mutant before. A model checker would
@@ -114,12 +120,12 @@ impl Arms {
         {
             return self.hunt(trial);
         }
-        Ok(Finding {
-            by: Some(world.join(" ")),
-            tries: 1,
-            unit: "worlds".into(),
-            micros: ended.micros,
-        })
+        Ok(Finding::new(
+            Some(world.join(" ")),
+            1,
+            "worlds",
+            ended.micros,
+        ))
     }
 
     /// Runs one test program after the other until a test fails.
@@ -154,12 +160,12 @@ impl Arms {
                 });
             }
         }
-        Ok(Finding {
-            by: None,
-            tries: self.tests.len() as u64,
-            unit: "programs".into(),
+        Ok(Finding::new(
+            None,
+            self.tests.len() as u64,
+            "programs",
             micros,
-        })
+        ))
     }
 }
 
@@ -179,12 +185,7 @@ fn failing(output: &str) -> String {
 }
 
 fn hung(micros: u64) -> Finding {
-    Finding {
-        by: Some("hang".into()),
-        tries: 1,
-        unit: "run".into(),
-        micros,
-    }
+    Finding::new(Some("hang".into()), 1, "run", micros)
 }
 
 /// Reads `museum caught NAME TRIES UNIT MICROS micros by WHO`, or `museum missed ...`.
@@ -258,12 +259,7 @@ mod tests {
     #[test]
     fn the_line_for_the_runner_is_read() {
         let caught = parse("seed 7: words\nmuseum caught worlds 7 seeds 1234 micros by one-vote\n");
-        let expected = Finding {
-            by: Some("one-vote".into()),
-            tries: 7,
-            unit: "seeds".into(),
-            micros: 1234,
-        };
+        let expected = Finding::new(Some("one-vote".into()), 7, "seeds", 1234);
         assert_eq!(caught.unwrap(), expected);
         let missed =
             parse("museum missed worlds 900 seeds 1000000 micros\nfigure museum x 1 sum\n");

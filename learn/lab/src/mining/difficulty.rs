@@ -9,7 +9,7 @@ use chains::work::{Config, Header, Node};
 use clap::{Args, value_parser};
 use clocks::Duration;
 
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::percent;
 use crate::time;
@@ -136,21 +136,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         PERIODS as f64,
         "higher hash rate",
     ));
-    let chart = Chart {
-        title: "Difficulty adjustment".into(),
-        x: "period",
-        y: "mean time per block, s",
-        scale: Scale::Linear,
-        spans: grown.into_iter().collect(),
-        lines: vec![
-            Line {
-                name: "measured".into(),
-                points,
-            },
-            target,
-        ],
-    };
-    chart.write(&arguments.output)?;
+    let lines = vec![Line::new("measured", points), target];
+    Chart::new("Difficulty adjustment", lines)
+        .with_labels("period", "mean time per block, s")
+        .with_spans(grown.into_iter().collect())
+        .write(&arguments.output)?;
     let forks = match run.mined - run.chain.len() as u64 {
         0 => format!(
             "No: all {} blocks are in the chain. A fork needs a miner that finds a block before it hears of the latest one.{}",

@@ -134,10 +134,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     ]);
     let (mut lines, mut advice, mut inside) = (Vec::new(), Vec::new(), [0; 2]);
     for &percent in &arguments.shares {
-        let mut curves = ["exact", "measured", "Nakamoto's formula"].map(|name| Line {
-            name: format!("{percent} %: {name}"),
-            points: Vec::new(),
-        });
+        let mut curves = ["exact", "measured", "Nakamoto's formula"]
+            .map(|name| Line::new(format!("{percent} %: {name}"), Vec::new()));
         let mut enough = None;
         for waited in CONFIRMATIONS {
             let risk = measure(
@@ -170,15 +168,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         });
     }
     table.print();
-    let chart = Chart {
-        title: "Double spending, by the attacker's share of the hash rate".into(),
-        x: "blocks that the merchant waits for",
-        y: "probability that the payment is undone",
-        scale: Scale::LogY,
-        spans: Vec::new(),
+    Chart::new(
+        "Double spending, by the attacker's share of the hash rate",
         lines,
-    };
-    chart.write(&arguments.output)?;
+    )
+    .with_labels(
+        "blocks that the merchant waits for",
+        "probability that the payment is undone",
+    )
+    .with_scale(Scale::LogY)
+    .write(&arguments.output)?;
     let ([exact, nakamoto], rows) = (inside, CONFIRMATIONS.len() * arguments.shares.len());
     conclude(
         [

@@ -7,7 +7,7 @@ use clap::{Args, value_parser};
 use proof_kit::random::{Random, Stream};
 
 use super::race::{Estimate, Mined, Outcome, Referee, SHARE_MAX, Z};
-use crate::chart::{Chart, Line, Scale};
+use crate::chart::{Chart, Line};
 use crate::report::{Table, conclude, say};
 
 /// Options of `selfish-mining`.
@@ -109,10 +109,8 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     ]);
     let (mut lines, mut verdicts, mut inside) = (Vec::new(), Vec::new(), 0);
     for &gamma in &arguments.gamma {
-        let mut curves = ["exact", "measured"].map(|name| Line {
-            name: format!("gamma {gamma} %: {name}"),
-            points: Vec::new(),
-        });
+        let mut curves = ["exact", "measured"]
+            .map(|name| Line::new(format!("gamma {gamma} %: {name}"), Vec::new()));
         let mut pays = None;
         for share in SHARES {
             let pool = Pool { share, gamma };
@@ -139,19 +137,16 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         ));
     }
     table.print();
-    lines.push(Line {
-        name: "honest mining".into(),
-        points: SHARES.map(|it| (it as f64, it as f64)).into(),
-    });
-    let chart = Chart {
-        title: "What a selfish pool earns".into(),
-        x: "the pool's share of the hash rate, %",
-        y: "its share of the chain, %",
-        scale: Scale::Linear,
-        spans: Vec::new(),
-        lines,
-    };
-    chart.write(&arguments.output)?;
+    lines.push(Line::new(
+        "honest mining",
+        SHARES.map(|it| (it as f64, it as f64)).into(),
+    ));
+    Chart::new("What a selfish pool earns", lines)
+        .with_labels(
+            "the pool's share of the hash rate, %",
+            "its share of the chain, %",
+        )
+        .write(&arguments.output)?;
     let rows = SHARES.len() * arguments.gamma.len();
     conclude(
         [

@@ -97,6 +97,15 @@ pub struct Asker {
 }
 
 impl Asker {
+    /// Reserves the next place in `outbox` for a request that holds `held` bytes.
+    pub fn reserve(outbox: &Rc<Outbox>, held: usize, protocol: Protocol) -> Self {
+        Self {
+            outbox: Rc::clone(outbox),
+            place: outbox.reserve(held),
+            protocol,
+        }
+    }
+
     /// Answers with an error.
     pub fn refuse(&self, text: &str) {
         self.outbox

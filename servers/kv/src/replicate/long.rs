@@ -124,11 +124,7 @@ pub(super) fn write(
         outbox.answer(protocol, |encoder| encoder.error(&text));
         return Taken::Yes;
     }
-    let asker = Asker {
-        place: outbox.reserve(reply.size() + operation.len()),
-        outbox: Rc::clone(outbox),
-        protocol,
-    };
+    let asker = Asker::reserve(outbox, reply.size() + operation.len(), protocol);
     engine.common_mut().long.unsent = Some(Unsent {
         checksum: Part::checksum_of(&operation),
         operation,

@@ -238,11 +238,7 @@ mod tests {
 
     fn push(pending: &mut Pending, term: u32, index: u64) -> Rc<Outbox> {
         let outbox = Rc::<Outbox>::default();
-        let asker = Asker {
-            place: outbox.reserve(0),
-            outbox: Rc::clone(&outbox),
-            protocol: Protocol::Resp2,
-        };
+        let asker = Asker::reserve(&outbox, 0, Protocol::Resp2);
         let id = EntryId {
             term: Term::new(term),
             index: LogIndex::new(index),

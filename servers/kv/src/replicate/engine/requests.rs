@@ -54,11 +54,7 @@ impl Engine {
         operation.encode(&mut self.payload);
         match self.raft.propose(&self.payload) {
             Ok(id) => {
-                let asker = Asker {
-                    place: outbox.reserve(reply.size()),
-                    outbox: Rc::clone(outbox),
-                    protocol,
-                };
+                let asker = Asker::reserve(outbox, reply.size(), protocol);
                 self.common.pending.push(id, asker, reply);
             }
             Err(ProposeError::NotLeader { .. }) => {
@@ -94,11 +90,7 @@ impl Engine {
             outbox.reply(|out| self.redirect(key, out, protocol));
             return Taken::Yes;
         }
-        let asker = Asker {
-            place: outbox.reserve(question.size()),
-            outbox: Rc::clone(outbox),
-            protocol,
-        };
+        let asker = Asker::reserve(outbox, question.size(), protocol);
         let (position, told) = (self.raft.last().index, self.common.store.clock());
         self.reads
             .park(position, self.raft.term(), told, question, asker);

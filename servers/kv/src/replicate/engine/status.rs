@@ -172,11 +172,7 @@ impl Engine {
         if !self.raft.is_leader() {
             return outbox.reply(|out| self.redirect(None, out, protocol));
         }
-        let asker = Asker {
-            place: outbox.reserve(0),
-            outbox: Rc::clone(outbox),
-            protocol,
-        };
+        let asker = Asker::reserve(outbox, 0, protocol);
         self.members.wish(wish, asker);
     }
 
@@ -184,11 +180,7 @@ impl Engine {
         if !self.raft.is_leader() {
             return outbox.reply(|out| self.redirect(None, out, protocol));
         }
-        let asker = Asker {
-            place: outbox.reserve(0),
-            outbox: Rc::clone(outbox),
-            protocol,
-        };
+        let asker = Asker::reserve(outbox, 0, protocol);
         let now = self.now();
         self.leadership
             .transfer(&mut self.raft, now, &self.common.links, to, asker);

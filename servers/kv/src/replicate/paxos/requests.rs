@@ -27,14 +27,6 @@ impl Engine {
         self.has_stalled = true;
         Taken::NoRoom
     }
-
-    fn asker(outbox: &Rc<Outbox>, held: usize, protocol: Protocol) -> Asker {
-        Asker {
-            place: outbox.reserve(held),
-            outbox: Rc::clone(outbox),
-            protocol,
-        }
-    }
 }
 
 impl Replica for Engine {
@@ -99,7 +91,7 @@ impl Replica for Engine {
         }
         match self.gathering.add(&operation) {
             Ok(number) => {
-                let asker = Self::asker(outbox, reply.size(), protocol);
+                let asker = Asker::reserve(outbox, reply.size(), protocol);
                 self.common
                     .pending
                     .push(self.name(leadership, number), asker, reply);
@@ -127,7 +119,7 @@ impl Replica for Engine {
             outbox.reply(|out| self.redirect(key, out, protocol));
             return Taken::Yes;
         }
-        let asker = Self::asker(outbox, question.size(), protocol);
+        let asker = Asker::reserve(outbox, question.size(), protocol);
         let position = place(self.machine.window().end, self.gathering.len());
         let told = self.common.store.clock();
         self.reads

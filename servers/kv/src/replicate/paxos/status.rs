@@ -206,11 +206,7 @@ impl Engine {
             }
             self.hand_over_to(to);
         }
-        let asker = Asker {
-            place: outbox.reserve(0),
-            outbox: Rc::clone(outbox),
-            protocol,
-        };
+        let asker = Asker::reserve(outbox, 0, protocol);
         self.members.wish(wish, asker);
     }
 }

@@ -150,11 +150,7 @@ impl Queue {
         if request.kind == Kind::Watch && self.watch == Watch::None {
             self.watch = Watch::Asked;
         }
-        let asker = Asker {
-            outbox: Rc::clone(outbox),
-            place: outbox.reserve(request.bytes.len()),
-            protocol: request.protocol,
-        };
+        let asker = Asker::reserve(outbox, request.bytes.len(), request.protocol);
         match request.is_repeated && request.kind == Kind::Tail {
             true => asker.refuse(TRY_AGAIN),
             false => self.requests.push_back((request, asker)),
