@@ -1,16 +1,13 @@
 //! Step-by-step tests of two-phase commit: its costs, and known pitfalls.
 
 use coordination_core::commit::*;
-use coordination_core::{Instant, Member, MemberSet};
+use coordination_core::{Instant, MemberSet};
 
+use crate::commit_node::member;
 use crate::{at, ms};
 
 const LATE: Instant = at(1_000);
 const PAYMENT: Transaction = Transaction(7);
-
-fn member(index: usize) -> Member {
-    Member::new(index).unwrap()
-}
 
 /// A coordinator (member 0) and two participants, whose writes complete at once.
 struct Group {

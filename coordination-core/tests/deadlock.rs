@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use coordination_core::Member;
 use coordination_core::deadlock::{
     Detector, Probe, Round, Wait, WaitDie, WoundWait, wait_die, wound_wait,
 };
 
+use crate::commit_node::member;
 use crate::{at, explore, ms};
 
 const MEMBERS: usize = 3;
@@ -47,10 +47,6 @@ struct State {
     ends: u8,
     /// The members that may still start a search.
     looks: [bool; MEMBERS],
-}
-
-fn member(index: usize) -> Member {
-    Member::new(index).unwrap()
 }
 
 impl State {

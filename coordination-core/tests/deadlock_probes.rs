@@ -8,15 +8,12 @@ use coordination_core::deadlock::{Detector, Probe, Wait};
 use proof_kit::Random;
 use proof_kit::random::Stream;
 
+use crate::commit_node::member;
 use crate::{at, ms};
 
 const MEMBERS: usize = 20;
 
 type Edge = (usize, usize);
-
-fn member(index: usize) -> Member {
-    Member::new(index).unwrap()
-}
 
 fn detectors(edges: &[Edge]) -> Vec<Detector<MEMBERS>> {
     let new = |me| Detector::new(member(me), 0, ms(100));

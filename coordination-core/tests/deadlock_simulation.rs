@@ -10,6 +10,7 @@ use coordination_core::deadlock::{Detector, Probe, Round, Wait};
 use proof_kit::*;
 use serde::{Deserialize, Serialize};
 
+use crate::commit_node::member;
 use crate::hazard_checks::{self, Timely, timeout_with};
 use crate::ms;
 
@@ -61,10 +62,6 @@ struct Peer {
     waits: BTreeMap<usize, u32>,
     /// The latest request of each process, and whether it is served.
     requests: BTreeMap<usize, (u32, bool)>,
-}
-
-fn member(index: usize) -> Member {
-    Member::new(index).unwrap()
 }
 
 impl Peer {

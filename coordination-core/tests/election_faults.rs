@@ -4,13 +4,10 @@ use coordination_core::election::{Bully, BullyMessage, Ring, RingMessage};
 use coordination_core::fence::Token;
 use coordination_core::{Member, MemberSet};
 
+use crate::commit_node::member;
 use crate::{at, ms};
 
 const DAY: u64 = 86_400_000;
-
-fn member(index: usize) -> Member {
-    Member::new(index).unwrap()
-}
 
 fn ring(me: usize, members: usize) -> Ring {
     Ring::restore(at(0), member(me), MemberSet::first(members), None, ms(100))

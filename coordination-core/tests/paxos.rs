@@ -4,16 +4,13 @@ use std::collections::BTreeMap;
 
 use coordination_core::commit::paxos::{ConfigError, Coordinator, Memory, Message, Record};
 use coordination_core::commit::{self, Decision, Transaction, Vote};
-use coordination_core::{Instant, Member, MemberSet};
+use coordination_core::{Instant, MemberSet};
 
+use crate::commit_node::member;
 use crate::ms;
 
 const NOW: Instant = Instant::ZERO;
 const COORDINATORS: MemberSet = MemberSet::from_bits(0b111);
-
-fn member(index: usize) -> Member {
-    Member::new(index).unwrap()
-}
 
 /// Three coordinators with room for one transaction each, and what the only participant was told.
 struct Group {

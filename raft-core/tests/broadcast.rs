@@ -31,7 +31,7 @@ fn broadcasts(solo: &mut Solo, ready: Ready<'_>) -> Vec<(Vec<u64>, Msg)> {
 }
 
 /// A member set with these positions, counted from 0.
-fn places(places: &[usize]) -> MemberSet {
+pub(crate) fn places(places: &[usize]) -> MemberSet {
     places
         .iter()
         .filter_map(|place| Member::new(*place))

@@ -1,19 +1,12 @@
 //! The encoding of broadcasts. Each member set has exactly one.
 
-use quorum::{Member, MemberSet};
+use quorum::MemberSet;
 use raft_core::Broadcast;
 use raft_core::wire::{self, Frame};
 
+use crate::broadcast::places;
 use crate::support::past::command;
 use crate::support::solo::{Msg, append};
-
-/// A member set with these positions, counted from 0.
-fn places(places: &[usize]) -> MemberSet {
-    places
-        .iter()
-        .filter_map(|place| Member::new(*place))
-        .collect()
-}
 
 #[test]
 fn sets_are_written_in_one_way() {

@@ -63,7 +63,7 @@ impl Names for FromTheBeginning {
     }
 }
 
-fn after(now: Instant, millis: u64) -> Instant {
+pub(crate) fn after(now: Instant, millis: u64) -> Instant {
     now.saturating_add(Duration::from_millis(millis))
 }
 

@@ -1,19 +1,16 @@
 //! Canonical forms of nodes with pending reads.
 
-use clocks::{Duration, Instant};
+use clocks::Instant;
 use raft_core::Ready;
 use raft_core::canonical::{AsTheyAre, Names};
 
+use crate::canonical::after;
 use crate::support::{Machine, World};
 
 fn form(raft: &Machine, names: &dyn Names) -> Vec<u64> {
     let mut words = Vec::new();
     raft.canonical(names, &mut |word| words.push(word));
     words
-}
-
-fn after(now: Instant, millis: u64) -> Instant {
-    now.saturating_add(Duration::from_millis(millis))
 }
 
 /// Keeps ReadIndex nonces and numbers.

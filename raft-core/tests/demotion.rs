@@ -13,7 +13,7 @@ fn demote(id: u64) -> Change {
     Change::Demote(NodeId::new(id))
 }
 
-fn members(solo: &Solo) -> Vec<(u64, Standing)> {
+pub(crate) fn members(solo: &Solo) -> Vec<(u64, Standing)> {
     let seats = solo.raft.members();
     seats
         .map(|seat| (seat.identity.node.value(), seat.standing))

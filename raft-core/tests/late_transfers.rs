@@ -8,6 +8,7 @@ use raft_core::{Change, Event, Role};
 use crate::support::past::{Past, identity, voters};
 use crate::support::solo::{Msg, Solo, ack, append};
 use crate::support::{Frame, World};
+use crate::transfers::told;
 
 fn transfer(solo: &mut Solo, to: u64) -> Result<(), TransferError> {
     solo.raft.transfer(solo.now, NodeId::new(to))
@@ -26,11 +27,6 @@ fn spend(solo: &mut Solo, millis: u64) {
             solo.say(2, term, ack(last, round));
         }
     }
-}
-
-fn told(sent: &[(u64, u32, Msg)]) -> Vec<u64> {
-    let told = sent.iter().filter(|(_, _, msg)| *msg == Msg::TimeoutNow);
-    told.map(|(to, _, _)| *to).collect()
 }
 
 // ----- removed members -----

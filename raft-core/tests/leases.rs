@@ -5,6 +5,7 @@ use quorum::NodeId;
 use raft_core::error::ConfigError;
 use raft_core::{Change, Config, LogIndex, ReadOutcome, Role};
 
+use crate::canonical::after;
 use crate::support::World;
 use crate::support::past::{Item, Past, identity, voters};
 use crate::support::solo::{Msg, Solo, ack, append};
@@ -26,10 +27,6 @@ fn lease(solo: &Solo) -> Option<Instant> {
         }
         Some(ReadOutcome::Failed { .. }) | None => None,
     }
-}
-
-fn after(begin: Instant, millis: u64) -> Instant {
-    begin.saturating_add(Duration::from_millis(millis))
 }
 
 /// A heartbeat round that `peers` acknowledge after `millis`. Returns its start time.

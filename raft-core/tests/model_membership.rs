@@ -9,19 +9,13 @@ use quorum::NodeId;
 use raft_core::error::ReconfigureError;
 use raft_core::{Change, LogIndex, Role, Seat, Standing};
 
+use crate::demotion::members;
 use crate::support::MEMBERS;
 use crate::support::cases::check;
 use crate::support::past::{
     Item, Past, STICKINESS_MICROS, command, encode_members, identity, seats, voters,
 };
 use crate::support::solo::{Msg, Solo, ack, append};
-
-fn members(solo: &Solo) -> Vec<(u64, Standing)> {
-    let seats = solo.raft.members();
-    seats
-        .map(|seat| (seat.identity.node.value(), seat.standing))
-        .collect()
-}
 
 /// A non-joint configuration: each member, and whether it votes.
 type Group = BTreeMap<u64, bool>;

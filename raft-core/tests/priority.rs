@@ -17,7 +17,7 @@ fn group(priorities: [u8; 3]) -> World {
     World::of(&[member(1, a), member(2, b), member(3, c)])
 }
 
-fn run(world: &mut World, millis: u64) {
+pub(crate) fn run(world: &mut World, millis: u64) {
     world.run(Duration::from_millis(millis));
 }
 

@@ -4,6 +4,7 @@ use clocks::Duration;
 use quorum::NodeId;
 use raft_core::{Change, Event, ReadOutcome};
 
+use crate::priority::run;
 use crate::support::past::{Past, identity, voters};
 use crate::support::{self, World};
 
@@ -24,10 +25,6 @@ fn led(pasts: &[Past]) -> World {
     let mut world = World::of(pasts);
     world.elect(1);
     world
-}
-
-fn run(world: &mut World, millis: u64) {
-    world.run(Duration::from_millis(millis));
 }
 
 fn quiet(world: &mut World) -> Vec<u64> {

@@ -58,12 +58,7 @@ impl Machine {
         first_unacknowledged: u64,
         byte: u8,
     ) -> Told {
-        let request = Request {
-            session,
-            nonce,
-            number,
-            first_unacknowledged,
-        };
+        let request = session_request(session, nonce, number, first_unacknowledged);
         let index = self.next();
         match self.table.begin(index, request) {
             Outcome::Fresh(mut place) => {
@@ -86,6 +81,15 @@ fn answer(byte: u8) -> Told {
 
 fn again(byte: u8) -> Told {
     Told::Again(vec![byte])
+}
+
+pub(crate) fn session_request(session: SessionId, nonce: u64, number: u64, first: u64) -> Request {
+    Request {
+        session,
+        nonce,
+        number,
+        first_unacknowledged: first,
+    }
 }
 
 #[test]
@@ -351,12 +355,7 @@ fn closing_a_session_frees_its_slot() {
 fn an_answer_too_long_is_refused_and_the_command_counts_as_executed() {
     let mut table = Table::new();
     let session = table.register(LogIndex::new(1), 7).expect("empty").session;
-    let request = Request {
-        session,
-        nonce: 7,
-        number: 0,
-        first_unacknowledged: 0,
-    };
+    let request = session_request(session, 7, 0, 0);
     let Outcome::Fresh(mut place) = table.begin(LogIndex::new(2), request) else {
         panic!("the first command is fresh");
     };

@@ -1,19 +1,12 @@
 //! Enlarging a session table. All members must do it at the same index, or they diverge.
 
 use raft_core::LogIndex;
-use raft_core::session::{DecodeError, Outcome, Request, SessionId, Sessions};
+use raft_core::session::{DecodeError, Outcome, SessionId, Sessions};
+
+use crate::session::session_request;
 
 type Small = Sessions<2, 3, 4>;
 type Large = Sessions<3, 5, 7>;
-
-fn request(session: SessionId, nonce: u64, number: u64, first_unacknowledged: u64) -> Request {
-    Request {
-        session,
-        nonce,
-        number,
-        first_unacknowledged,
-    }
-}
 
 fn encoded<const S: usize, const K: usize, const A: usize>(table: &Sessions<S, K, A>) -> Vec<u8> {
     let mut bytes = vec![0; table.encoded_len()];
@@ -32,7 +25,7 @@ fn small(first: u64) -> Small {
     let mut table = Small::new();
     table.register(LogIndex::new(2), 7).expect("empty");
     for (index, number) in [(3, first), (4, first + 2)] {
-        let request = request(SessionId::new(2), 7, number, first);
+        let request = session_request(SessionId::new(2), 7, number, first);
         let Outcome::Fresh(mut place) = table.begin(LogIndex::new(index), request) else {
             panic!("{number} is fresh");
         };
@@ -50,7 +43,7 @@ fn an_enlarged_table_gives_the_answers_of_the_smaller() {
         let index = LogIndex::new(5);
         let last = first.saturating_add(3);
         for number in first.saturating_sub(3)..=last {
-            let request = request(SessionId::new(2), 7, number, 0);
+            let request = session_request(SessionId::new(2), 7, number, 0);
             match (table.begin(index, request), large.begin(index, request)) {
                 (Outcome::Repeated(one), Outcome::Repeated(other)) => assert_eq!(one, other),
                 (Outcome::Fresh(_), Outcome::Fresh(_)) => assert_eq!(number, first + 1),
@@ -79,7 +72,10 @@ fn members_that_enlarge_at_one_index_stay_alike() {
         for (index, nonce) in [(5, 8), (6, 9), (7, 10)] {
             member.register(LogIndex::new(index), nonce).expect("order");
         }
-        let _ = member.begin(LogIndex::new(8), request(SessionId::new(5), 8, 4, 0));
+        let _ = member.begin(
+            LogIndex::new(8),
+            session_request(SessionId::new(5), 8, 4, 0),
+        );
     }
     let [one, other] = &members;
     assert_eq!(encoded(one), encoded(other));

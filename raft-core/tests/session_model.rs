@@ -8,6 +8,8 @@ use proptest::test_runner::{Config, TestRunner};
 use raft_core::LogIndex;
 use raft_core::session::{BufferTooSmall, DecodeError, Outcome, Request, SessionId, Sessions};
 
+use crate::session::session_request;
+
 const SESSIONS: usize = 3;
 const OUTSTANDING: u64 = 3;
 const ANSWER_BYTES: usize = 4;
@@ -220,12 +222,7 @@ fn play(steps: &[Step], saw: &mut BTreeSet<&'static str>) -> Table {
                 let (session, own) = ids[ids.len().saturating_sub(pick + 1)];
                 let nonce = nonce.or(own);
                 let (number, first_unacknowledged) = (*number, *first);
-                let request = Request {
-                    session,
-                    nonce,
-                    number,
-                    first_unacknowledged,
-                };
+                let request = session_request(session, nonce, number, first_unacknowledged);
                 let expected = naive.command(index, request, answer);
                 assert_eq!(command(&mut table, index, request, answer), expected);
                 assert_eq!(command(&mut replica, index, request, answer), expected);
@@ -343,12 +340,7 @@ fn any_bytes_are_refused_or_taken() {
                 {
                     let session = SessionId::new(pick as u64);
                     let (nonce, first_unacknowledged) = (nonce.or(0), first);
-                    let request = Request {
-                        session,
-                        nonce,
-                        number,
-                        first_unacknowledged,
-                    };
+                    let request = session_request(session, nonce, number, first_unacknowledged);
                     command(&mut table, index, request, &answer);
                 }
             }
@@ -406,12 +398,7 @@ fn the_layout_is_the_documented_one() {
     table
         .register(LogIndex::new(0x0102), 0x0304)
         .expect("empty");
-    let request = Request {
-        session: SessionId::new(0x0102),
-        nonce: 0x0304,
-        number: 7,
-        first_unacknowledged: 6,
-    };
+    let request = session_request(SessionId::new(0x0102), 0x0304, 7, 6);
     command(&mut table, 0x0506, request, &[0xaa, 0xbb]);
     let number = |number: u64| number.to_le_bytes().to_vec();
     let expected = [

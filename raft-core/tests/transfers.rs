@@ -15,7 +15,7 @@ fn transfer(solo: &mut Solo, to: u64) -> Result<(), TransferError> {
     done
 }
 
-fn told(sent: &[(u64, u32, Msg)]) -> Vec<u64> {
+pub(crate) fn told(sent: &[(u64, u32, Msg)]) -> Vec<u64> {
     let told = sent.iter().filter(|(_, _, msg)| *msg == Msg::TimeoutNow);
     told.map(|(to, _, _)| *to).collect()
 }

@@ -7,3 +7,13 @@ mod ntp;
 mod ptp;
 mod select;
 mod synchroniser;
+
+use clocks::Duration;
+use clocks::sync::Path;
+
+fn path_in_micros(delay_min: u64, asymmetry_max: u64) -> Path {
+    Path {
+        delay_min: Duration::from_micros(delay_min),
+        asymmetry_max: Duration::from_micros(asymmetry_max),
+    }
+}

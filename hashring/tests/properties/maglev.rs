@@ -15,7 +15,7 @@ fn build(nodes: &[Weighted<u16>], entries: usize) -> Result<Maglev<u16, Vec<u16>
     Maglev::new(vec![u16::MAX; entries], nodes, &mut scratch)
 }
 
-fn alike(nodes: impl IntoIterator<Item = u16>) -> Nodes {
+pub(crate) fn alike(nodes: impl IntoIterator<Item = u16>) -> Nodes {
     nodes.into_iter().map(Weighted::from).collect()
 }
 

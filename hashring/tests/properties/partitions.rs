@@ -9,14 +9,11 @@ use hashring::partitions::Partitions;
 use hashring::{Key, Placement, Ranged, Refused, Weighted, basis};
 use proptest::prelude::*;
 
+use crate::maglev::alike;
 use crate::stats;
 
 type Nodes = Vec<Weighted<u16>>;
 type Table<B = basis::Members> = Partitions<u16, Vec<u16>, B>;
-
-fn alike(nodes: impl IntoIterator<Item = u16>) -> Nodes {
-    nodes.into_iter().map(Weighted::from).collect()
-}
 
 fn names(nodes: &[Weighted<u16>]) -> Vec<u16> {
     nodes.iter().map(|node| node.node).collect()

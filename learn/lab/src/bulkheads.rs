@@ -232,13 +232,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             (tally, bad)
         });
     table.print();
-    Chart::new(
-        "Checkouts and product pages while one dependency hangs",
-        lines,
-    )
-    .with_labels("time of arrival, ms", "requests served, %")
-    .with_spans(vec![(start as f64, end as f64, "recommendations hang")])
-    .write(&arguments.output)?;
+    let title = "Checkouts and product pages while one dependency hangs";
+    Chart::new(title, lines)
+        .with_labels("time of arrival, ms", "requests served, %")
+        .with_spans(vec![(start as f64, end as f64, "recommendations hang")])
+        .write(&arguments.output)?;
     let cascade = match (plain.checkouts_failed, bulkhead.checkouts_failed) {
         (0, 0) => "No: a worker was free for every checkout, even without the bulkhead.".into(),
         (without, 0) => format!(

@@ -376,12 +376,10 @@ fn draw(arguments: &Arguments, rows: &[[Figures; 4]; PAUSED.len()]) -> Result<()
             .collect(),
     };
     let lines = GUARDS.iter().enumerate().map(line).collect();
-    Chart::new(
-        format!("{} clients change one file", arguments.clients),
-        lines,
-    )
-    .with_labels("turns with a pause, %", "changes lost, of 1,000")
-    .write(&arguments.output)
+    let title = format!("{} clients change one file", arguments.clients);
+    Chart::new(title, lines)
+        .with_labels("turns with a pause, %", "changes lost, of 1,000")
+        .write(&arguments.output)
 }
 
 #[cfg(test)]

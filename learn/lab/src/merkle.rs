@@ -84,13 +84,11 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         verdicts.push(verdict(&costs));
     }
     table.print();
-    Chart::new(
-        format!("Finding the differences among {} keys", arguments.keys),
-        lines.into(),
-    )
-    .with_labels("keys that differ", "bytes exchanged")
-    .with_scale(Scale::LogLog)
-    .write(&arguments.output)?;
+    let title = format!("Finding the differences among {} keys", arguments.keys);
+    Chart::new(title, lines.into())
+        .with_labels("keys that differ", "bytes exchanged")
+        .with_scale(Scale::LogLog)
+        .write(&arguments.output)?;
     conclude(
         [
             ("What does it take to find one key?", verdicts[0].clone()),

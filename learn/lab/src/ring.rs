@@ -243,13 +243,11 @@ fn draw(arguments: &Arguments) -> Result<()> {
             .to_vec(),
     };
     let lines = WAYS.iter().filter(|way| way.is_drawn).map(line).collect();
-    Chart::new(
-        "Keys that move when a node fails, over the least possible",
-        lines,
-    )
-    .with_labels("nodes", "times the keys of the node that failed")
-    .with_scale(Scale::LogLog)
-    .write(&arguments.output)
+    let title = "Keys that move when a node fails, over the least possible";
+    Chart::new(title, lines)
+        .with_labels("nodes", "times the keys of the node that failed")
+        .with_scale(Scale::LogLog)
+        .write(&arguments.output)
 }
 
 #[cfg(test)]

@@ -170,12 +170,10 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
             (load, scan)
         });
     table.print();
-    Chart::new(
-        format!("Write load on {nodes} nodes when the keys are {kind}"),
-        lines,
-    )
-    .with_labels("keys written", "writes on the busiest node, %")
-    .write(&arguments.output)?;
+    let title = format!("Write load on {nodes} nodes when the keys are {kind}");
+    Chart::new(title, lines)
+        .with_labels("keys written", "writes on the busiest node, %")
+        .write(&arguments.output)?;
     let verdict = if range_load > 1.5 * hash_load {
         "Yes"
     } else {

@@ -177,12 +177,10 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
     let (plain, plain_verdict) = History::run::<Plain>(arguments)?.report("Plain Multi-Paxos");
     let (prefix, prefix_verdict) =
         History::run::<Chain>(arguments)?.report("Prefix mode (Zab's guarantee)");
-    Chart::new(
-        "One history, with and without the guarantee of primary order",
-        vec![plain, prefix],
-    )
-    .with_labels("slots decided", "balance of the account")
-    .write(&arguments.output)?;
+    let title = "One history, with and without the guarantee of primary order";
+    Chart::new(title, vec![plain, prefix])
+        .with_labels("slots decided", "balance of the account")
+        .write(&arguments.output)?;
     conclude(
         [
             ("Did plain Multi-Paxos keep primary order?", plain_verdict),

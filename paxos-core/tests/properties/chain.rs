@@ -6,7 +6,7 @@ use paxos_core::{Config, Epoch};
 use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
 
-use crate::cluster::{first_config, replayed};
+use crate::cluster::{first_config, member, replayed};
 
 const WINDOW: usize = 8;
 const COUNT: usize = 3;
@@ -39,10 +39,6 @@ struct Simulation {
     admitted: u32,
     skipped: u32,
     wrong: u32,
-}
-
-fn member(index: usize) -> Member {
-    Member::new(index).expect("few members")
 }
 
 impl Simulation {

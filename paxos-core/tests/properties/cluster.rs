@@ -193,6 +193,11 @@ impl Cluster {
         }
     }
 
+    /// Whether every member has applied exactly these entries.
+    pub(crate) fn all_applied(&self, entries: &[Entry<u32>]) -> bool {
+        self.applied.iter().all(|applied| applied == entries)
+    }
+
     /// Writes, sends and applies until all members are idle, without advancing the clock.
     pub(crate) fn settle(&mut self) {
         loop {

@@ -6,7 +6,7 @@ use paxos_core::elect::{Election, Transmit};
 use quorum::systems::{Threshold, read_write};
 use quorum::{Member, MemberSet};
 
-use crate::cluster::first_config;
+use crate::cluster::{first_config, member};
 
 type Node = Election<Threshold, Threshold, 5>;
 
@@ -20,10 +20,6 @@ struct Simulation {
     random: Jitter,
     now: Instant,
     has_repeats: bool,
-}
-
-fn member(index: usize) -> Member {
-    Member::new(index).expect("few members")
 }
 
 impl Simulation {

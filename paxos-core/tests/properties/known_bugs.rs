@@ -196,12 +196,7 @@ fn the_last_proposal_is_decided_although_each_request_for_it_got_lost() {
     cluster.persist(0);
     assert!(!cluster.outbox(0).is_empty(), "these are lost");
     cluster.pass(3 * TIMEOUT.as_micros() / 1000);
-    assert!(
-        cluster
-            .applied
-            .iter()
-            .all(|applied| *applied == [Entry::Command(7)])
-    );
+    assert!(cluster.all_applied(&[Entry::Command(7)]));
 }
 
 #[test]
@@ -216,12 +211,7 @@ fn the_last_proposal_is_decided_although_each_answer_got_lost() {
         assert!(!cluster.outbox(index).is_empty(), "these are lost");
     }
     cluster.pass(3 * TIMEOUT.as_micros() / 1000);
-    assert!(
-        cluster
-            .applied
-            .iter()
-            .all(|applied| *applied == [Entry::Command(7)])
-    );
+    assert!(cluster.all_applied(&[Entry::Command(7)]));
 }
 
 /// The first change reaches one other member of five, and its proposer restarts. The second is

@@ -189,7 +189,7 @@ fn a_ballot_has_one_value_in_a_slot_even_if_its_owner_says_otherwise() {
     cluster.deliver(envelopes);
     cluster.deliver(lies);
     cluster.settle();
-    assert!(cluster.applied.iter().all(|applied| *applied == [COMMAND]));
+    assert!(cluster.all_applied(&[COMMAND]));
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn three_members_reconfigure_to_five() {
     assert_eq!(cluster.nodes[0].propose(2), Err(ProposeError::Stopping(2)));
     cluster.settle();
     let state = [Entry::Command(1), Entry::Stop(5)];
-    assert!(cluster.applied.iter().all(|applied| *applied == state));
+    assert!(cluster.all_applied(&state));
     let mut left_behind = cluster.nodes[2].clone();
 
     cluster.begin_next_epoch(5);
@@ -26,7 +26,7 @@ fn three_members_reconfigure_to_five() {
     cluster.deliver(envelopes.clone());
     cluster.settle();
     let state = [Entry::Command(1), Entry::Stop(5), Entry::Command(3)];
-    assert!(cluster.applied.iter().all(|applied| *applied == state));
+    assert!(cluster.all_applied(&state));
 
     // A member that missed the stop learns that there is a later epoch.
     let (from, _, frame) = envelopes.last().expect("a proposal");
@@ -55,12 +55,7 @@ fn learners_apply_the_log_but_neither_vote_nor_lead() {
     cluster.lead(0);
     cluster.nodes[0].propose(1).expect("it leads");
     cluster.settle();
-    assert!(
-        cluster
-            .applied
-            .iter()
-            .all(|applied| *applied == [Entry::Command(1)])
-    );
+    assert!(cluster.all_applied(&[Entry::Command(1)]));
     // Two learners do not make a majority with the leader.
     cluster.down.insert(member(1));
     cluster.down.insert(member(2));

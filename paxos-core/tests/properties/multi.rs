@@ -11,7 +11,7 @@ use paxos_core::multi::{
 use quorum::systems::{ReadWrite, Threshold, read_write};
 use quorum::{Member, MemberSet};
 
-use crate::cluster::{first_config, replayed};
+use crate::cluster::{first_config, member, replayed};
 
 const WINDOW: usize = 8;
 type Node = Multi<u32, Threshold, Threshold, 5, WINDOW>;
@@ -49,10 +49,6 @@ struct Simulation {
     /// Whether leaders are lent time.
     has_leases: bool,
     is_proposing: bool,
-}
-
-fn member(index: usize) -> Member {
-    Member::new(index).expect("few members")
 }
 
 impl Simulation {

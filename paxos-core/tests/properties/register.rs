@@ -9,7 +9,7 @@ use paxos_core::synod::{Memory, Message, Transmit, Witness};
 use quorum::systems::{ReadWrite, Threshold, read_write};
 use quorum::{Member, MemberSet};
 
-use crate::cluster::first_config;
+use crate::cluster::{first_config, member};
 
 type List = Vec<u32>;
 type Node = Register<List, Threshold, Threshold>;
@@ -56,10 +56,6 @@ struct Simulation {
     applied: Vec<u32>,
     unknown: Vec<u32>,
     fast: u32,
-}
-
-fn member(index: usize) -> Member {
-    Member::new(index).expect("few members")
 }
 
 impl Simulation {

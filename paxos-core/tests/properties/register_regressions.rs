@@ -33,6 +33,11 @@ struct Simulation {
 }
 
 impl Simulation {
+    fn new() -> Self {
+        let (nodes, envelopes) = ([0, 1, 2].map(node), Vec::new());
+        Self { nodes, envelopes }
+    }
+
     /// Completes a member's writes and collects its messages.
     fn run(&mut self, index: usize) {
         let node = &mut self.nodes[index];
@@ -93,9 +98,7 @@ fn two_values_in_one_ballot_are_a_contradiction() {
 
 #[test]
 fn an_unknown_outcome_reports_only_a_chosen_value() {
-    let nodes = [0, 1, 2].map(node);
-    let envelopes = Vec::new();
-    let mut sim = Simulation { nodes, envelopes };
+    let mut sim = Simulation::new();
     // Member 0 writes 1. Before member 1 hears of that, it starts its own attempt and writes 2.
     sim.nodes[0].request(NOW).expect("it is idle");
     sim.pass(0, 1);
@@ -127,9 +130,7 @@ fn an_unknown_outcome_reports_only_a_chosen_value() {
 /// Members that had replied were not asked again, and the third member was down.
 #[test]
 fn a_proposer_does_not_wait_forever_for_its_own_replaced_vote() {
-    let nodes = [0, 1, 2].map(node);
-    let envelopes = Vec::new();
-    let mut sim = Simulation { nodes, envelopes };
+    let mut sim = Simulation::new();
     sim.nodes[0].request(NOW).expect("it is idle");
     sim.pass(0, 1);
     sim.pass(1, 0);
@@ -161,9 +162,7 @@ fn a_proposer_does_not_wait_forever_for_its_own_replaced_vote() {
 /// Another member completed the deletion, and all but its initiator forgot the register.
 #[test]
 fn a_deletion_that_others_completed_and_forgot_is_not_repeated() {
-    let nodes = [0, 1, 2].map(node);
-    let envelopes = Vec::new();
-    let mut sim = Simulation { nodes, envelopes };
+    let mut sim = Simulation::new();
     sim.nodes[0].request(NOW).expect("it is idle");
     sim.pass(0, 1);
     sim.pass(1, 0);

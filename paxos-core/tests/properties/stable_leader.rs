@@ -8,17 +8,13 @@ use paxos_core::multi::{Multi, Recovered, Role, Slot};
 use quorum::systems::ReadWrite;
 use quorum::{Majority, Member, MemberSet};
 
-use crate::cluster::first_config;
+use crate::cluster::{first_config, member};
 
 type Node = Multi<u8, Majority, Majority, 5, 8>;
 
 /// A message takes one step, a round of the election a hundred or more.
 const STEP: Duration = Duration::from_millis(1);
 const ROUND_STEPS: usize = 100;
-
-fn member(index: usize) -> Member {
-    Member::new(index).expect("few members")
-}
 
 fn started(index: usize, count: usize, seed: u64) -> Node {
     let majority = Majority::new(MemberSet::first(count));

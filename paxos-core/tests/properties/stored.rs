@@ -144,7 +144,7 @@ fn members_recover_the_log_that_the_first_release_stored() {
     cluster.nodes[0].propose(9).expect("it leads");
     cluster.settle();
     let all = [&all[..], &[Entry::Command(9)]].concat();
-    assert!(cluster.applied.iter().all(|applied| *applied == all));
+    assert!(cluster.all_applied(&all));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use paxos_core::synod::{Memory, Synod, Transmit};
 use quorum::systems::{ReadWrite, Threshold, read_write};
 use quorum::{Member, MemberSet};
 
-use crate::cluster::first_config;
+use crate::cluster::{first_config, member};
 
 type Node = Synod<u8, Threshold, Threshold>;
 
@@ -20,10 +20,6 @@ struct Simulation {
     network: Vec<(Member, Transmit<u8>)>,
     random: Jitter,
     now: Instant,
-}
-
-fn member(index: usize) -> Member {
-    Member::new(index).expect("few members")
 }
 
 impl Simulation {

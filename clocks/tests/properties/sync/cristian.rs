@@ -6,6 +6,7 @@ use clocks::{Duration, Estimate, Instant, Offset, WallTime};
 use proptest::prelude::*;
 
 use crate::bounded::truth::SimTime;
+use crate::sync::path_in_micros;
 
 const fn micros(micros: u64) -> Duration {
     Duration::from_micros(micros)
@@ -52,10 +53,7 @@ fn asymmetry_is_invisible_and_must_be_declared() {
     // The default path is safe, and so is a fully declared one.
     let mut path = Path::default();
     assert!(holds(path, &slow_there) && holds(path, &slow_back));
-    path = Path {
-        delay_min: micros(5_000),
-        asymmetry_max: micros(8_000),
-    };
+    path = path_in_micros(5_000, 8_000);
     assert!(holds(path, &slow_there) && holds(path, &slow_back));
     // Declaring the delay without the asymmetry makes both estimates wrong.
     path.asymmetry_max = micros(0);
@@ -64,10 +62,7 @@ fn asymmetry_is_invisible_and_must_be_declared() {
 
 #[test]
 fn known_delay_narrows_the_error() {
-    let path = Path {
-        delay_min: micros(400),
-        asymmetry_max: micros(101),
-    };
+    let path = path_in_micros(400, 101);
     assert_eq!(path.one_way_min(), micros(349));
     let estimate = exchange(1_000, 8_000, 2_000)
         .estimate(path, Drift::from_ppb(0))
@@ -91,10 +86,7 @@ fn impossible_exchange_is_refused() {
     let drift = Drift::from_ppb(50_000);
     let backward = exchange(2_000, 8_000, 1_000);
     assert_eq!(backward.estimate(Path::default(), drift), Err(TooFast));
-    let path = Path {
-        delay_min: micros(600),
-        asymmetry_max: micros(0),
-    };
+    let path = path_in_micros(600, 0);
     assert_eq!(
         exchange(1_000, 8_000, 2_000).estimate(path, drift),
         Err(TooFast)
@@ -170,10 +162,7 @@ proptest! {
     ) {
         let mut sim = SimTime::new(1 << 50, &[(origin.into(), drift)]);
         let drift = sim.drift(0);
-        let path = Path {
-            delay_min: micros((min[0] + min[1]) / 2_000),
-            asymmetry_max: micros(min[0].abs_diff(min[1]).div_ceil(1_000)),
-        };
+        let path = path_in_micros((min[0] + min[1]) / 2_000, min[0].abs_diff(min[1]).div_ceil(1_000));
         let mut clock = Clock::new(drift, Duration::MAX);
         let mut best = None;
         for (more, wander) in more {

@@ -2,7 +2,6 @@
 
 use std::time::SystemTime;
 
-use clocks::sync::Path;
 use clocks::sync::ntp::{
     Assumptions, Exchange, Header, Kiss, Leap, Nonces, Packet, Refusal, Short, Timestamp,
 };
@@ -10,6 +9,7 @@ use clocks::{Canonical, Duration, Instant, WallTime};
 use proptest::prelude::*;
 
 use crate::canonical::{check_decoding, round_trip};
+use crate::sync::path_in_micros;
 
 mod exchange;
 mod filter;
@@ -193,10 +193,7 @@ fn assumptions() -> impl Strategy<Value = Assumptions> {
             pivot: WallTime::from_micros(pivot),
             drift: drift.into(),
             precision: Duration::from_micros(precision),
-            path: Path {
-                delay_min: Duration::from_micros(delay),
-                asymmetry_max: Duration::from_micros(asymmetry),
-            },
+            path: path_in_micros(delay, asymmetry),
             error_max: Duration::from_micros(error),
         },
     )

@@ -5,6 +5,8 @@ use clocks::sync::{Path, TooFast, ptp::Exchange};
 use clocks::{Duration, Instant, WallTime};
 use proptest::prelude::*;
 
+use crate::sync::path_in_micros;
+
 /// The timestamps when the master is `ahead` of a perfect local clock, the delays are `there` and
 /// `back`, and the switches' residence time is `held`, all in nanoseconds.
 fn exchange(local: u64, ahead: u64, there: u64, back: u64, held: u32) -> Exchange {
@@ -34,10 +36,7 @@ fn asymmetry_is_invisible_and_must_be_declared() {
     assert_eq!(exchange.delay_nanos(), 20_000);
     assert_eq!(exchange.offset_nanos(), 5_000_000 - 10_000);
     let holds = |asymmetry| {
-        let path = Path {
-            delay_min: Duration::from_micros(20),
-            asymmetry_max: Duration::from_micros(asymmetry),
-        };
+        let path = path_in_micros(20, asymmetry);
         let interval = exchange
             .estimate(path, Drift::from_ppb(0))
             .unwrap()
@@ -70,10 +69,7 @@ proptest! {
     ) {
         let exchange = exchange(local, ahead, there, back, held);
         let drift = Drift::from_ppb(0);
-        let path = Path {
-            delay_min: Duration::from_micros((there + back) / 2_000),
-            asymmetry_max: Duration::from_micros(there.abs_diff(back).div_ceil(1_000)),
-        };
+        let path = path_in_micros((there + back) / 2_000, there.abs_diff(back).div_ceil(1_000));
         let nanos = exchange.sync_received_nanos + later;
         let truth = WallTime::from_micros((nanos + ahead) / 1_000);
         for path in [Path::default(), path] {

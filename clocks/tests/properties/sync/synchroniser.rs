@@ -1,6 +1,5 @@
 //! The NTP client in simulated networks, and the invariants that all state machines share.
 
-use clocks::sync::Path;
 use clocks::sync::ntp::{Assumptions, Kiss, Refusal, Short, Timestamp};
 use clocks::sync::select::Standing;
 use clocks::sync::synchroniser::{Config, Event};
@@ -8,6 +7,8 @@ use clocks::{Duration, WallTime};
 use proptest::prelude::*;
 
 use network::{Faults, Network, START, Server};
+
+use crate::sync::path_in_micros;
 
 mod invariants;
 mod network;
@@ -199,10 +200,7 @@ fn server_whose_clock_stands_still_is_asked_as_rarely_as_others() {
 fn asymmetry_within_the_declared_bound_makes_errors_small() {
     let config = Config {
         assumptions: Assumptions {
-            path: Path {
-                delay_min: Duration::from_millis(49),
-                asymmetry_max: Duration::from_millis(2),
-            },
+            path: path_in_micros(49_000, 2_000),
             ..Assumptions::default()
         },
         ..Config::default()

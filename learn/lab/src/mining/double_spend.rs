@@ -168,16 +168,14 @@ pub(crate) fn main(arguments: &Arguments) -> Result<()> {
         });
     }
     table.print();
-    Chart::new(
-        "Double spending, by the attacker's share of the hash rate",
-        lines,
-    )
-    .with_labels(
-        "blocks that the merchant waits for",
-        "probability that the payment is undone",
-    )
-    .with_scale(Scale::LogY)
-    .write(&arguments.output)?;
+    let title = "Double spending, by the attacker's share of the hash rate";
+    Chart::new(title, lines)
+        .with_labels(
+            "blocks that the merchant waits for",
+            "probability that the payment is undone",
+        )
+        .with_scale(Scale::LogY)
+        .write(&arguments.output)?;
     let ([exact, nakamoto], rows) = (inside, CONFIRMATIONS.len() * arguments.shares.len());
     conclude(
         [

@@ -98,10 +98,7 @@ proptest! {
         back in 0..400_000_000u64,
     ) {
         let declared = Assumptions {
-            path: Path {
-                delay_min: Duration::from_micros((there + back) / 2_000),
-                asymmetry_max: Duration::from_micros(there.abs_diff(back).div_ceil(1_000)),
-            },
+            path: path_in_micros((there + back) / 2_000, there.abs_diff(back).div_ceil(1_000)),
             ..Assumptions::default()
         };
         let scenario = Scenario { there: scenario.there + there, back: scenario.back + back, ..scenario };
@@ -125,10 +122,7 @@ fn undeclared_asymmetry_is_noticed_by_the_test() {
         back: 5_000_000,
     };
     let path = |asymmetry| Assumptions {
-        path: Path {
-            delay_min: Duration::from_millis(3),
-            asymmetry_max: Duration::from_millis(asymmetry),
-        },
+        path: path_in_micros(3_000, asymmetry * 1_000),
         ..Assumptions::default()
     };
     let (holds, off, _) = scenario.check(&path(0));
