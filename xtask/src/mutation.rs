@@ -38,7 +38,7 @@ const RESULTS: &str = "simulator/mutation-results.tsv";
 const USAGE: &str = "cargo xtask mutation [--mutant N]... [--checker NAME]... [--trials K] [--seconds-max S] [--jobs J] [--ablate] [--write] [--known] [--smoke]";
 
 /// What the command line asks for.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, PartialEq, Default)]
 struct Arguments {
     mutants: Vec<u32>,
     checkers: Vec<String>,
@@ -56,15 +56,11 @@ struct Arguments {
 impl Arguments {
     fn parse(words: &[String]) -> Result<Self> {
         let mut arguments = Arguments {
-            mutants: Vec::new(),
-            checkers: Vec::new(),
             trials: 3,
             seconds_max: 60,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
-            ablates: false,
-            writes: false,
-            is_known_only: false,
             is_smoke: words.is_empty(),
+            ..Arguments::default()
         };
         let mut words = words.iter();
         while let Some(word) = words.next() {

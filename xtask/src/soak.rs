@@ -24,7 +24,7 @@ const USAGE: &str = "cargo xtask soak --hours H [--shard I/N] [--station NAME] [
 const HUNG: Duration = Duration::from_secs(3600);
 
 /// What the command line asks for.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, PartialEq, Default)]
 struct Arguments {
     seconds: u64,
     shard: u64,
@@ -37,11 +37,8 @@ struct Arguments {
 impl Arguments {
     fn parse(words: &[String], names: &[&str]) -> Result<Self> {
         let mut arguments = Arguments {
-            seconds: 0,
-            shard: 0,
             shards: 1,
-            stations: Vec::new(),
-            out: None,
+            ..Arguments::default()
         };
         let mut words = words.iter();
         while let Some(word) = words.next() {

@@ -11,9 +11,10 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use clocks::Duration;
 use raft_core::Role;
-use simulator::stage::{Setting, Stage};
+use simulator::stage::Stage;
 
 use crate::chart::{Chart, Line};
+use crate::raft;
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, ms, seeds};
 use crate::time;
@@ -174,13 +175,11 @@ fn answer(arguments: &Arguments, course: &[(u64, Summary, Summary)]) {
 fn elect(arguments: &Arguments, latency: u64, seed: u64) -> Result<Election> {
     let micros = Duration::from_micros;
     let timeout = arguments.timeout;
-    let setting = Setting {
-        hosts: arguments.hosts as usize,
-        latency: (micros(latency / 2), micros(latency + latency / 2)),
-        election_timeout: (timeout, timeout.saturating_mul(2)),
-        heartbeat: timeout.saturating_div(4),
-        write: (micros(100), micros(300)),
-    };
+    let setting = raft::setting(
+        arguments.hosts as usize,
+        (micros(latency / 2), micros(latency + latency / 2)),
+        timeout,
+    );
     let mut stage = Stage::settled(setting, seed)?;
     // Somewhere between two heartbeats.
     stage.advance(micros(seed.wrapping_mul(7919) % timeout.as_micros()))?;

@@ -23,6 +23,7 @@ mod partition;
 mod paxos;
 mod proof_of_stake;
 mod quorums;
+mod raft;
 mod report;
 mod ring;
 mod saga;

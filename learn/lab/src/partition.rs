@@ -11,9 +11,10 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use clocks::Duration;
 use raft_core::EntryId;
-use simulator::stage::{Setting, Stage};
+use simulator::stage::Stage;
 
 use crate::chart::{Chart, Line};
+use crate::raft;
 use crate::report::{Table, conclude, only_if, say};
 use crate::summary::{Summary, seeds};
 use crate::time;
@@ -196,13 +197,11 @@ fn fate(cuts: &[Cut]) -> String {
 
 fn run(arguments: &Arguments, seed: u64) -> Result<(Cut, Vec<Sample>)> {
     let hosts = arguments.hosts as usize;
-    let setting = Setting {
+    let setting = raft::setting(
         hosts,
-        latency: (Duration::from_micros(500), Duration::from_millis(2)),
-        election_timeout: (TIMEOUT, TIMEOUT.saturating_mul(2)),
-        heartbeat: TIMEOUT.saturating_div(4),
-        write: (Duration::from_micros(100), Duration::from_micros(300)),
-    };
+        (Duration::from_micros(500), Duration::from_millis(2)),
+        TIMEOUT,
+    );
     let mut stage = Stage::settled(setting, seed)?;
     let old = stage.leader().context("a settled cluster has no leader")?;
     for _ in 0..40 {

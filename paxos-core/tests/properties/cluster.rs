@@ -52,6 +52,7 @@ pub(crate) fn config(me: usize, count: usize, epoch: Epoch) -> Config<Threshold,
 /// A frame in flight: sender, recipient and bytes.
 pub(crate) type Envelope = (Member, Member, Vec<u8>);
 
+#[derive(Default)]
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
     pub(crate) journals: Vec<Vec<Vec<u8>>>,
@@ -78,17 +79,11 @@ impl Cluster {
 
     pub(crate) fn with_learners(count: usize, learners: usize) -> Self {
         let mut cluster = Self {
-            nodes: Vec::new(),
             journals: vec![Vec::new(); count],
             applied: vec![Vec::new(); count],
-            now: Instant::ZERO,
             epoch: Epoch::FIRST,
-            down: MemberSet::EMPTY,
-            cut: Vec::new(),
-            hung: MemberSet::EMPTY,
-            full: MemberSet::EMPTY,
             learners,
-            seed: 0,
+            ..Self::default()
         };
         for index in 0..count {
             let node = cluster.started(index, count, Slot::ZERO);

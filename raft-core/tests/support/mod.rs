@@ -68,7 +68,7 @@ pub struct Host {
     pub starts: u64,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct World {
     pub now: Instant,
     pub hosts: Vec<Host>,
@@ -135,12 +135,7 @@ impl World {
     }
 
     pub fn founded() -> World {
-        let mut world = World {
-            now: Instant::ZERO,
-            hosts: Vec::new(),
-            wire: VecDeque::new(),
-            cut: Vec::new(),
-        };
+        let mut world = World::default();
         let raft = Machine::found(config(1), vec![0; WINDOW], 1, world.now).expect("bootstrapped");
         world.hosts.push(Host::new(raft, config(1), WINDOW));
         let now = world.now;

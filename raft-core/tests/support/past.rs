@@ -87,7 +87,7 @@ pub fn commands(first: u64, terms: &[u32]) -> Vec<(u32, Item)> {
 }
 
 /// A builder for a node's stored state and settings. Starts as an empty member of {1, 2, 3}.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Past {
     pub id: u64,
     pub term: u32,
@@ -118,22 +118,12 @@ impl Past {
     pub fn new(id: u64) -> Past {
         Past {
             id,
-            term: 0,
-            vote: None,
-            base: (0, 0),
             seats: voters(&[1, 2, 3]),
-            log: Vec::new(),
-            commit: 0,
-            applied: 0,
-            snapshot: Vec::new(),
             window: WINDOW,
             frame: FRAME,
             stickiness_micros: STICKINESS_MICROS,
-            lease: None,
-            is_witness: false,
-            quiet: None,
             priority: raft_core::PRIORITY_MAX,
-            settings: None,
+            ..Past::default()
         }
     }
 

@@ -91,7 +91,7 @@ enum Step {
 
 /// A deterministic scenario: elections, commands, a new leader that overwrites entries, a
 /// membership change and a snapshot.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct Script {
     world: World,
     promises: Promises,
@@ -110,12 +110,7 @@ impl Script {
         let past = |id| Past::new(id).voters(&[1, 2, 3]);
         Script {
             world: World::of(&[past(1), past(2), past(3), past(4).members(Vec::new())]),
-            promises: Promises::default(),
-            turn: 0,
-            quiet: 0,
-            acted: 0,
-            seen: 0,
-            touched: 0,
+            ..Script::default()
         }
     }
 

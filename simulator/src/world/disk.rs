@@ -132,20 +132,8 @@ impl Disk {
     /// An empty disk.
     pub fn new() -> Self {
         let mut disk = Disk {
-            durable: Durable::default(),
-            journal: Journal::default(),
             tail: Record::with_room(),
-            tail_bytes: None,
-            snapshots: Shelf::default(),
-            incoming: StoredSnapshot::default(),
-            is_receiving: false,
-            received: Vec::new(),
-            checkpoint: None,
-            operations: VecDeque::new(),
-            records: Shelf::default(),
-            made: Shelf::default(),
-            parts: Shelf::default(),
-            idle_from: Moment::default(),
+            ..Disk::default()
         };
         disk.incoming.bytes.reserve(SNAPSHOT_BYTES);
         disk.reset();

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use anyhow::{Result, ensure};
 use clocks::Duration;
 use raft_core::{EntryId, LogIndex, Term};
-use simulator::stage::{Setting, Stage};
+use simulator::stage::Stage;
 
 use super::workload::{self, End, Log, Operation, Phase};
 use super::{LATENCY, STEP};
+use crate::raft;
 
 const TIMEOUT: Duration = Duration::from_millis(150);
 
@@ -37,13 +38,7 @@ struct Service {
 
 /// Runs the workload; says also how many of the answered writes every node has in the end.
 pub(super) fn run(hosts: usize, minority: &[usize], seed: u64) -> Result<(Log, usize)> {
-    let setting = Setting {
-        hosts,
-        latency: LATENCY,
-        election_timeout: (TIMEOUT, TIMEOUT.saturating_mul(2)),
-        heartbeat: TIMEOUT.saturating_div(4),
-        write: (Duration::from_micros(100), Duration::from_micros(300)),
-    };
+    let setting = raft::setting(hosts, LATENCY, TIMEOUT);
     let mut service = Service {
         stage: Stage::settled(setting, seed)?,
         pending: Vec::new(),

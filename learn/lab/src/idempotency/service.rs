@@ -9,11 +9,12 @@ use clocks::Duration;
 use raft_core::session::{Outcome, Request, SessionId, Sessions};
 use raft_core::{EntryId, LogIndex, Term};
 use resilience_core::retry::{Retries, Rules};
-use simulator::stage::{Setting, Stage};
+use simulator::stage::Stage;
 use simulator::world::random::{Random, Stream};
 
 use super::Arguments;
 use crate::paxos::agenda::Agenda;
+use crate::raft;
 
 pub(super) const CLIENTS: usize = 8;
 pub(super) const TIMEOUT: u64 = 50_000;
@@ -134,13 +135,7 @@ pub(super) fn run(arguments: &Arguments, design: Design) -> Result<Tally> {
 impl<'a> Service<'a> {
     fn new(arguments: &'a Arguments, design: Design) -> Result<Self> {
         let (millis, micros) = (Duration::from_millis, Duration::from_micros);
-        let setting = Setting {
-            hosts: HOSTS,
-            latency: (micros(500), millis(2)),
-            election_timeout: (millis(100), millis(200)),
-            heartbeat: millis(25),
-            write: (micros(100), micros(300)),
-        };
+        let setting = raft::setting(HOSTS, (micros(500), millis(2)), millis(100));
         let mut stage = Stage::settled(setting, arguments.seed)?;
         let (mut accounts, mut agenda) = (Accounts::default(), Agenda::new());
         for client in 0..CLIENTS {

@@ -23,6 +23,7 @@ pub(crate) struct Setting {
     pub(crate) patience: u64,
 }
 
+#[derive(Default)]
 struct Node {
     /// None while it is down.
     machine: Option<Box<Machine>>,
@@ -46,14 +47,7 @@ pub(crate) struct Group {
 impl Group {
     /// A group that has just been started.
     pub(crate) fn new(setting: Setting, seed: u64) -> Self {
-        let node = |_| Node {
-            machine: None,
-            journal: Vec::new(),
-            writing: Vec::new(),
-            starts: 0,
-            kept: Slot::ZERO,
-            alarm: 0,
-        };
+        let node = |_| Node::default();
         let mut group = Self {
             setting,
             seed,

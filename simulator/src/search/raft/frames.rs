@@ -48,6 +48,7 @@ impl Kind {
 }
 
 /// All frames met so far.
+#[derive(Default)]
 pub(super) struct Frames {
     known: HashMap<(u8, u8, Vec<u8>), u32>,
     all: Vec<Frame>,
@@ -61,13 +62,9 @@ pub(super) struct Frames {
 impl Frames {
     pub(super) fn new(renamings: &[Renaming], seed: u64) -> Self {
         Frames {
-            known: HashMap::new(),
-            all: Vec::new(),
-            attempts: Vec::new(),
-            electoral: Vec::new(),
-            prints: Vec::new(),
             renamings: renamings.to_vec(),
             seed,
+            ..Frames::default()
         }
     }
 

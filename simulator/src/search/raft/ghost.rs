@@ -54,6 +54,7 @@ pub(super) struct Past {
 }
 
 /// All pasts met so far.
+#[derive(Default)]
 pub(super) struct Pasts {
     known: HashMap<Past, u32>,
     all: Vec<Past>,
@@ -66,12 +67,9 @@ pub(super) struct Pasts {
 impl Pasts {
     pub(super) fn new(renamings: &[Renaming], seed: u64) -> Self {
         Pasts {
-            known: HashMap::new(),
-            all: Vec::new(),
-            oldest: Vec::new(),
-            prints: Vec::new(),
             renamings: renamings.to_vec(),
             seed,
+            ..Pasts::default()
         }
     }
 

@@ -112,6 +112,7 @@ pub(super) struct View {
 }
 
 /// All states of nodes met so far.
+#[derive(Default)]
 pub(super) struct Locals {
     known: HashMap<(u64, u64), u32>,
     all: Vec<Local>,
@@ -126,13 +127,10 @@ pub(super) struct Locals {
 impl Locals {
     pub(super) fn new(renamings: &[Renaming], seed: u64, is_timed: bool) -> Self {
         Locals {
-            known: HashMap::new(),
-            all: Vec::new(),
-            views: Vec::new(),
-            prints: Vec::new(),
             renamings: renamings.to_vec(),
             seed,
             is_timed,
+            ..Locals::default()
         }
     }
 

@@ -58,7 +58,7 @@ pub(super) struct Record<'a> {
     pub(super) key: Option<&'a [u8]>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct History {
     pages: VecDeque<Page>,
     /// The place of the latest change, or that at which the history begins.
@@ -80,11 +80,8 @@ struct Page {
 impl History {
     pub(super) fn new(len_max: usize) -> Self {
         Self {
-            pages: VecDeque::new(),
-            last: Place::default(),
-            len: 0,
             len_max,
-            events: Vec::new(),
+            ..Self::default()
         }
     }
 
