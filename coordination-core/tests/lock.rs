@@ -13,11 +13,13 @@ const ANNA: Owner = Owner(1);
 const BEN: Owner = Owner(2);
 const CARL: Owner = Owner(3);
 
+fn stamp_in(term: u64, millis: u64) -> Stamp {
+    let at = at(millis);
+    Stamp { term, at }
+}
+
 fn stamp(millis: u64) -> Stamp {
-    Stamp {
-        term: 1,
-        at: at(millis),
-    }
+    stamp_in(1, millis)
 }
 
 fn granted(standing: Standing<u8>) -> Grant<u8> {
@@ -70,22 +72,13 @@ fn clocks_of_two_leaders_are_never_compared() {
     // The next leader's clock is years ahead, the one after it years behind.
     for (term, millis) in [(2, 900_000_000_000), (3, 5)] {
         assert_eq!(table.poll_timeout(term), Some(Instant::ZERO), "at once");
-        table.handle_time(Stamp {
-            term,
-            at: at(millis),
-        });
+        table.handle_time(stamp_in(term, millis));
         assert!(table.renew(anna.token).is_ok());
-        table.handle_time(Stamp {
-            term,
-            at: at(millis + 99),
-        });
+        table.handle_time(stamp_in(term, millis + 99));
         assert_eq!(table.poll_timeout(term), Some(at(millis + 100)));
         assert_eq!(table.next_holder(Some(anna.token)), None);
     }
-    table.handle_time(Stamp {
-        term: 3,
-        at: at(105),
-    });
+    table.handle_time(stamp_in(3, 105));
     let next = table
         .next_holder(Some(anna.token))
         .expect("her time is over");

@@ -157,9 +157,7 @@ fn commit_passes_a_full_window() {
 fn unreachable_member_has_nothing_in_flight() {
     let mut solo = Past::new(1).set(two_messages).establish();
     propose(&mut solo, 4, 9);
-    solo.raft
-        .handle_unreachable(solo.now, NodeId::new(2))
-        .unwrap();
+    solo.report_unreachable(2);
     assert_eq!(in_flight(&solo, 2), InFlight::default());
     solo.tick(20);
     assert_eq!(carried(&solo.drain()), [0], "whether it is there");

@@ -437,10 +437,7 @@ fn member_came_back_with_an_empty_disk() {
     world.raft(leader).reconfigure(&[remove(3)]).unwrap();
     world.run(Duration::from_millis(300));
     let new = world.identity(3);
-    world
-        .raft(leader)
-        .reconfigure(&[Change::AddVoter(new)])
-        .unwrap();
+    world.reconfigure(leader, Change::AddVoter(new));
     world.run(Duration::from_millis(300));
     assert!(world.raft(3).is_voter());
     let applied = world.host(leader).applied.clone();

@@ -263,9 +263,7 @@ fn heartbeat_answer_ends_the_probing() {
     let mut solo = Past::new(1).establish();
     solo.raft.propose(b"x").unwrap();
     solo.drain();
-    solo.raft
-        .handle_unreachable(solo.now, NodeId::new(2))
-        .unwrap();
+    solo.report_unreachable(2);
     assert_eq!(solo.drain().to(2), [], "one attempt at a time");
     solo.tick(20);
     assert_eq!(solo.drain().to(2).len(), 1);

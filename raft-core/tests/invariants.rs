@@ -394,9 +394,7 @@ fn perform(solo: &mut Solo, outstanding: &mut Option<raft_core::Ticket>, step: S
             let _ = solo.raft.transfer(solo.now, NodeId::new(to));
         }
         Step::Unreachable(peer) => {
-            solo.raft
-                .handle_unreachable(solo.now, NodeId::new(peer))
-                .unwrap();
+            solo.report_unreachable(peer);
         }
     }
     solo.check();

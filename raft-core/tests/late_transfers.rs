@@ -109,10 +109,7 @@ fn removed_member_learned_of_it_only_when_it_asked() {
     world.join(5, crate::support::config(5), crate::support::WINDOW);
     world.settle();
     let learner = world.identity(5);
-    world
-        .raft(1)
-        .reconfigure(&[Change::AddLearner(learner)])
-        .unwrap();
+    world.reconfigure(1, Change::AddLearner(learner));
     world.settle();
     let before = world.now;
     for id in [4, 5] {
@@ -129,10 +126,7 @@ fn removed_member_learned_of_it_only_when_it_asked() {
     assert_eq!([4, 5].map(|id| world.raft(id).poll_timeout()), [None; 2]);
     // Once added again, it is an ordinary member.
     let identity = world.identity(4);
-    world
-        .raft(1)
-        .reconfigure(&[Change::AddVoter(identity)])
-        .unwrap();
+    world.reconfigure(1, Change::AddVoter(identity));
     world.settle();
     assert!(world.raft(4).is_voter() && world.raft(4).poll_timeout().is_some());
 }

@@ -427,10 +427,7 @@ fn new_member_catches_up_from_storage() {
     world.join(2, support::config(2), support::WINDOW);
     world.settle();
     let identity = world.identity(2);
-    world
-        .raft(1)
-        .reconfigure(&[Change::AddLearner(identity)])
-        .unwrap();
+    world.reconfigure(1, Change::AddLearner(identity));
     let (mut lent, mut draw) = (0, Jitter::new(1));
     for _ in 0..1000 {
         world.now = world.now.saturating_add(Duration::from_millis(1));

@@ -255,35 +255,16 @@ fn late_request_to_quiesce_is_ignored() {
 
 #[test]
 fn only_the_leader_can_request_quiescence() {
+    let request = Msg::Quiet {
+        commit: 2,
+        round: 5,
+    };
     let mut solo = follower();
-    solo.say(
-        3,
-        2,
-        Msg::Quiet {
-            commit: 2,
-            round: 5,
-        },
-    );
+    solo.say(3, 2, request.clone());
     assert!(!solo.raft.is_quiet());
-    let sent = solo
-        .say(
-            3,
-            1,
-            Msg::Quiet {
-                commit: 2,
-                round: 5,
-            },
-        )
-        .sent;
+    let sent = solo.say(3, 1, request.clone()).sent;
     assert_eq!(sent, []);
-    solo.say(
-        3,
-        3,
-        Msg::Quiet {
-            commit: 2,
-            round: 5,
-        },
-    );
+    solo.say(3, 3, request);
     assert!(!solo.raft.is_quiet());
     assert_eq!(solo.term(), 3);
 }

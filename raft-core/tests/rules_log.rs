@@ -2,7 +2,6 @@
 //!
 //! `histories_replication` covers the rules for the commit and match indexes (C-26 to C-32).
 
-use quorum::NodeId;
 use raft_core::error::{CompactError, ProposeError, RestoreError};
 use raft_core::{Committed, Event, LogIndex, Recovered, Role};
 
@@ -261,9 +260,7 @@ fn unreachable_follower_is_asked_again_from_what_it_has() {
     let mut solo = Past::new(1).establish();
     solo.raft.propose(b"x").unwrap();
     solo.drain();
-    solo.raft
-        .handle_unreachable(solo.now, NodeId::new(2))
-        .unwrap();
+    solo.report_unreachable(2);
     solo.tick(20);
     assert_eq!(solo.drain().to(2), [append((1, 1), 1, 2, &[])]);
     let entry = (1, Item::Command(b"x".to_vec()));

@@ -4,7 +4,6 @@
 use std::collections::VecDeque;
 
 use clocks::{Duration, Instant};
-use quorum::NodeId;
 use raft_core::{ConfigBuilder, LogIndex};
 
 use crate::support::past::{Item, Past};
@@ -289,9 +288,7 @@ fn entries_were_repeated_to_a_member_out_of_reach() {
     let mut solo = Past::new(1).establish();
     solo.raft.propose(b"x").unwrap();
     solo.drain();
-    solo.raft
-        .handle_unreachable(solo.now, NodeId::new(3))
-        .unwrap();
+    solo.report_unreachable(3);
     for _ in 0..4 {
         solo.tick(20);
         assert!(!solo.drain().to(3).iter().any(is_loaded));

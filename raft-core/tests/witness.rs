@@ -300,10 +300,7 @@ fn joint_configuration_counts_the_witness_that_joins() {
 #[test]
 fn joint_configuration_lets_the_witness_go() {
     let mut world = group();
-    world
-        .raft(1)
-        .reconfigure(&[Change::Remove(node(3))])
-        .unwrap();
+    world.reconfigure(1, Change::Remove(node(3)));
     assert!(world.raft(1).is_joint());
     world.run(Duration::from_millis(100));
     assert_eq!(world.raft(1).members().count(), 2);

@@ -136,9 +136,7 @@ pub fn idle_calls_do_nothing(sample_nodes: Vec<Solo>) {
         assert!(solo.raft.poll_transmit(solo.now, Ready::All).is_none());
         assert!(solo.raft.poll_committed().is_none());
         assert!(solo.raft.poll_event().is_none());
-        solo.raft
-            .handle_unreachable(solo.now, NodeId::new(99))
-            .unwrap();
+        solo.report_unreachable(99);
         let _ = (solo.raft.entry(offset(1)), solo.raft.poll_timeout());
         if before.poll_timeout().is_none_or(|when| when > solo.now) {
             solo.raft.handle_timeout(solo.now).unwrap();

@@ -254,6 +254,12 @@ impl World {
         true
     }
 
+    /// Proposes one membership change, which the node must accept.
+    #[track_caller]
+    pub fn reconfigure(&mut self, id: u64, change: Change) {
+        self.raft(id).reconfigure(&[change]).unwrap();
+    }
+
     pub fn is_up(&self, id: u64) -> bool {
         self.hosts[id as usize - 1].raft.is_some()
     }

@@ -246,6 +246,13 @@ impl Solo {
         outcome
     }
 
+    /// The transport reports that it cannot reach `peer`.
+    #[track_caller]
+    pub fn report_unreachable(&mut self, peer: u64) {
+        let peer = NodeId::new(peer);
+        self.raft.handle_unreachable(self.now, peer).unwrap();
+    }
+
     /// Crashes: only what was stored stays. A write in progress is lost.
     pub fn crash(&mut self) {
         let mut recovered = raft_core::Recovered::new(vec![0; self.past.window]).expect("window");
