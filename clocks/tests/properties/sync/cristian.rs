@@ -162,7 +162,8 @@ proptest! {
     ) {
         let mut sim = SimTime::new(1 << 50, &[(origin.into(), drift)]);
         let drift = sim.drift(0);
-        let path = path_in_micros((min[0] + min[1]) / 2_000, min[0].abs_diff(min[1]).div_ceil(1_000));
+        let asymmetry_max = min[0].abs_diff(min[1]).div_ceil(1_000);
+        let path = path_in_micros((min[0] + min[1]) / 2_000, asymmetry_max);
         let mut clock = Clock::new(drift, Duration::MAX);
         let mut best = None;
         for (more, wander) in more {
