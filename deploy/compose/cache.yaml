@@ -18,7 +18,8 @@ x-node: &node
       for id in 1 2 3; do
         if [ $$id != $$ID ] && getent hosts n$$id; then set -- "$$@" --node $$id=n$$id:7001; fi
       done
-      exec cache serve --insecure --cluster compose --memory 64MiB --id $$ID --listen n$$ID:7001 "$$@"
+      exec cache serve --insecure --cluster compose --memory ${CACHE_MEMORY:-64MiB} \
+        --id $$ID --listen n$$ID:7001 "$$@"
   healthcheck:
     test: [CMD-SHELL, "redis-cli -e -h n$$ID -p 7001 ping"]
     interval: 5s

@@ -19,7 +19,8 @@ from subprocess import run as run_process
 from engine import DOCKERFILE, ROOT, Compose, Kubernetes, compose_file, output, run
 
 NODES = ["n1", "n2", "n3"]
-VARIABLES = {"FILES_KEY_ID": "admin", "FILES_SECRET": "0123456789" * 4}
+# A debug build of cache takes seconds to build the ring of a large node.
+VARIABLES = {"FILES_KEY_ID": "admin", "FILES_SECRET": "0123456789" * 4, "CACHE_MEMORY": "1MiB"}
 REMOVE = {
     "kv": "kubectl exec kv-1 -- quorate-node cli RAFT.NODE REMOVE 1",
     "files": "kubectl exec files-1 -- files drain 1",
