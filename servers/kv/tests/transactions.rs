@@ -91,15 +91,15 @@ fn a_transaction_takes_place_whole_and_is_answered_in_order(protocol: &str) {
     // Times to live count from when it takes place.
     let requests = ["MULTI", "SET soon 1 PX 600000", "PEXPIRE to 600000"];
     pipeline(&mut client, &requests);
-    sleep(Duration::from_millis(100));
     pipeline(&mut node.connect(), &["SET earlier 1 PX 600000"]);
+    sleep(Duration::from_millis(700));
     assert_eq!(client.call(&["EXEC"]), "+OK\n:1");
     let [earlier, soon, to] = ["earlier", "soon", "to"].map(|key| {
         client.call(&["PEXPIRETIME", key])[1..]
             .parse::<u64>()
             .unwrap()
     });
-    assert!(earlier <= soon && earlier <= to, "{earlier} {soon} {to}");
+    assert!(earlier < soon && earlier < to, "{earlier} {soon} {to}");
 
     // A client that goes away in the middle leaves nothing behind.
     pipeline(&mut client, &["MULTI", "SET a 1", "DECRBY from 30"]);
