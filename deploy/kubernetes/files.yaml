@@ -53,11 +53,7 @@ spec:
             - { name: HOST, value: "$(POD).files-peers.$(NAMESPACE).svc" }
             - { name: PORT, value: "9001" }
             - { name: PEER_PORT, value: "9101" }
-            - name: SEEDS
-              value: >-
-                files-0.files-peers.$(NAMESPACE).svc:9001
-                files-1.files-peers.$(NAMESPACE).svc:9001
-                files-2.files-peers.$(NAMESPACE).svc:9001
+            - { name: PODS, value: "files-peers.$(NAMESPACE).svc" }
             - { name: TLS_DIR, value: /secrets/tls }
             # For joining, and for an operator's commands.
             - { name: AWS_ENDPOINT_URL, value: "https://$(HOST):$(PORT)" }
@@ -71,6 +67,7 @@ spec:
             - { name: peer, containerPort: 9101 }
             - { name: raft, containerPort: 9201 }
             - { name: metrics, containerPort: 9100 }
+            - { name: empty, containerPort: 9102 }
           # The port is closed while a pod waits to join or loads its data. A restart helps with
           # neither, so this allows a day.
           startupProbe:

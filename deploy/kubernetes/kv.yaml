@@ -53,17 +53,14 @@ spec:
             - { name: HOST, value: "$(POD).kv-peers.$(NAMESPACE).svc" }
             - { name: PORT, value: "6379" }
             - { name: PEER_PORT, value: "8001" }
-            - name: SEEDS
-              value: >-
-                kv-0.kv-peers.$(NAMESPACE).svc:6379
-                kv-1.kv-peers.$(NAMESPACE).svc:6379
-                kv-2.kv-peers.$(NAMESPACE).svc:6379
+            - { name: PODS, value: "kv-peers.$(NAMESPACE).svc" }
             - { name: TLS_DIR, value: /secrets/tls }
             - { name: PASSWORD_FILE, value: /secrets/kv/password }
           ports:
             - { name: client, containerPort: 6379 }
             - { name: peer, containerPort: 8001 }
             - { name: metrics, containerPort: 9100 }
+            - { name: empty, containerPort: 9102 }
           # The port is closed while a pod waits to join or loads its data. A restart helps with
           # neither, so this allows a day.
           startupProbe:

@@ -87,8 +87,9 @@ class Engine:
         self.starts = 1
         Path("hosts").touch()
         Path("nsswitch.conf").write_text("hosts: files\n")
+        Path("host.conf").write_text("multi on\n")
         network = """mount -t tmpfs run /run
-            for file in hosts nsswitch.conf; do mount --bind $file /etc/$file; done
+            for file in hosts host.conf nsswitch.conf; do mount --bind $file /etc/$file; done
             ip link set lo up; ip link add name bridge0 up type bridge
             ip address add 10.9.0.1/24 dev bridge0"""
         output(run("sh", "-ec", network))
@@ -96,9 +97,12 @@ class Engine:
     def resolves(self, container: Container) -> bool:
         return container.process is not None
 
+    def names(self, container: Container) -> list[str]:
+        return [container.host]
+
     def publish(self) -> None:
         known = filter(self.resolves, list(self.containers.values()))
-        text = "".join(f"{it.address} {it.host}\n" for it in known)
+        text = "".join(f"{it.address} {name}\n" for it in known for name in self.names(it))
         # Truncating the file would hide all names for a moment.
         with open("hosts", "r+") as hosts:
             hosts.write(text.ljust(1000, "\n"))
@@ -198,10 +202,24 @@ class Kubernetes(Engine):
         assert spec["podManagementPolicy"] == "Parallel", "this engine starts pods together"
         user = "{runAsUser}:{runAsGroup}".format(**self.pod["securityContext"])
         assert user == instruction("USER") and "command" not in self.spec
-        # The manual's block makes the Secrets, each as a folder.
-        kubectl = """kubectl() { folder=secret-$4; mkdir $folder; shift 4
-            for it; do it=${it#--from-file=}; cp ${it#*=} $folder/${it%=*}; done; }\n"""
-        output(run("sh", "-ec", kubectl + MANUAL.split("```sh\n")[1].split("```")[0]))
+        output(self.make_secrets("certify"))
+        output(self.make_secrets("kv-password"))
+
+    def make_secrets(self, word: str) -> Result:
+        """Runs the manual's block that has this word. Each Secret is a folder."""
+        kubectl = """kubectl() { case $* in
+            get*) [ ! -e secret-$3 ] || echo secret/$3 ;;
+            apply*) sh -e ;;
+            *--dry-run=client*) echo mkdir -p secret-$4; copies "$@" ;;
+            *) mkdir secret-$4; copies "$@" | sh -e ;;
+            esac; }
+            copies() { for it; do case $it in --from-file=*)
+                it=${it#*=}; echo cp ${it#*=} secret-$4/${it%=*} ;; esac; done; }\n"""
+        (block,) = (it for it in re.findall(r"(?s)```sh\n(.*?)```", MANUAL) if word in it)
+        return run("sh", "-ec", kubectl + block)
+
+    def names(self, container: Container) -> list[str]:
+        return [container.host, f"{self.peers['metadata']['name']}.default.svc"]
 
     def resolves(self, container: Container) -> bool:
         return self.peers["spec"].get("publishNotReadyAddresses") or self.is_ready(container.name)
@@ -247,8 +265,8 @@ class Kubernetes(Engine):
     def is_ready(self, name: str) -> bool:
         return self.probe("readiness", name)
 
-    def kubectl(self, line: str, given: bytes = b"") -> Result:
-        """Runs a `kubectl exec` of the manual."""
+    def kubectl(self, line: str, given: bytes = b"", at: str = "") -> Result:
+        """Runs a `kubectl exec` of the manual, in the pod that it names or else in `at`."""
         assert line in MANUAL, f"the manual does not have `{line}`"
         pod, command = re.sub(r" [<>] FILE$", "", line).split(" -- ")
-        return self.containers[pod.split()[-1]].execute(shlex.split(command), given)
+        return self.containers[at or pod.split()[-1]].execute(shlex.split(command), given)

@@ -115,10 +115,13 @@ def kubernetes(server: str) -> None:
     await_log(engine, first, "waiting to join")
     assert engine.stop(first) == [128 + signal.SIGTERM]
     engine.start(first)
-    output(engine.kubectl(bootstrap))
+    engine.until("the bootstrap", lambda: not engine.kubectl(bootstrap).returncode)
     engine.until("the start", lambda: engine.probe("startup", first))
     engine.start(second, third)
     settle(client)
+
+    print("a renewal")
+    renew(engine, server)
 
     print("a rolling update")
     for pod in reversed(pods):
@@ -161,7 +164,8 @@ def kubernetes(server: str) -> None:
         engine.stop(*pods)
         lose(*(f"data-{pod}" for pod in pods))
         engine.start(*pods)
-        output(engine.kubectl("kubectl exec -i kv-0 -- quorate-node restore < FILE", backup))
+        restore = "kubectl exec -i kv-0 -- quorate-node restore < FILE"
+        engine.until("the restore", lambda: not engine.kubectl(restore, backup).returncode)
         settle(client)
         print("a fourth pod comes and goes")
         engine.start("kv-3")
@@ -169,27 +173,73 @@ def kubernetes(server: str) -> None:
         engine.stop("kv-3")
         remove = ["quorate-node", "cli", "RAFT.NODE", "REMOVE", "4"]
         engine.until("the removal", lambda: not engine.containers[first].execute(remove).returncode)
+        lose("data-kv-3")
         settle(client)
-        recover = "kubectl exec kv-2 -- kv recover --dir /data --accept-data-loss"
+        print("the only survivor is not among the first three pods")
+        engine.start("kv-3")
+        settle(client)
+        recover(client, "kubectl exec kv-2 -- kv recover --dir /data --accept-data-loss", "kv-3")
     else:
         check = "kubectl exec files-1 -- files check"
         engine.until("three copies", lambda: engine.kubectl(check).returncode == 0)
-        recover = "kubectl exec files-2 -- files recover --dir /data"
+        print("a restore")
+        script = "cat >/tmp/b; files recover --dir /data --from /tmp/b"
+        recover(client, f"kubectl exec -i files-2 -- sh -c '{script}' < FILE", third, backup)
+        print("a majority is lost")
+        recover(client, "kubectl exec files-2 -- files recover --dir /data", third)
 
-    print("a majority is lost")
+
+def recover(client: Client, line: str, survivor: str, given: bytes = b"") -> None:
+    """Loses all volumes but one. No empty pod may start a second group beside the survivor."""
+    engine = client.engine
+    assert isinstance(engine, Kubernetes)
+    pods = list(engine.containers)
+    empty = sorted(set(pods) - {survivor})
+    bootstrap = f"kubectl exec {empty[0]} -- quorate-node bootstrap"
     # A recovery keeps only what the survivor has, and a restarted pod is ready once it has all.
-    engine.stop(third)
-    engine.start(third)
-    engine.await_ready(third)
+    engine.stop(survivor)
+    engine.start(survivor)
+    engine.await_ready(survivor)
     engine.stop(*pods)
-    lose(f"data-{first}", f"data-{second}")
+    lose(*(f"data-{pod}" for pod in empty))
     engine.start(*pods, HOLD="1")
     for pod in pods:
         await_log(engine, pod, "HOLD is set")
-    output(engine.kubectl(recover))
+    refusal = f"{engine.containers[survivor].address} does not report an empty volume".encode()
+
+    def is_refused_for_survivor() -> bool:
+        result = engine.kubectl(bootstrap)
+        assert result.returncode, "a second group beside a pod that is held"
+        return refusal in result.stderr
+
+    engine.until("the refusal", is_refused_for_survivor)
+    output(engine.kubectl(line, given, at=survivor))
     engine.stop(*pods)
-    engine.start(*pods)
+    engine.start(survivor, *empty)
+    assert engine.kubectl(bootstrap).returncode, "a second group beside the recovered one"
     settle(client)
+
+
+def renew(engine: Kubernetes, server: str) -> None:
+    """The running pods get a new certificate of the same authority."""
+    authority, certificate = (Path(f"secret-{server}-tls", it) for it in ["ca.crt", "tls.crt"])
+    trusted, old = authority.read_text(), certificate.read_text()
+    key = Path(f"{server}-ca.key").rename("elsewhere")
+    assert b"run this in the folder" in engine.make_secrets("certify").stderr
+    key.rename(f"{server}-ca.key")
+    output(engine.make_secrets("certify"))
+    assert authority.read_text() == trusted and certificate.read_text() != old
+    # As Prometheus does: by address, with the name of the Service.
+    verify = f"-CAfile {authority} -verify_hostname {server}.default.svc -verify_return_error"
+
+    def is_served() -> bool:
+        return all(
+            certificate.read_bytes()
+            in run(*f"openssl s_client {verify} {it.address}:9100".split(), input=b"").stdout
+            for it in engine.containers.values()
+        )
+
+    engine.until("the new certificate", is_served)
 
 
 def compose(server: str) -> None:
