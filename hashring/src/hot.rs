@@ -161,7 +161,7 @@ impl<const N: usize> HotKeys<N> {
         let slots = self.slot_by_rank.iter();
         counted.zip(slots).filter_map(|(count, slot)| {
             let slot = self.slots.get(usize::from(*slot))?;
-            Some(slot.to_hot_key(*count))
+            Some(slot.hot_key(*count))
         })
     }
 
@@ -170,7 +170,7 @@ impl<const N: usize> HotKeys<N> {
     pub fn requests(&self, key: Key) -> HotKey {
         let counted = self.find(key).and_then(|(_, slot)| {
             let count = self.counts.get(usize::from(slot.rank))?;
-            Some(slot.to_hot_key(*count))
+            Some(slot.hot_key(*count))
         });
         counted.unwrap_or(HotKey {
             key,
@@ -327,7 +327,7 @@ impl<const N: usize> Default for HotKeys<N> {
 }
 
 impl Slot {
-    const fn to_hot_key(&self, count: u64) -> HotKey {
+    const fn hot_key(&self, count: u64) -> HotKey {
         HotKey {
             key: self.key,
             requests_min: count.saturating_sub(self.error),

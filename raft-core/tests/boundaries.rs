@@ -10,7 +10,7 @@ use raft_core::{
 
 use crate::support;
 use crate::support::msg::entry_id;
-use crate::support::past::{GROUP, Item, Past, commands, encode_entries, seats, voters};
+use crate::support::past::{GROUP, Item, Past, commands, encode_entries, seats};
 use crate::support::solo::{Msg, Solo, ack, append, chunk_at};
 
 /// The voters {1, 2, 3} and these learners.

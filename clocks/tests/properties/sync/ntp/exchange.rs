@@ -121,7 +121,7 @@ fn undeclared_asymmetry_is_noticed_by_the_test() {
         held: 0,
         back: 5_000_000,
     };
-    let path = |asymmetry| Assumptions {
+    let path = |asymmetry: u64| Assumptions {
         path: path_in_micros(3_000, asymmetry * 1_000),
         ..Assumptions::default()
     };
