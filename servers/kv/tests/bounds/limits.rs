@@ -165,7 +165,11 @@ fn requests_are_taken_up_to_their_limits_and_no_further() {
             "EVAL %^2000000 0",
             "at most 1048576 bytes",
         ),
-        ("PUBLISH c x^1048000", "PUBLISH c x^1048576", "at most"),
+        (
+            "PUBLISH c x^1048000",
+            "PUBLISH c x^1048576",
+            "exceeds the limit",
+        ),
         (
             "SETRANGE k 16777215 x",
             "SETRANGE k 16777216 x",
@@ -199,7 +203,10 @@ fn requests_are_taken_up_to_their_limits_and_no_further() {
     let client = &mut node.connect();
     check(&transact(client, "EXISTS x^1000000", 8), ":0");
     check(&transact(client, "EXISTS x^1000000", 9), "EXECABORT");
-    check(&transact(client, "HSET h f x^600000", 2), "at most");
+    check(
+        &transact(client, "HSET h f x^600000", 2),
+        "exceeds the limit",
+    );
     check(&transact(client, "SET k x^9000000", 1), "+OK");
     check(&transact(client, "SET k x^9000000", 2), "at most 16777216");
     check(&repeat(client, "WATCH x^1000000", 8), "+OK");
