@@ -97,7 +97,9 @@ fn a_recovered_shard_gives_up_what_it_had_moved_and_lost_slots_need_adoption() {
     talk(&mut one.connect(), &[("GET a", "-CLUSTERDOWN")]);
     two.start();
     check(&one, "GET a", &moved_to(&two));
-    check(&one, "DBSIZE", ":0");
+    wait_for("the keys of the slot to be dropped", || {
+        (say(&mut one.connect(), "DBSIZE") == ":0").then_some(())
+    });
     let adopt = &format!("SHARD ADOPT {SLOT}");
     check(
         &one,
