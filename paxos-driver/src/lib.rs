@@ -113,9 +113,9 @@ pub mod server {
     use std::path::Path;
 
     pub use raft_driver::server::{
-        Alarm, Call, Context, Counters, Digest, Error, Event, Events, Frozen, Handle, InMemory,
-        Inbox, MemberStatus, Refusal, Settings, SnapshotReader, StateMachine, Status, Stop,
-        Streamed, Survivor, Transport, Verification, Waiting,
+        Alarm, Call, Commands, Context, Counters, Digest, Error, Event, Events, Frozen, Handle,
+        InMemory, Inbox, MemberStatus, Position, Refusal, Settings, SnapshotReader, StateMachine,
+        Status, Stop, Streamed, Survivor, Transport, Verification, Waiting,
     };
 
     /// Describes a node, and starts it. See [`raft_driver::protocol::Builder`] for its methods.

@@ -1,6 +1,7 @@
 //! `raft_driver::server` on real threads, sockets and directories.
 
 mod backups;
+mod batches;
 mod builder;
 mod calls;
 mod cluster;

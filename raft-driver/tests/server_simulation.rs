@@ -12,6 +12,7 @@ mod ledger;
 mod operator;
 mod regressions;
 mod run;
+mod sessions;
 mod starts;
 mod watch;
 
@@ -37,6 +38,10 @@ enum Invariant {
     OncePerKey,
     /// A read sees all that any call had seen or done before it began.
     Linearizable,
+    /// A read after a position sees that command, and a position of a lost cluster is refused.
+    OwnWrites,
+    /// A watch ends as soon as its node's state meets its condition, or the node is not ready.
+    Notified,
     /// All members apply the same commands to the same states, with the same contexts.
     Agreement,
     /// Replicas of one cluster id that have applied the same index are equal, whatever program
@@ -85,6 +90,8 @@ enum Operation {
     Versions,
     /// A new cluster replaces the old one, from a backup or from a survivor.
     Rebuild,
+    /// Clients also use `execute_indexed`, `read_after` and `watch`.
+    Sessions,
 
     /// One node's `apply` hangs among the other faults.
     Hang,
@@ -95,8 +102,8 @@ enum Operation {
 }
 
 impl Operation {
-    /// Each operation, with the runs per thousand that include it. The last two are costly.
-    const ALL: [(Self, u64); 9] = [
+    /// Each operation, with the runs per thousand that include it. The rarest are costly.
+    const ALL: [(Self, u64); 10] = [
         (Self::Snapshots, 300),
         (Self::InterruptBootstrap, 150),
         (Self::Origins, 300),
@@ -106,6 +113,7 @@ impl Operation {
         (Self::Hang, 100),
         (Self::HangUnderLoad, 10),
         (Self::SlowLinks, 15),
+        (Self::Sessions, 400),
     ];
 
     fn draw(seed: u64) -> Vec<Self> {
@@ -127,7 +135,9 @@ impl Operation {
             Self::Origins | Self::Settings | Self::Versions => &[Action::Kill, Action::ShutDown],
             Self::Rebuild => &[Action::Backup, Action::Backup, Action::Wipe],
             Self::Hang => &[Action::Hang],
-            Self::InterruptBootstrap | Self::HangUnderLoad | Self::SlowLinks => &[],
+            Self::InterruptBootstrap | Self::HangUnderLoad | Self::SlowLinks | Self::Sessions => {
+                &[]
+            }
         }
     }
 }
@@ -145,6 +155,10 @@ enum Flaw {
     SilentLinks,
     /// A node that restores a backup does not hear the members that know it.
     DeafRestore,
+    /// A read waits only for the entry before its position.
+    EarlyRead,
+    /// A watch looks only once.
+    OneLook,
 }
 
 #[derive(Default)]
@@ -179,6 +193,11 @@ impl Coverage {
 const REQUIRED: &[&str] = &[
     "acknowledged",
     "read",
+    "read after",
+    "lost position",
+    "watch answered",
+    "watch not ready",
+    "batch",
     "repeated key",
     "expired key",
     "unknown and applied",
@@ -313,6 +332,16 @@ fn a_founder_that_does_not_wait_for_the_others_is_caught() {
 #[test]
 fn a_second_restore_that_ignores_its_cluster_is_caught() {
     assert_catches(Invariant::OneCluster, Flaw::DeafRestore, Operation::Rebuild);
+}
+
+#[test]
+fn a_read_that_misses_its_own_write_is_caught() {
+    assert_catches(Invariant::OwnWrites, Flaw::EarlyRead, Operation::Sessions);
+}
+
+#[test]
+fn a_watch_that_misses_a_change_is_caught() {
+    assert_catches(Invariant::Notified, Flaw::OneLook, Operation::Sessions);
 }
 
 /// In this run a member is wiped twice, and a request of its first new incarnation arrives late.

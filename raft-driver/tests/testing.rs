@@ -1,6 +1,8 @@
 //! Tests of the public API of `testing::Cluster`.
 
+mod batches;
 mod check;
+mod local_reads;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -4,12 +4,12 @@
 use std::any::Any;
 use std::io::{self, ErrorKind, Read as _};
 
-use raft_core::{Entry, EntryId};
+use raft_core::EntryId;
 
 use crate::State;
 use crate::disk::low_half;
-use crate::server::applier::{App, Content, Export, Extent, Format, Loaded};
-use crate::server::call::{Reply, answer};
+use crate::server::applier::{App, Content, Entries, Export, Extent, Format, Loaded};
+use crate::server::call::answer;
 use crate::server::prelude::*;
 use crate::server::{SnapshotReader, Stop};
 
@@ -38,10 +38,13 @@ where
         None
     }
 
-    fn apply(&mut self, entry: &Entry<'_>, reply: Option<&Reply>) -> Result<(), Stop> {
-        let given = self.0.apply(entry);
-        if let Some(reply) = reply {
-            answer(reply, given);
+    fn apply(&mut self, entries: &mut Entries<'_>) -> Result<(), Stop> {
+        while let Some((entry, reply, rest)) = entries.split_first() {
+            *entries = rest;
+            let given = self.0.apply(&entry);
+            if let Some(reply) = reply {
+                answer(reply, given);
+            }
         }
         Ok(())
     }

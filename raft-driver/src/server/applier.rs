@@ -3,6 +3,9 @@
 use std::any::Any;
 use std::io::{self, Write};
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use raft_core::{Entry, EntryId, EntryKind, GroupId, LogIndex};
 
@@ -10,7 +13,7 @@ use super::call::Reply;
 use super::prelude::*;
 use super::roster::Roster;
 use super::storage::Storage;
-use super::{SnapshotReader, Stop};
+use super::{Position, SnapshotReader, Stop};
 
 /// A type-erased state machine, so that the rest of the node is compiled once.
 pub(crate) trait App: Send {
@@ -30,7 +33,8 @@ pub(crate) trait App: Send {
         Ok(())
     }
 
-    fn apply(&mut self, entry: &Entry<'_>, reply: Option<&Reply>) -> Result<(), Stop>;
+    /// Applies and answers one run: the first entry, and any number of those after it.
+    fn apply(&mut self, entries: &mut Entries<'_>) -> Result<(), Stop>;
 
     fn size_bytes(&self) -> Option<u64> {
         None
@@ -96,11 +100,21 @@ pub(crate) enum Extent {
 }
 
 type Read = Box<dyn FnOnce(&dyn Any) + Send>;
+type Watch = Box<dyn FnMut(&dyn Any) + Send>;
 
 /// An operation that needs the state at one position of the log.
 pub(crate) enum Look {
     Read(Read),
+    /// It is repeated after each change of the state, until its call has ended.
+    Watch(Watch),
     Backup(PathBuf),
+}
+
+/// A local read that has to wait.
+pub(crate) enum Deferred {
+    After(Position, Look),
+    /// With the watch's own call. That of the request ends when the watch begins.
+    Watch(Look, Reply),
 }
 
 pub(super) enum Item {
@@ -124,7 +138,10 @@ pub(super) struct Batch {
 
 impl Batch {
     pub(super) fn push(&mut self, item: Item) {
-        self.is_long |= !matches!(item, Item::Command(..) | Item::Look(Look::Read(_), _));
+        self.is_long |= !matches!(
+            item,
+            Item::Command(..) | Item::Look(Look::Read(_) | Look::Watch(_), _)
+        );
         self.items.push(item);
     }
 
@@ -133,8 +150,54 @@ impl Batch {
         (self.items).push(Item::Command(entry.id, entry.payload.len(), reply));
     }
 
+    /// Applies a batch that has only commands, without a job.
+    pub(super) fn replay(&self, app: &mut dyn App) -> Result<(), Stop> {
+        let mut entries = Entries {
+            items: &self.items,
+            payloads: &self.payloads,
+            time_max: None,
+        };
+        while entries.split_first().is_some() {
+            app.apply(&mut entries)?;
+        }
+        Ok(())
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.payloads.len() + self.items.len() * size_of::<Item>()
+    }
+}
+
+/// The entries at the front of a batch, up to its next other item.
+#[derive(Clone, Copy)]
+pub(crate) struct Entries<'a> {
+    items: &'a [Item],
+    payloads: &'a [u8],
+    /// How long a run may take more commands.
+    pub(super) time_max: Option<Duration>,
+}
+
+impl<'a> Entries<'a> {
+    /// The first entry, its caller, and the rest.
+    #[inline]
+    pub(crate) fn split_first(&self) -> Option<(Entry<'a>, Option<&'a Reply>, Self)> {
+        let (&Item::Command(id, len, ref reply), items) = self.items.split_first()? else {
+            return None;
+        };
+        let (payload, payloads) = self.payloads.split_at_checked(len).unwrap_or_default();
+        let (kind, rest) = (
+            EntryKind::Command,
+            Entries {
+                items,
+                payloads,
+                ..*self
+            },
+        );
+        Some((Entry { id, kind, payload }, reply.as_ref(), rest))
+    }
+
+    pub(super) const fn bytes_left(&self) -> usize {
+        self.payloads.len()
     }
 }
 
@@ -151,21 +214,53 @@ pub(crate) struct Applier {
     pub(super) outputs: Vec<Output>,
     /// The size that the state reported after the last batch.
     pub(super) size_bytes: Option<u64>,
+    pub(super) watches: Vec<(Watch, Reply)>,
+    /// The last index of the latest run. Nothing is ordered by it.
+    pub(super) progress: Arc<AtomicU64>,
+    /// `None` on virtual time, where runs must not depend on a real clock.
+    pub(super) run_time_max: Option<Duration>,
+}
+
+fn show(app: &dyn App, watches: &mut Vec<(Watch, Reply)>) {
+    watches.retain_mut(|(look, reply)| {
+        look(app.state());
+        !reply.is_done()
+    });
 }
 
 impl Applier {
     pub(super) fn run(&mut self) -> Result<(), Stop> {
         let mut payloads = self.batch.payloads.as_slice();
-        for item in self.batch.items.drain(..) {
-            match item {
-                Item::Command(id, len, reply) => {
-                    let payload = payloads.split_off(..len).unwrap_or_default();
-                    let kind = EntryKind::Command;
-                    self.app
-                        .apply(&Entry { id, kind, payload }, reply.as_ref())?;
+        let mut items = self.batch.items.drain(..);
+        loop {
+            if let all @ [Item::Command(..), ..] = items.as_slice() {
+                let mut entries = Entries {
+                    items: all,
+                    payloads,
+                    time_max: self.run_time_max,
+                };
+                self.app.apply(&mut entries)?;
+                let count = all.len() - entries.items.len();
+                payloads = payloads
+                    .get(payloads.len() - entries.bytes_left()..)
+                    .unwrap_or_default();
+                if let Some(Item::Command(id, ..)) = items.nth(count.saturating_sub(1)) {
+                    self.progress.store(id.index.value(), Ordering::Relaxed);
                 }
+                show(&*self.app, &mut self.watches);
+                continue;
+            }
+            let Some(item) = items.next() else {
+                break;
+            };
+            match item {
+                Item::Command(..) => {}
                 Item::Look(_, reply) if reply.is_done() => {}
                 Item::Look(Look::Read(read), _) => read(self.app.state()),
+                Item::Look(Look::Watch(mut look), reply) => {
+                    look(self.app.state());
+                    self.watches.push((look, reply));
+                }
                 Item::Look(Look::Backup(path), reply) => {
                     let export = self.app.freeze(Content::Full)?;
                     self.outputs.push(Output::Backup(export, path, reply));
@@ -179,7 +274,10 @@ impl Applier {
                     let frozen = self.app.digest().map(|it| Output::Digest(it, index));
                     self.outputs.extend(frozen);
                 }
-                Item::Restore(value) => self.app.restore(value)?,
+                Item::Restore(value) => {
+                    self.app.restore(value)?;
+                    show(&*self.app, &mut self.watches);
+                }
             }
         }
         self.size_bytes = self.app.size_bytes();

@@ -3,8 +3,8 @@
 use std::any::Any;
 use std::future::Future;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::{fmt, mem};
@@ -16,7 +16,7 @@ use super::sync::{Mutex, lock};
 /// A call in flight: `.await` it on any executor, or [`wait`](Self::wait) for it.
 ///
 /// The call has begun when it is returned, so one task can keep many in flight. Dropping it is safe
-/// and cancels nothing: a command may still be applied.
+/// and cancels nothing: a command may still be applied. Only a watch ends then.
 #[must_use = "the call goes on, but nothing learns of its result"]
 pub struct Call<T>(pub(super) Arc<Slot<T>>);
 
@@ -210,6 +210,27 @@ impl<T: Send + 'static> Pending for Slot<T> {
             Phase::Sent => Err(Error::Unknown),
             Phase::Recorded => Err(Error::Incomplete),
         });
+    }
+}
+
+/// A call that ends when its caller drops it.
+impl<T: Send + 'static> Pending for Weak<Slot<T>> {
+    fn enter(&self, phase: Phase) -> bool {
+        self.upgrade().is_some_and(|slot| slot.enter(phase))
+    }
+
+    fn is_done(&self) -> bool {
+        self.upgrade().is_none_or(|slot| slot.is_done())
+    }
+
+    fn fail(&self, error: Error) {
+        if let Some(slot) = self.upgrade() {
+            slot.fail(error);
+        }
+    }
+
+    fn give_up(&self, error: Error) {
+        self.fail(error);
     }
 }
 

@@ -19,6 +19,7 @@ pub enum Error {
     #[doc(alias = "backpressure")]
     Busy,
     /// The deadline passed while the node waited for this. Try again, here or at another member.
+    /// A [`watch`](super::Handle::watch) ends in it as soon as the node is no longer ready.
     #[doc(alias("NoLeader", "timeout"))]
     Unavailable(Waiting),
     /// The encoded command is too long. Split it, or raise the limit on all members.

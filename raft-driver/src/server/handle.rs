@@ -1,5 +1,6 @@
 //! The calls of a running node.
 
+use std::any::Any;
 use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -7,14 +8,15 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::{any, fmt, panic};
 
-use super::applier::Look;
-use super::call::Slot;
+use super::applier::{Deferred, Look};
+use super::call::{Pending as _, Slot};
 use super::prelude::*;
 use super::roster::{Change, Listing};
 use super::runtime::Running;
 use super::shared::{Mail, Request, Shared};
 use super::{
-    Call, Error, Events, Settings, StateMachine, Status, Stop, Verification, codec, envelope,
+    Call, Error, Events, Position, Settings, StateMachine, Status, Stop, Verification, codec,
+    envelope,
 };
 use crate::book::ADDRESS_BYTES_MAX;
 
@@ -52,6 +54,13 @@ fn failed<T>(error: Error) -> Call<T> {
     Call(slot)
 }
 
+/// Runs a user's closure. It has only a shared reference, so after a panic the state is as it was.
+fn guarded<S: 'static, R>(state: &dyn Any, look: impl FnOnce(&S) -> R) -> Result<R, Error> {
+    let look = panic::AssertUnwindSafe(|| state.downcast_ref().map(look));
+    let seen = panic::catch_unwind(look).ok().flatten();
+    seen.ok_or_else(|| Error::Invalid("the read has panicked".into()))
+}
+
 impl<S: StateMachine> Handle<S> {
     pub(crate) fn new(node: Running, settings: &Settings) -> Self {
         Handle {
@@ -76,6 +85,12 @@ impl<S: StateMachine> Handle<S> {
     /// effect at most once, and [`Error::may_have_applied`] says whether it is safe to send it again.
     #[doc(alias("propose", "client_write", "write"))]
     pub fn execute(&self, command: &S::Command) -> Call<S::Answer> {
+        self.submit(envelope::command(S::VERSION), command)
+    }
+
+    /// Like [`execute`](Self::execute), and also returns the command's position, for
+    /// [`read_after`](Self::read_after) at any member.
+    pub fn execute_indexed(&self, command: &S::Command) -> Call<(S::Answer, Position)> {
         self.submit(envelope::command(S::VERSION), command)
     }
 
@@ -112,6 +127,59 @@ impl<S: StateMachine> Handle<S> {
         look: impl FnOnce(&S) -> R + Send + 'static,
     ) -> Call<R> {
         self.look(Request::LocalRead, look)
+    }
+
+    /// Reads this node's state once it contains the command at `position` and all before it. A
+    /// client thus reads its own writes at any member, without a round trip to the leader. Later
+    /// commands of others may be missing.
+    ///
+    /// It fails with [`Error::Invalid`] if the position is of another cluster, or from before a
+    /// restore or a recovery. If this node does not reach it, the call ends at its deadline.
+    #[doc(alias("read_your_writes", "session_read"))]
+    pub fn read_after<R: Send + 'static>(
+        &self,
+        position: Position,
+        look: impl FnOnce(&S) -> R + Send + 'static,
+    ) -> Call<R> {
+        let request = |look| Request::Deferred(Box::new(Deferred::After(position, look)));
+        self.look(request, look)
+    }
+
+    /// Runs `look` on this node's state now, and again after each batch of commands and each
+    /// restored snapshot, until it returns `Some`. It may miss states in between, so wait for a
+    /// condition that lasts, such as a revision above the last one seen. Commands wait while it
+    /// runs, and if it panics, only this call fails.
+    ///
+    /// It begins when the node is ready, and the deadline holds only until then. It fails with
+    /// [`Error::Unavailable`] when the node is no longer ready, so that a member that is cut off is
+    /// not silent. It counts against [`Settings::queue_bytes_max`], and ends when it is dropped.
+    #[doc(alias("subscribe", "long_poll", "wait_until"))]
+    pub fn watch<R: Send + 'static>(
+        &self,
+        mut look: impl FnMut(&S) -> Option<R> + Send + 'static,
+    ) -> Call<R> {
+        let shared: &Shared = &self.node.shared;
+        let Some(charge) = shared.charge(size_of_val(&look)) else {
+            return failed(Error::Busy);
+        };
+        let slot = Slot::new(Some(charge));
+        let (call, weak) = (slot.call(), Arc::downgrade(&slot));
+        let reply = Arc::new(weak.clone());
+        let look = Look::Watch(Box::new(move |state| {
+            if let Some(slot) = weak.upgrade().filter(|slot| !slot.is_done())
+                && let Some(result) = guarded(state, &mut look).transpose()
+            {
+                slot.finish(result);
+            }
+        }));
+        // Only this keeps the slot beside the caller, so it is charged for until the watch begins.
+        let begun = Box::new(move |result: Result<(), Error>| {
+            result.unwrap_or_else(|error| slot.fail(error));
+        });
+        let request = Request::Deferred(Box::new(Deferred::Watch(look, reply)));
+        let begun = Slot::with_callback(None, begun);
+        shared.post(Mail::Call(request, begun, self.timeout));
+        call
     }
 
     /// Adds a voter, and ends when it has caught up and votes. Start that node with
@@ -209,7 +277,7 @@ impl<S: StateMachine> Handle<S> {
         self.node.shared.stopped()
     }
 
-    fn submit(&self, mut payload: Vec<u8>, command: &S::Command) -> Call<S::Answer> {
+    fn submit<T: Send + 'static>(&self, mut payload: Vec<u8>, command: &S::Command) -> Call<T> {
         let (start, bytes_max) = (payload.len(), self.command_bytes_max);
         let encoded = codec::encode(command, &mut payload);
         let bytes = payload.get(start..).unwrap_or_default();
@@ -232,16 +300,13 @@ impl<S: StateMachine> Handle<S> {
 
     fn look<R: Send + 'static>(
         &self,
-        request: fn(Look) -> Request,
+        request: impl FnOnce(Look) -> Request,
         look: impl FnOnce(&S) -> R + Send + 'static,
     ) -> Call<R> {
         self.call(0, |slot| {
             let slot = Arc::clone(slot);
             request(Look::Read(Box::new(move |state| {
-                // It has only a shared reference, so the state is as it was.
-                let look = panic::AssertUnwindSafe(|| state.downcast_ref().map(look));
-                let seen = panic::catch_unwind(look).ok().flatten();
-                slot.finish(seen.ok_or_else(|| Error::Invalid("the read has panicked".into())));
+                slot.finish(guarded(state, look));
             })))
         })
     }

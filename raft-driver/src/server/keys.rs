@@ -64,15 +64,25 @@ impl Keys {
         }
     }
 
-    /// The key is [new](Seen::New).
-    pub(super) fn insert(&mut self, key: &[u8], until: u64, answer: Option<&[u8]>) {
+    /// The key is [new](Seen::New). Returns the number of its record, which has no answer yet.
+    pub(super) fn insert(&mut self, key: &[u8], until: u64) -> u64 {
         let (key, number) = (Arc::from(key), self.first + self.records.len() as u64);
         self.numbers.insert(Arc::clone(&key), number);
         self.keys_bytes += key.len() + OVERHEAD_BYTES;
-        let answer = answer.filter(|answer| answer.len() <= ANSWERS_BYTES_MAX / 2);
-        self.answers_bytes += answer.map_or(0, <[u8]>::len);
-        let answer = answer.map(Arc::from);
+        let answer = None;
         self.records.push_back(Record { key, until, answer });
+        number
+    }
+
+    /// Records get their answers in order, and once. This one may have expired since its insertion.
+    pub(super) fn keep_answer(&mut self, number: u64, answer: &[u8]) {
+        let position = (number.checked_sub(self.first)).and_then(|it| usize::try_from(it).ok());
+        if let Some(record) = position.and_then(|it| self.records.get_mut(it))
+            && (1..=ANSWERS_BYTES_MAX / 2).contains(&answer.len())
+        {
+            self.answers_bytes += answer.len();
+            record.answer = Some(Arc::from(answer));
+        }
         while self.answers_bytes > ANSWERS_BYTES_MAX
             && let Some(oldest) = self.records.get_mut(self.forgotten)
         {
@@ -101,7 +111,8 @@ impl Keys {
             let until = u64::from_le_bytes(read_array(from)?);
             let (key, answer) = (read_section(from)?, read_section(from)?);
             if let Seen::New = keys.look_up(&key) {
-                keys.insert(&key, until, Some(&*answer).filter(|it| !it.is_empty()));
+                let number = keys.insert(&key, until);
+                keys.keep_answer(number, &answer);
             }
         }
         Ok(keys)

@@ -14,6 +14,7 @@ mod floor;
 mod forwarded;
 mod health;
 mod incoming;
+mod local;
 mod membership;
 pub(crate) mod open;
 mod origin;
@@ -174,6 +175,10 @@ impl Replica {
                 self.env.counters.reads += 1;
                 self.applying.batch.push(Item::Look(look, reply));
             }
+            Request::Deferred(deferred) => {
+                self.env.counters.reads += 1;
+                self.applying.local.push(*deferred, reply);
+            }
             Request::Snapshot => {
                 self.deadlines.lift(&reply);
                 let delivered = self.raft().map_or(LogIndex::ZERO, Machine::delivered);
@@ -325,8 +330,7 @@ impl Replica {
                 self.report.next_review = now;
             }
         }
-        let delivered = self.raft().map_or(LogIndex::ZERO, Machine::delivered);
-        self.applying.start(&mut self.env, delivered);
+        self.start_applying();
         self.closing.map_or(Ok(()), |closing| self.close(closing))
     }
 
@@ -345,6 +349,7 @@ impl Replica {
         self.review_origin()?;
         let env = &mut self.env;
         self.deadlines.free_ended();
+        self.applying.review(now);
         self.pacing.is_urgent = true;
         if let Some(raft) = self.machine.raft_mut() {
             let proposals = &mut self.proposals;

@@ -85,6 +85,7 @@ pub(crate) fn start(
         replica.end_listening()?;
     }
     data.note_group(replica.stored_group())?;
+    replica.limit_run_time();
     let is_address = match setup.protocol {
         Protocol::Tcp | Protocol::Udp => is_address,
         Protocol::Custom(_) => |_: &str| true,

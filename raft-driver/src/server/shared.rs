@@ -10,7 +10,7 @@ use clocks::Instant;
 use node_io::peer::Security;
 use quorum::NodeId;
 
-use super::applier::Look;
+use super::applier::{Deferred, Look};
 use super::call::{Charge, Reply, Slot};
 use super::job::Job;
 use super::prelude::*;
@@ -30,6 +30,7 @@ pub(crate) enum Request {
     Command(Vec<u8>),
     Read(Look),
     LocalRead(Look),
+    Deferred(Box<Deferred>),
     Operate(Operation),
     Snapshot,
     Verify,

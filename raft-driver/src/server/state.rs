@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::prelude::*;
-use super::{Digest, Stop, codec};
+use super::{Commands, Digest, Stop, codec};
 
 /// A replicated state that lives in memory, and that serde can save as a whole.
 ///
@@ -82,6 +82,24 @@ pub trait StateMachine: Send + 'static {
     /// Applies a committed command. It may be slow, and delays no heartbeat. A panic stops the
     /// node. So does [`Context::fail`], which is for a failure of the state's own storage.
     fn apply(&mut self, command: Self::Command, context: &Context) -> Self::Answer;
+
+    /// Applies several commands at once, so that a database needs one transaction for all of them.
+    /// If a state implements it, the node calls only this. By default it calls `apply`, and each
+    /// answer leaves at once.
+    ///
+    /// Take commands from the iterator, and [`answer`](Commands::answer) each. Those that are not
+    /// taken come in the next call. The node stops if none is taken, or if the answers do not match
+    /// them in number. Answers leave only after this returns, and none does after a panic or
+    /// [`Commands::fail`].
+    ///
+    /// A batch holds only commands that are committed already. It ends at a read, a snapshot or a
+    /// repeated idempotency key, and after about 1 MiB or 10 ms. So members split the log
+    /// differently, and **the state and the answers must be those of `apply`, whatever the split**.
+    /// `testing::check_state` tries that.
+    #[doc(alias("group_commit", "transaction"))]
+    fn apply_batch(&mut self, commands: &mut Commands<'_, Self>) {
+        commands.apply_each(self);
+    }
 
     /// About how large a snapshot of the state would be. It is asked after each batch of commands,
     /// so it must be cheap. A state on disk needs it for

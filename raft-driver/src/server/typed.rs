@@ -1,5 +1,5 @@
-//! Runs a user's [`StateMachine`]: decodes its commands, keeps the cluster's clock and the
-//! idempotency keys, and gives snapshots their header.
+//! Holds a user's [`StateMachine`] with the cluster's clock and the idempotency keys, and gives
+//! snapshots their header.
 //!
 //! ```text
 //! snapshot: format 1 | the state's version 1 | length 4 | header, by postcard | keys | the state
@@ -9,33 +9,31 @@
 
 use std::any::Any;
 use std::io::{self, BufWriter, ErrorKind, Write};
-use std::time::{Duration, SystemTime};
 
-use raft_core::{Entry, EntryId, GroupId, LogIndex, Term};
+use raft_core::{EntryId, GroupId, LogIndex, Term};
 use serde::{Deserialize, Serialize};
 
-use super::applier::{App, Content, Export, Extent, Format, Hasher, Loaded};
-use super::call::{Reply, answer};
-use super::envelope::{Body, Envelope, Note};
-use super::keys::{Keys, Seen, read_array, read_section, write_section};
+use super::applier::{App, Content, Entries, Export, Extent, Format, Hasher, Loaded};
+use super::keys::{Keys, read_array, read_section, write_section};
 use super::prelude::*;
 use super::roster::Roster;
-use super::{Context, Error, Frozen, SnapshotReader, StateMachine, Stop, codec, digest};
+use super::run::Run;
+use super::{Frozen, SnapshotReader, StateMachine, Stop, digest};
 use crate::disk::low_half;
 
 const FORMAT: u8 = 1;
 
 /// The last command, its leader's monotonic clock, and the cluster's, in microseconds.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
-struct Clock {
+pub(super) struct Clock {
     index: u64,
     term: u32,
     monotonic: u64,
-    elapsed: u64,
+    pub(super) elapsed: u64,
 }
 
 impl Clock {
-    fn advance(&mut self, id: EntryId, monotonic: u64) {
+    pub(super) fn advance(&mut self, id: EntryId, monotonic: u64) {
         if id.term.value() != self.term {
             // A leader's clock begins at a time when the command before had been accepted.
             self.monotonic = 0;
@@ -92,40 +90,6 @@ impl<S: StateMachine> Typed<S> {
             keys: Keys::default(),
         }
     }
-
-    /// Says whether the command is a first attempt, and answers it if it is not.
-    fn is_new(&self, key: &[u8], reply: Option<&Reply>) -> bool {
-        match (self.keys.look_up(key), reply) {
-            (Seen::New, _) => return true,
-            (Seen::NoRoom, Some(reply)) => reply.fail(Error::Busy),
-            (Seen::Applied(bytes), Some(reply)) => match bytes.map(codec::decode::<S::Answer>) {
-                Some(Ok(earlier)) => answer(reply, earlier),
-                Some(Err(_)) | None => reply.fail(Error::AnswerLost),
-            },
-            (Seen::NoRoom | Seen::Applied(_), None) => {}
-        }
-        false
-    }
-
-    fn execute(&mut self, envelope: &Envelope<'_>, bytes: &[u8]) -> Result<S::Answer, Stop> {
-        let index = self.clock.index;
-        let command = codec::decode(bytes).map_err(|error| {
-            Stop::State(format!(
-                "the command at index {index}, written by version {} of the state machine, cannot \
-                 be read by this version {} ({error}); restart the node with a program that reads it",
-                envelope.version,
-                S::VERSION
-            ))
-        })?;
-        let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(envelope.wall));
-        let context = Context {
-            index,
-            term: self.clock.term.into(),
-            time: time.unwrap_or(SystemTime::UNIX_EPOCH),
-            elapsed: Duration::from_micros(self.clock.elapsed),
-        };
-        Ok(self.state.apply(command, &context))
-    }
 }
 
 impl<S: StateMachine> App for Typed<S> {
@@ -157,47 +121,15 @@ impl<S: StateMachine> App for Typed<S> {
         Ok(())
     }
 
-    fn apply(&mut self, entry: &Entry<'_>, reply: Option<&Reply>) -> Result<(), Stop> {
-        let envelope = Envelope::read(entry.payload).ok_or_else(|| {
-            let index = entry.id.index;
-            Stop::State(format!(
-                "the entry at index {index} has a newer format; upgrade this node"
-            ))
-        })?;
-        if let Body::Note(Note::Floor(floor)) = envelope.body
-            && floor > S::VERSION
-        {
-            return Err(Stop::State(format!(
-                "the cluster has used version {floor} of the state machine since index {}, and this \
-                 program has version {}; upgrade this node, because it cannot be rolled back",
-                entry.id.index,
-                S::VERSION
-            )));
-        }
-        self.clock.advance(entry.id, envelope.monotonic);
-        self.keys.expire(self.clock.elapsed);
-        let Body::Command { key, bytes } = envelope.body else {
-            return Ok(());
+    fn apply(&mut self, entries: &mut Entries<'_>) -> Result<(), Stop> {
+        let run = Run {
+            entries,
+            clock: &mut self.clock,
+            keys: &mut self.keys,
+            contained: self.contained,
+            cluster: self.cluster,
         };
-        if key.is_some_and(|(key, _)| !self.is_new(key, reply)) {
-            return Ok(());
-        }
-        let given = match self.clock.index > self.contained {
-            true => Some(self.execute(&envelope, bytes)?),
-            false => None,
-        };
-        if let Some((key, retention)) = key {
-            let mut bytes = Vec::new();
-            let is_kept = (given.as_ref()).is_some_and(|it| codec::encode(it, &mut bytes).is_ok());
-            let until = self.clock.elapsed.saturating_add(retention);
-            self.keys.insert(key, until, is_kept.then_some(&bytes));
-        }
-        match (reply, given) {
-            (Some(reply), Some(given)) => answer(reply, given),
-            (Some(reply), None) => reply.fail(Error::AnswerLost),
-            (None, _) => {}
-        }
-        Ok(())
+        run.apply(&mut self.state)
     }
 
     fn size_bytes(&self) -> Option<u64> {

@@ -1,5 +1,7 @@
 //! Checks a state machine for the mistakes that let members diverge.
 
+mod batches;
+
 use std::fmt::{self, Debug};
 use std::io;
 use std::time::Duration;
@@ -37,6 +39,8 @@ pub enum DifferenceKind {
     ShallowFreeze,
     /// [`StateMachine::applied_index`] is not the index of the last command in the state.
     AppliedIndex,
+    /// [`StateMachine::apply_batch`] differs from `apply`, or does not answer each command.
+    Batch,
 }
 
 impl DifferenceKind {
@@ -62,6 +66,10 @@ impl DifferenceKind {
             Self::AppliedIndex => {
                 "store `Context::index` with every command, also one that changes nothing else, \
                  and include it in snapshots"
+            }
+            Self::Batch => {
+                "members split the log differently, so each command of a batch must see the effects \
+                 of those before it and use its own `Context`; store the index of the last one"
             }
         }
     }
@@ -92,6 +100,8 @@ impl std::error::Error for Difference {}
 ///   must agree with the first.
 /// - A frozen state is also written only after later commands, which must not have changed it.
 /// - A state with an [`applied_index`](StateMachine::applied_index) must report each command's index.
+/// - A state with an [`apply_batch`](StateMachine::apply_batch) gets the commands in one batch, singly
+///   and in random splits, and must agree with `apply`.
 ///
 /// `make` returns a new, empty state at each call; one on disk needs a new file each time. States
 /// are compared with `==`, so the order of a `HashMap` in a snapshot does not matter. Indexes and
@@ -193,7 +203,8 @@ impl<'a, S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Che
             DifferenceKind::Encoding,
             "an instance with decoded commands",
         )?;
-        self.snapshots()
+        self.snapshots()?;
+        self.batches()
     }
 
     fn is_point(&self) -> bool {

@@ -9,6 +9,7 @@ use raft_driver::server::{Call, Error};
 
 use super::ledger::{BONUS, Tally};
 use super::run::World;
+use super::sessions::Sessions;
 use super::{Flaw, Invariant, Operation};
 
 /// A node looks for expired calls at most about once per millisecond.
@@ -67,6 +68,7 @@ pub(super) struct Clients {
     seen: u64,
     refused: Vec<(u64, Error)>,
     unknown: Vec<u64>,
+    sessions: Sessions,
 }
 
 impl Clients {
@@ -80,11 +82,12 @@ impl Clients {
             seen: 0,
             refused: Vec::new(),
             unknown: Vec::new(),
+            sessions: Sessions::default(),
         }
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.commands.is_empty() && self.reads.is_empty()
+        self.commands.is_empty() && self.reads.is_empty() && self.sessions.is_idle()
     }
 
     pub(super) fn next_id(&mut self) -> u64 {
@@ -99,6 +102,10 @@ impl Clients {
             return;
         }
         let node = self.random.pick(&running);
+        if world.has(Operation::Sessions) && self.random.chance(500) {
+            let id = self.next_id();
+            return self.sessions.call(world, &mut self.random, node, id);
+        }
         let timeout = Duration::from_millis(self.random.pick(&[3, 100, 1500, 10_000, 10_000]));
         // The longest is the node's own.
         let timeout = Some(timeout).filter(|it| it.as_secs() < 10);
@@ -148,6 +155,7 @@ impl Clients {
     }
 
     pub(super) fn collect(&mut self, world: &mut World) {
+        self.sessions.collect(world);
         let mut commands = std::mem::take(&mut self.commands);
         commands.retain_mut(|(call, id, key)| {
             let result = call.poll_served(world);
@@ -219,6 +227,7 @@ impl Clients {
             Invariant::Durable.broken(format!("the members end with {tally:?}, after {last:?}"));
         }
         world.coverage.add("expired key", history.expired_keys);
+        world.coverage.add("batch", history.batches);
         drop(history);
         self.check_failures(world);
     }
@@ -228,6 +237,7 @@ impl Clients {
     pub(super) fn fork(&mut self, world: &mut World, count: u64) {
         self.check_failures(world);
         self.seen = self.seen.min(count);
+        self.sessions.fork();
     }
 
     fn check_failures(&mut self, world: &mut World) {
@@ -249,7 +259,7 @@ impl Clients {
     }
 }
 
-fn check_read(world: &World, node: u64, tally: Tally, least: u64) {
+pub(super) fn check_read(world: &World, node: u64, tally: Tally, least: u64) {
     if tally.count < least {
         Invariant::Linearizable.broken(format!("node {node} reads {tally:?} after {least}"));
     }

@@ -5,11 +5,12 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::{self, Read, Write};
+use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use raft_driver::raft_core::GroupId;
-use raft_driver::server::{Context, Digest, Frozen, SnapshotReader, StateMachine};
+use raft_driver::server::{Commands, Context, Digest, Frozen, SnapshotReader, StateMachine};
 
 use super::Invariant;
 
@@ -61,6 +62,8 @@ pub(super) struct History {
     /// Until when each key is remembered.
     pub(super) keys: HashMap<u64, Duration>,
     pub(super) expired_keys: u64,
+    /// How often several commands were applied together.
+    pub(super) batches: u64,
     pub(super) disks: BTreeMap<u64, Disk>,
     /// What each node's latest instance holds.
     pub(super) states: BTreeMap<u64, State>,
@@ -230,6 +233,65 @@ impl<const VERSION: u8> StateMachine for Ledger<VERSION> {
     fn sync(&mut self) -> io::Result<()> {
         self.store(|disk| disk.synced = disk.written);
         Ok(())
+    }
+}
+
+/// The old program with `apply_batch`. It takes some of the commands, and then applies them.
+pub(super) struct Batched(pub(super) Ledger);
+
+impl StateMachine for Batched {
+    type Command = Command;
+    type Answer = u64;
+    type Snapshot = Padded;
+    const DIGEST: Option<Digest<Padded>> = Some(Frozen::write);
+
+    fn apply(&mut self, _: Command, _: &Context) -> u64 {
+        unreachable!("a node calls only `apply_batch`")
+    }
+
+    fn apply_batch(&mut self, commands: &mut Commands<'_, Self>) {
+        let most = 1 << (self.0.state.tally.hash % 8);
+        let batch: Vec<_> = commands.take(most).collect();
+        self.0.oracle.history().batches += u64::from(batch.len() > 1);
+        for (command, context) in batch {
+            commands.answer(self.0.apply(command, &context));
+        }
+    }
+
+    fn freeze(&self) -> Padded {
+        self.0.freeze()
+    }
+
+    fn restore(&mut self, snapshot: Padded) -> io::Result<()> {
+        self.0.restore(snapshot)
+    }
+
+    fn applied_index(&self) -> Option<u64> {
+        self.0.applied_index()
+    }
+
+    fn size_bytes(&self) -> Option<u64> {
+        self.0.size_bytes()
+    }
+
+    fn owner(&self) -> Option<GroupId> {
+        self.0.owner()
+    }
+
+    fn set_owner(&mut self, cluster: GroupId) -> io::Result<()> {
+        self.0.set_owner(cluster)
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        self.0.sync()
+    }
+}
+
+impl Deref for Batched {
+    type Target = Ledger;
+
+    fn deref(&self) -> &Ledger {
+        &self.0
     }
 }
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use proof_kit::Random;
 use raft_driver::raft_core::GroupId;
-use raft_driver::server::{Call, Handle, Settings};
+use raft_driver::server::{Call, Handle, Position, Settings, StateMachine};
 
-use super::ledger::{Command, Ledger, Tally};
+use super::ledger::{Batched, Command, Ledger, Tally};
 use super::operator::NODES_MAX;
 use super::run::{ELECTION_MIN, World};
 use super::{Flaw, Operation};
@@ -95,7 +95,19 @@ impl Limits {
 
 enum Program {
     Old(Handle<Ledger<0>>),
+    Batched(Handle<Batched>),
     New(Handle<Ledger<1>>),
+}
+
+/// Makes a call with the handle of any program.
+macro_rules! call {
+    ($process:expr, |$handle:ident| $call:expr) => {
+        match &$process.program {
+            Program::Old($handle) => $call,
+            Program::Batched($handle) => $call,
+            Program::New($handle) => $call,
+        }
+    };
 }
 
 /// One start of a node. Its calls have the node's own timeout, unless they are given one.
@@ -104,35 +116,48 @@ pub(super) struct Process {
     pub(super) limits: Limits,
 }
 
-fn timed<const VERSION: u8>(
-    handle: &Handle<Ledger<VERSION>>,
-    timeout: Option<Duration>,
-) -> Handle<Ledger<VERSION>> {
+fn timed<S: StateMachine>(handle: &Handle<S>, timeout: Option<Duration>) -> Handle<S> {
     timeout.map_or_else(|| handle.clone(), |it| handle.with_timeout(it))
 }
 
 impl Process {
     pub(super) const fn version(&self) -> u8 {
         match self.program {
-            Program::Old(_) => 0,
+            Program::Old(_) | Program::Batched(_) => 0,
             Program::New(_) => 1,
         }
     }
 
     pub(super) fn execute(&self, timeout: Option<Duration>, command: &Command) -> Call<u64> {
-        match (&self.program, command.1.map(u64::to_le_bytes)) {
-            (Program::Old(it), Some(key)) => timed(it, timeout).execute_once(key, command),
-            (Program::New(it), Some(key)) => timed(it, timeout).execute_once(key, command),
-            (Program::Old(it), None) => timed(it, timeout).execute(command),
-            (Program::New(it), None) => timed(it, timeout).execute(command),
+        match command.1.map(u64::to_le_bytes) {
+            Some(key) => call!(self, |it| timed(it, timeout).execute_once(key, command)),
+            None => call!(self, |it| timed(it, timeout).execute(command)),
         }
     }
 
+    pub(super) fn execute_indexed(
+        &self,
+        timeout: Duration,
+        command: &Command,
+    ) -> Call<(u64, Position)> {
+        call!(self, |it| it.with_timeout(timeout).execute_indexed(command))
+    }
+
     pub(super) fn read(&self, timeout: Option<Duration>) -> Call<Tally> {
-        match &self.program {
-            Program::Old(it) => timed(it, timeout).read(|ledger| ledger.state.tally),
-            Program::New(it) => timed(it, timeout).read(|ledger| ledger.state.tally),
-        }
+        call!(self, |it| timed(it, timeout).read(|it| it.state.tally))
+    }
+
+    pub(super) fn read_after(&self, timeout: Duration, position: Position) -> Call<Tally> {
+        call!(self, |it| it
+            .with_timeout(timeout)
+            .read_after(position, |it| it.state.tally))
+    }
+
+    pub(super) fn watch(
+        &self,
+        look: impl Fn(Tally) -> Option<Tally> + Send + 'static,
+    ) -> Call<Tally> {
+        call!(self, |it| it.watch(move |it| look(it.state.tally)))
     }
 }
 
@@ -163,6 +188,10 @@ impl Arguments {
         let (settings, members) = (&self.limits.settings(), &self.members);
         let (cluster, oracle) = (&mut world.cluster, &world.oracle);
         let program = match self.version {
+            0 if id % 2 == u64::from(oracle.is_on_disk) => {
+                let state = Batched(oracle.open(id));
+                Program::Batched(cluster.start(id, settings, members, from, state)?)
+            }
             0 => Program::Old(cluster.start(id, settings, members, from, oracle.open(id))?),
             _ => Program::New(cluster.start(id, settings, members, from, oracle.open(id))?),
         };

@@ -58,6 +58,7 @@ impl Replica {
             }
         }
         self.deadlines.halt(&error);
+        self.applying.local.end_watches(&error);
     }
 
     /// Marks the journal as cleanly closed. Call it after [`halt`](Self::halt), with the jobs that

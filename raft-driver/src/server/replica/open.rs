@@ -31,7 +31,7 @@ use crate::admission::{Admission, Machine};
 use crate::files::prepare_journal;
 use crate::files::snapshots::{file_of, name_of, remove_leftovers};
 use crate::protocol::{CUT_SIZE, Engine, Hosted, Replay, Stored};
-use crate::server::applier::{App, Content, Extent, Format};
+use crate::server::applier::{App, Batch, Content, Extent, Format};
 use crate::server::envelope::{Body, Envelope, Note};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
@@ -225,29 +225,28 @@ impl Rebuilt {
         );
         while applied < base {
             fetcher.read_entries(&found.index.plan(applied, base, 4 << 20))?;
-            for entry in Entries::from_bytes(&fetcher.bytes).iter(applied.next()) {
-                applied = entry.id.index;
-                self.apply(&entry)?;
-            }
+            let entries = Entries::from_bytes(&fetcher.bytes).iter(applied.next());
+            self.apply(entries.inspect(|entry| applied = entry.id.index))?;
         }
         Ok(())
     }
 
-    fn apply(&mut self, entry: &Entry<'_>) -> io::Result<()> {
-        if entry.kind != EntryKind::Command {
-            return Ok(());
+    fn apply<'a>(&mut self, entries: impl Iterator<Item = Entry<'a>>) -> io::Result<()> {
+        let mut batch = Batch::default();
+        for entry in entries.filter(|entry| entry.kind == EntryKind::Command) {
+            let envelope = Envelope::read(entry.payload).filter(|_| self.format.has_envelopes);
+            match envelope.map(|it| it.body) {
+                Some(Body::Change {
+                    group,
+                    is_refused,
+                    change,
+                }) => drop(self.roster.apply(group, is_refused, &change)),
+                Some(Body::Note(Note::Floor(version))) => self.roster.raise_floor(version),
+                Some(Body::Command { .. } | Body::Note(Note::Verify)) | None => {}
+            }
+            batch.push_command(&entry, None);
         }
-        let envelope = Envelope::read(entry.payload).filter(|_| self.format.has_envelopes);
-        match envelope.map(|it| it.body) {
-            Some(Body::Change {
-                group,
-                is_refused,
-                change,
-            }) => drop(self.roster.apply(group, is_refused, &change)),
-            Some(Body::Note(Note::Floor(version))) => self.roster.raise_floor(version),
-            Some(Body::Command { .. } | Body::Note(Note::Verify)) | None => {}
-        }
-        Ok(self.app.apply(entry, None)?)
+        Ok(batch.replay(&mut *self.app)?)
     }
 
     /// Restarts the protocol after the commands that a state on disk contains. They are committed, though
@@ -269,9 +268,7 @@ impl Rebuilt {
         let applied = contained.min(last).max(base);
         let raft = recovered.restore(config, applied, seed).map_err(unusable)?;
         let indexes = (base.value()..applied.value()).map(|it| LogIndex::new(it).next());
-        for entry in indexes.filter_map(|index| raft.entry(index)) {
-            self.apply(&entry)?;
-        }
+        self.apply(indexes.filter_map(|index| raft.entry(index)))?;
         Ok(raft)
     }
 

@@ -182,9 +182,7 @@ impl Replica {
             Role::Leader if 2 * silent().count() >= voters(raft).count() => Waiting::Quorum {
                 silent: silent().collect(),
             },
-            _ if self.applying.is_full() || self.applying.stalled_at(env).is_some() => {
-                Waiting::Backlog
-            }
+            _ if self.applying.is_full() || self.applying.is_late(env) => Waiting::Backlog,
             Role::Leader if self.health.is_commit_stalled(env) => Waiting::Backlog,
             // It is in the log's configuration, but the list of members has not been delivered yet.
             Role::Follower
@@ -260,6 +258,8 @@ impl Replica {
         self.report.note_changes(env, &status);
         env.counters.calls_refused = env.shared.refused.load(Ordering::Relaxed);
         status.counters = env.counters;
+        let waiting = status.waiting.clone();
         env.shared.publish(status);
+        self.applying.local.review(waiting);
     }
 }

@@ -1,0 +1,85 @@
+//! The commands that a state applies together, as the state sees them.
+
+use std::fmt;
+use std::time::Duration;
+
+use super::prelude::*;
+use super::{Context, StateMachine};
+
+/// Where a batch comes from: the log, or `check_state`.
+pub(crate) trait Source<S: StateMachine + ?Sized> {
+    /// After `None` it returns nothing else.
+    fn next(&mut self) -> Option<(S::Command, Context)>;
+
+    /// For a state without batches: calls `apply`, and holds no answer back.
+    fn apply_each(&mut self, state: &mut S);
+}
+
+/// The committed commands for one call of [`StateMachine::apply_batch`], in the order of the log.
+/// It is an iterator with at least one item.
+pub struct Commands<'a, S: StateMachine + ?Sized> {
+    source: &'a mut dyn Source<S>,
+    /// The index of the first command.
+    index: u64,
+    taken: usize,
+    answers: Vec<S::Answer>,
+    is_batch: bool,
+}
+
+impl<'a, S: StateMachine + ?Sized> Commands<'a, S> {
+    /// Answers the oldest command that was taken and has no answer yet. Its caller gets the answer
+    /// after `apply_batch` has returned.
+    pub fn answer(&mut self, answer: S::Answer) {
+        self.answers.push(answer);
+    }
+
+    /// As [`Context::fail`], for the whole batch. None of its answers is sent.
+    pub fn fail(&self, error: impl fmt::Display) -> ! {
+        Context::new(self.index, Duration::ZERO).fail(error)
+    }
+
+    pub(super) fn apply_each(&mut self, state: &mut S) {
+        self.is_batch = false;
+        self.source.apply_each(state);
+    }
+
+    /// Calls `apply_batch`. Returns an answer for each command that it took, or `None` if the state
+    /// has no batches. An error says which rule it has broken.
+    pub(crate) fn pass(
+        state: &mut S,
+        source: &'a mut dyn Source<S>,
+        index: u64,
+    ) -> Result<Option<Vec<S::Answer>>, String> {
+        let mut commands = Commands {
+            source,
+            index,
+            taken: 0,
+            answers: Vec::new(),
+            is_batch: true,
+        };
+        state.apply_batch(&mut commands);
+        match (commands.taken, commands.answers.len()) {
+            _ if !commands.is_batch => Ok(None),
+            (taken @ 1.., answered) if taken == answered => Ok(Some(commands.answers)),
+            (taken, answered) => Err(format!(
+                "`apply_batch` took {taken} commands from index {index} on, and gave {answered} \
+                 answers; it must take at least one, and answer each once"
+            )),
+        }
+    }
+}
+
+impl<S: StateMachine + ?Sized> Iterator for Commands<'_, S> {
+    type Item = (S::Command, Context);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.source.next().inspect(|_| self.taken += 1)
+    }
+}
+
+impl<S: StateMachine + ?Sized> fmt::Debug for Commands<'_, S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("Commands");
+        fields.field("index", &self.index).finish_non_exhaustive()
+    }
+}

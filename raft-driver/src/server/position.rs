@@ -1,0 +1,42 @@
+//! The place of a command in one cluster's log, which a client can carry to another member.
+
+use std::fmt;
+use std::str::FromStr;
+
+use raft_core::GroupId;
+
+use super::Error;
+use super::prelude::*;
+
+/// Where a command stands in the log: from [`execute_indexed`](super::Handle::execute_indexed), for
+/// [`read_after`](super::Handle::read_after). As text it fits a header or a cookie: the cluster in
+/// hexadecimal, a hyphen, and the index.
+#[doc(alias("token", "revision", "zxid"))]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Position {
+    /// As [`Status::cluster`](super::Status::cluster). A restore or a recovery gives the cluster a
+    /// new id, because indexes repeat after it.
+    pub cluster: GroupId,
+    /// As [`Context::index`](super::Context::index).
+    pub index: u64,
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}-{}", self.cluster.value(), self.index)
+    }
+}
+
+impl FromStr for Position {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        let position = text.split_once('-').and_then(|(cluster, index)| {
+            let cluster = GroupId::new(u64::from_str_radix(cluster, 16).ok()?);
+            let index = index.parse().ok()?;
+            Some(Position { cluster, index })
+        });
+        let why = "a position is a cluster id in hexadecimal, a hyphen and an index";
+        position.ok_or_else(|| Error::Invalid(String::from(why)))
+    }
+}

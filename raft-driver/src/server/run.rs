@@ -1,0 +1,214 @@
+//! A run: consecutive entries that a [`StateMachine`] gets in one call of `apply_batch`.
+//!
+//! The clock and the idempotency keys advance with each entry as it is taken, so they do not depend
+//! on where runs end. Only the answers wait for the end, because a transaction may still fail.
+
+use std::any::Any;
+use std::time::{Duration, Instant, SystemTime};
+
+use raft_core::GroupId;
+
+use super::applier::Entries;
+use super::call::{Reply, Slot, answer};
+use super::commands::Source;
+use super::envelope::{Body, Envelope, Note};
+use super::keys::{Keys, Seen};
+use super::prelude::*;
+use super::typed::Clock;
+use super::{Commands, Context, Error, Position, StateMachine, Stop, codec};
+
+/// A run ends once its commands have this many bytes.
+const BYTES_MAX: usize = 1 << 20;
+
+/// Where the answer of a command goes.
+struct Caller<'a> {
+    reply: Option<&'a Reply>,
+    index: u64,
+    /// The number of its idempotency key's record.
+    record: Option<u64>,
+}
+
+type Step<'a, S> = (<S as StateMachine>::Command, Context, Caller<'a>);
+
+/// What a run changes beside the state.
+pub(super) struct Run<'a, 'b> {
+    pub(super) entries: &'b mut Entries<'a>,
+    pub(super) clock: &'b mut Clock,
+    pub(super) keys: &'b mut Keys,
+    /// The state contains the commands up to here, so they are not applied again.
+    pub(super) contained: u64,
+    pub(super) cluster: Option<GroupId>,
+}
+
+impl<'a> Run<'a, '_> {
+    pub(super) fn apply<S: StateMachine>(mut self, state: &mut S) -> Result<(), Stop> {
+        let Some(first) = self.step::<S>(&[])? else {
+            return Ok(());
+        };
+        let (index, bytes_left) = (first.1.index, self.entries.bytes_left());
+        let mut open = Open {
+            run: self,
+            first: Some(first),
+            callers: Vec::new(),
+            bytes_left,
+            began: None,
+            end: None,
+        };
+        let answers = Commands::pass(state, &mut open, index).map_err(Stop::State)?;
+        for (caller, given) in open.callers.iter().zip(answers.into_iter().flatten()) {
+            open.run.answer(caller, given);
+        }
+        open.end.unwrap_or(Ok(()))
+    }
+
+    /// Goes to the next command that the state has to apply. `held` are the callers that wait for
+    /// the end of this run.
+    #[inline]
+    fn step<S: StateMachine>(&mut self, held: &[Caller<'_>]) -> Result<Option<Step<'a, S>>, Stop> {
+        while let Some((entry, reply, rest)) = self.entries.split_first() {
+            let index = entry.id.index.value();
+            let envelope = Envelope::read(entry.payload).ok_or_else(|| {
+                Stop::State(format!(
+                    "the entry at index {index} has a newer format; upgrade this node"
+                ))
+            })?;
+            if let Body::Note(Note::Floor(floor)) = envelope.body
+                && floor > S::VERSION
+            {
+                return Err(Stop::State(format!(
+                    "the cluster has used version {floor} of the state machine since index {index}, \
+                     and this program has version {}; upgrade this node, because it cannot be \
+                     rolled back",
+                    S::VERSION
+                )));
+            }
+            // If the run ends before this entry, the next one repeats these two without effect.
+            self.clock.advance(entry.id, envelope.monotonic);
+            self.keys.expire(self.clock.elapsed);
+            let Body::Command { key, bytes } = envelope.body else {
+                *self.entries = rest;
+                continue;
+            };
+            let seen = key.map_or(Seen::New, |(key, _)| self.keys.look_up(key));
+            if !matches!(seen, Seen::New) {
+                if !held.is_empty() {
+                    // The first answer may be among those that are held back.
+                    return Ok(None);
+                }
+                reply.inspect(|reply| repeat::<S>(&seen, reply));
+                *self.entries = rest;
+                continue;
+            }
+            *self.entries = rest;
+            let until = |retention| self.clock.elapsed.saturating_add(retention);
+            let record = key.map(|(key, retention)| self.keys.insert(key, until(retention)));
+            if index <= self.contained {
+                reply.inspect(|reply| reply.fail(Error::AnswerLost));
+                continue;
+            }
+            let command = codec::decode(bytes).map_err(|error| {
+                Stop::State(format!(
+                    "the command at index {index}, written by version {} of the state machine, \
+                     cannot be read by this version {} ({error}); restart the node with a program \
+                     that reads it",
+                    envelope.version,
+                    S::VERSION
+                ))
+            })?;
+            let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(envelope.wall));
+            let context = Context {
+                index,
+                term: entry.id.term.value().into(),
+                time: time.unwrap_or(SystemTime::UNIX_EPOCH),
+                elapsed: Duration::from_micros(self.clock.elapsed),
+            };
+            let caller = Caller {
+                reply,
+                index,
+                record,
+            };
+            return Ok(Some((command, context, caller)));
+        }
+        Ok(None)
+    }
+
+    #[inline]
+    fn answer<T: serde::Serialize + Send + 'static>(&mut self, caller: &Caller<'_>, given: T) {
+        if let Some(record) = caller.record {
+            let mut bytes = Vec::new();
+            if codec::encode(&given, &mut bytes).is_ok() {
+                self.keys.keep_answer(record, &bytes);
+            }
+        }
+        let Some(reply) = caller.reply else {
+            return;
+        };
+        let (slot, index): (&dyn Any, _) = (&**reply, caller.index);
+        match (slot.downcast_ref::<Slot<T>>(), self.cluster) {
+            (Some(slot), _) => slot.finish(Ok(given)),
+            (None, Some(cluster)) => answer(reply, (given, Position { cluster, index })),
+            (None, None) => reply.fail(Error::Unknown),
+        }
+    }
+}
+
+/// Answers a command that is not applied because of its key.
+fn repeat<S: StateMachine>(seen: &Seen<'_>, reply: &Reply) {
+    match seen {
+        Seen::New | Seen::NoRoom => reply.fail(Error::Busy),
+        Seen::Applied(bytes) => match bytes.map(codec::decode::<S::Answer>) {
+            Some(Ok(earlier)) => answer(reply, earlier),
+            Some(Err(_)) | None => reply.fail(Error::AnswerLost),
+        },
+    }
+}
+
+/// A run while the state takes its commands.
+struct Open<'a, 'b, S: StateMachine> {
+    run: Run<'a, 'b>,
+    first: Option<Step<'a, S>>,
+    callers: Vec<Caller<'a>>,
+    /// Of the entries after the first command.
+    bytes_left: usize,
+    began: Option<Instant>,
+    /// An entry that cannot be read stops the node after the commands before it are answered.
+    end: Option<Result<(), Stop>>,
+}
+
+impl<'a, S: StateMachine> Open<'a, '_, S> {
+    fn step(&mut self) -> Result<Option<Step<'a, S>>, Stop> {
+        let entries = &self.run.entries;
+        let mut age = || self.began.get_or_insert_with(Instant::now).elapsed();
+        let is_over = entries.time_max.is_some_and(|most| age() >= most)
+            || self.bytes_left - entries.bytes_left() >= BYTES_MAX;
+        match self.first.take() {
+            Some(first) => Ok(Some(first)),
+            None if is_over => Ok(None),
+            None => self.run.step::<S>(&self.callers),
+        }
+    }
+}
+
+impl<S: StateMachine> Source<S> for Open<'_, '_, S> {
+    fn next(&mut self) -> Option<(S::Command, Context)> {
+        if self.end.is_none() {
+            match self.step() {
+                Ok(Some((command, context, caller))) => {
+                    self.callers.push(caller);
+                    return Some((command, context));
+                }
+                end => self.end = Some(end.map(drop)),
+            }
+        }
+        None
+    }
+
+    fn apply_each(&mut self, state: &mut S) {
+        let mut next = Ok(self.first.take());
+        while let Ok(Some((command, context, caller))) = next {
+            self.run.answer(&caller, state.apply(command, &context));
+            next = self.run.step::<S>(&[]);
+        }
+        self.end = next.err().map(Err);
+    }
+}

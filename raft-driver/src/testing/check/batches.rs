@@ -1,0 +1,74 @@
+//! Checks that `apply_batch` agrees with `apply`, wherever the commands are split.
+
+use std::fmt::Debug;
+use std::slice;
+
+use super::{Check, Difference, DifferenceKind, Follower, contexts, differ};
+use crate::server::commands::Source;
+use crate::server::prelude::*;
+use crate::server::{Commands, Context, StateMachine};
+use crate::testing::network::Random;
+
+const RANDOM_SPLITS: u64 = 6;
+
+impl<S: StateMachine<Command: Clone>> Source<S> for slice::Iter<'_, (S::Command, Context)> {
+    fn next(&mut self) -> Option<(S::Command, Context)> {
+        Iterator::next(self).cloned()
+    }
+
+    /// The other passes have checked `apply`.
+    fn apply_each(&mut self, _: &mut S) {}
+}
+
+impl<S: StateMachine<Command: Clone + Debug, Answer: PartialEq + Debug>> Check<'_, S> {
+    pub(super) fn batches(&mut self) -> Result<(), Difference> {
+        let steps: Vec<_> = self.commands.iter().cloned().zip(contexts()).collect();
+        if !self.split(&steps, || usize::MAX)? {
+            return Ok(());
+        }
+        self.split(&steps, || 1)?;
+        for seed in 0..RANDOM_SPLITS {
+            let (mut random, most) = (Random(seed), 2 << seed);
+            let len = || usize::try_from(1 + random.next() % most).unwrap_or(1);
+            self.split(&steps, len)?;
+        }
+        Ok(())
+    }
+
+    /// Offers batches of these lengths. Says whether the state has an `apply_batch` of its own.
+    fn split(
+        &mut self,
+        steps: &[(S::Command, Context)],
+        mut len: impl FnMut() -> usize,
+    ) -> Result<bool, Difference> {
+        let (mut first, kind) = ((self.make)(), DifferenceKind::Batch);
+        let mut batched = Follower {
+            state: (self.make)(),
+            kind,
+            origin: String::new(),
+        };
+        self.applied = 0;
+        while let rest @ [(_, Context { index, .. }), ..] = &steps[self.applied..] {
+            let mut offered = rest[..len().min(rest.len())].iter();
+            let passed = Commands::pass(&mut batched.state, &mut offered, *index);
+            let Some(answers) = passed.map_err(|what| self.found(kind, &what))? else {
+                return Ok(false);
+            };
+            let (batch, mut has_point) = (self.applied..self.applied + answers.len(), false);
+            batched.origin = format!("an instance that got commands[{batch:?}] as one batch");
+            for ((command, context), given) in rest.iter().zip(answers) {
+                let expected = first.apply(command.clone(), context);
+                self.applied += 1;
+                has_point |= self.is_point();
+                if let Some(contrast) = differ(&expected, &given) {
+                    let what = format!("{} gives another answer: {contrast}", batched.origin);
+                    return Err(self.found(kind, &what));
+                }
+            }
+            if has_point {
+                self.agree(&first, &batched)?;
+            }
+        }
+        Ok(true)
+    }
+}

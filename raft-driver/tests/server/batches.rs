@@ -1,0 +1,54 @@
+//! The bound in time of `apply_batch`, which only a node on real time has.
+
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
+use std::{io, thread};
+
+use raft_driver::server::{Builder, Commands, Context, StateMachine};
+
+use super::cluster::{NAME, SETTINGS, ended, status_when};
+
+/// Each command waits for a permit, takes longer than a batch may, and returns its index.
+struct Slow(Receiver<()>);
+
+impl StateMachine for Slow {
+    type Command = ();
+    type Answer = u64;
+    type Snapshot = ();
+
+    fn apply(&mut self, (): (), context: &Context) -> u64 {
+        let _ = self.0.recv();
+        thread::sleep(Duration::from_millis(11));
+        context.index
+    }
+
+    fn apply_batch(&mut self, commands: &mut Commands<'_, Self>) {
+        while let Some(((), context)) = commands.next() {
+            commands.answer(self.apply((), &context));
+        }
+    }
+
+    fn freeze(&self) {}
+
+    fn restore(&mut self, (): ()) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_slow_batch_ends_and_shows_its_answers_and_its_index_before_the_next() {
+    let (directory, (sender, receiver)) = (tempfile::tempdir().unwrap(), channel());
+    let builder = Builder::new(NAME, 1, &directory).settings(SETTINGS);
+    let node = (builder.bootstrap(&[(1, "127.0.0.1:0")], Slow(receiver))).unwrap();
+    // It is dropped before the node, which waits for `apply`.
+    let permits = sender;
+    let commit = |count| status_when(&node, |it| it.counters.commands_committed == count);
+    let first = node.execute(&());
+    commit(1);
+    let (second, third) = (node.execute(&()), node.execute(&()));
+    commit(3);
+    (0..2).for_each(|_| permits.send(()).unwrap());
+    let index = ended(second).unwrap();
+    status_when(&node, |it| it.applied_index >= index);
+    assert!(first.is_finished() && !third.is_finished());
+}
