@@ -2,6 +2,8 @@
 
 mod file;
 mod store;
+#[cfg(test)]
+mod tests;
 
 use std::ops::Bound;
 use std::process::ExitCode;

@@ -1,18 +1,18 @@
 //! A state machine in redb, with its own applied index.
 //!
-//! The Raft log makes a command durable, so `apply` commits without a sync. After a crash redb is
-//! back at its last durable commit. The applied index is in the same transactions as the data, so
-//! it tells the node which commands to apply again.
+//! The Raft log makes a command durable, so a batch of them is one transaction without a sync.
+//! After a crash redb is back at its last durable commit. The applied index is in the same
+//! transactions as the data, so it tells the node which commands to apply again.
 
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use raft_driver::GroupId;
-use raft_driver::server::{Context, StateMachine, Streamed};
+use raft_driver::server::{Commands, Context, StateMachine, Streamed};
 use redb::{
     Database, Durability, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _,
-    ReadableTableMetadata as _, TableDefinition, WriteTransaction,
+    ReadableTableMetadata as _, Table, TableDefinition, WriteTransaction,
 };
 use serde::{Deserialize, Serialize};
 
@@ -25,10 +25,22 @@ const OWNER: TableDefinition<'_, (), u64> = TableDefinition::new("owner");
 /// The values at one moment. Later commands do not change it.
 pub(crate) type View = ReadOnlyTable<&'static str, &'static [u8]>;
 
-#[derive(Serialize, Deserialize)]
+type Values<'a> = Table<'a, &'static str, &'static [u8]>;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Command {
     Put { key: String, value: Bytes },
     Delete { key: String },
+}
+
+impl Command {
+    /// Says whether the key existed.
+    fn run(self, values: &mut Values<'_>) -> Result<bool> {
+        Ok(match self {
+            Command::Put { key, value } => values.insert(key.as_str(), &value[..])?.is_some(),
+            Command::Delete { key } => values.remove(key.as_str())?.is_some(),
+        })
+    }
 }
 
 pub(crate) struct Store {
@@ -67,16 +79,12 @@ impl Store {
         Ok(self.database.begin_read()?.open_table(VALUES)?)
     }
 
-    fn write(&mut self, command: Command, index: u64) -> Result<bool> {
+    /// One transaction. `change` returns the index of its last command, and its result.
+    fn write<T>(&mut self, change: impl FnOnce(&mut Values<'_>) -> Result<(u64, T)>) -> Result<T> {
         let mut transaction = self.database.begin_write()?;
         transaction.set_durability(Durability::None)?;
-        let mut values = transaction.open_table(VALUES)?;
-        let existed = match command {
-            Command::Put { key, value } => values.insert(key.as_str(), &value[..])?.is_some(),
-            Command::Delete { key } => values.remove(key.as_str())?.is_some(),
-        };
-        drop(values);
-        self.commit(transaction, index).map(|()| existed)
+        let (index, result) = change(&mut transaction.open_table(VALUES)?)?;
+        self.commit(transaction, index).map(|()| result)
     }
 
     fn commit(&mut self, transaction: WriteTransaction, index: u64) -> Result<()> {
@@ -108,9 +116,21 @@ impl StateMachine for Store {
     type Snapshot = Streamed;
 
     fn apply(&mut self, command: Command, context: &Context) -> bool {
-        // A failure is no answer: the other members have applied the command. So the node stops.
-        let written = self.write(command, context.index);
+        let written = self.write(|values| Ok((context.index, command.run(values)?)));
         written.unwrap_or_else(|error| context.fail(file::explain(&self.path, error)))
+    }
+
+    fn apply_batch(&mut self, commands: &mut Commands<'_, Self>) {
+        let written = self.write(|values| {
+            let mut last = 0;
+            while let Some((command, context)) = commands.next() {
+                commands.answer(command.run(values)?);
+                last = context.index;
+            }
+            Ok((last, ()))
+        });
+        // A failure is no answer: the other members have applied the commands. So the node stops.
+        written.unwrap_or_else(|error| commands.fail(file::explain(&self.path, error)));
     }
 
     fn freeze(&self) -> Streamed {
