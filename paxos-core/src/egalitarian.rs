@@ -130,6 +130,17 @@
 //! quorum looks for *rivals*, which are conflicting instances that neither depend on it nor are
 //! among its dependencies.
 //!
+//! # Slow members
+//!
+//! Once a majority has answered, the owner waits half as long again for a fast quorum, and then
+//! takes the slow path. So a distant member, or one whose disk hangs, costs little more than a dead
+//! one. That wait is much shorter than [`Config::timeout`], so ask
+//! [`poll_timeout`](Egalitarian::poll_timeout) again after every call.
+//!
+//! A member whose own requests take more than two timeouts doubles its wait before a recovery, up
+//! to 64 times the usual one, and halves it when they are quick again. So a group whose links or
+//! disks become slow goes on, though it may drop some commands while it adapts.
+//!
 //! # What is proved, and what is only tested
 //!
 //! The recovery of 2013 is wrong, `[Sutra20]`. This module follows EPaxos\*, `[Ryabinin25]`, whose
@@ -157,7 +168,8 @@
 //! - The fast path has three writes in sequence: the proposal, the answers and the commit.
 //! - A command waits for the earlier commands of its owner, so under load a few conflicts delay
 //!   many commands. `docs/latency.md` in the repository has figures.
-//! - A command that depends on an instance of a dead member waits three or more timeouts.
+//! - A command that depends on an instance of a dead member waits three or more timeouts. One that
+//!   depends on an instance of a slow member waits for its commit, or as long.
 //! - Members are trusted. A forged frame causes no panic, but can corrupt the state or block the
 //!   group.
 
@@ -167,6 +179,7 @@ mod error;
 mod frame;
 mod instance;
 mod node;
+mod pace;
 mod recover;
 mod slot;
 mod state;

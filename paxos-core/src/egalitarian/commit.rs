@@ -7,10 +7,12 @@
 //! this member's state for one instance. Each handler returns a `Step`, which tells the node what
 //! to store and which members to send the slot's message to.
 
+use clocks::Instant;
 use quorum::{Member, MemberSet};
 
 use super::command::Command;
 use super::instance::{Ballot, Vector, fast_path_faults, quorum};
+use super::pace::Wait;
 use super::slot::{Phase, Role, Slot, Step};
 use super::wire::Value;
 
@@ -30,6 +32,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
             answered: MemberSet::single(me),
             agreed: MemberSet::single(me),
             union: *deps,
+            wait: Wait::ForWrite,
         };
         Step::Store(others::<N>(me))
     }
@@ -57,18 +60,20 @@ impl<C: Command, const N: usize> Slot<C, N> {
 
     /// Handles a reply to `PreAccept`. `amended` has the sender's dependencies if they differ from
     /// the proposal. The fast path does not wait for the `silent` members, which have not been
-    /// heard from for a timeout.
+    /// heard from for a timeout, and only briefly for the others.
     pub(super) fn on_pre_accepted(
         &mut self,
         me: Member,
         from: Member,
         amended: Option<&Vector<N>>,
         silent: MemberSet,
+        now: Instant,
     ) -> Step {
         let Role::PreAccepting {
             answered,
             agreed,
             union,
+            wait,
         } = &mut self.role
         else {
             return Step::Nothing;
@@ -83,13 +88,15 @@ impl<C: Command, const N: usize> Slot<C, N> {
             (self.phase, self.role) = (Phase::Decided, Role::Idle);
             return Step::Store(MemberSet::EMPTY);
         }
+        if answered.len() < quorum(N) {
+            return Step::Nothing;
+        }
         // Take the slow path if too many members disagree or are silent to leave a fast quorum.
-        if answered.len() >= quorum(N)
-            && ((*answered | silent) - *agreed).len() > fast_path_faults(N)
-        {
+        if ((*answered | silent) - *agreed).len() > fast_path_faults(N) {
             let deps = *union;
             return self.begin_accept(me, Some(deps));
         }
+        wait.on_majority(now);
         Step::Nothing
     }
 

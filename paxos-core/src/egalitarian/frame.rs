@@ -15,7 +15,7 @@ use super::Frame;
 use super::command::{Command, set_bits};
 use super::commit::others;
 use super::error::InputError;
-use super::instance::{Instance, Vector, members};
+use super::instance::{Instance, Vector, members, quorum};
 use super::node::{Egalitarian, increment};
 use super::slot::{Phase, Slot, Step};
 use super::state::State;
@@ -60,6 +60,11 @@ impl<const N: usize> Peers<N> {
         (self.silent, self.silent_this_period) = (self.silent_this_period, others::<N>(me));
         self.needs_status = others::<N>(me);
     }
+
+    /// Whether the members that are not silent, this one included, are a majority.
+    pub(super) const fn hears_majority(&self) -> bool {
+        self.silent.len() + quorum(N) <= N
+    }
 }
 
 impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, N, W, K> {
@@ -96,7 +101,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             _ if from == self.me => return Err(InputError::OtherMember),
             [STATUS, rest @ ..] => self.on_status(from, Reader(rest))?,
             [SNAPSHOT, rest @ ..] => self.on_snapshot(Reader(rest))?,
-            _ => self.on_messages(from, reader)?,
+            _ => self.on_messages(now, from, reader)?,
         }
         let sender = MemberSet::single(from);
         self.peers.silent_this_period = self.peers.silent_this_period - sender;
@@ -106,7 +111,12 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     }
 
     #[inline]
-    fn on_messages(&mut self, from: Member, mut reader: Reader<'_>) -> Result<(), InputError> {
+    fn on_messages(
+        &mut self,
+        now: Instant,
+        from: Member,
+        mut reader: Reader<'_>,
+    ) -> Result<(), InputError> {
         let mut is_rest_validated = false;
         loop {
             let (mut deps, mut command) = (Vector::ZERO, None);
@@ -117,6 +127,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
                 Message::<C, N>::read(&mut rest, from, &mut Vector([0; N]), &mut None)?;
             }
             is_rest_validated = true;
+            self.read_clock(now);
             self.on_message(from, message);
             if reader.0.is_empty() {
                 return Ok(());
@@ -145,13 +156,14 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         let Some(slot) = self.window.get_or_create(instance) else {
             return;
         };
-        let silent = self.peers.silent;
+        let (silent, now) = (self.peers.silent, self.clock.now());
+        let request_age = slot.role.is_coordinator().then_some(slot.age);
         let step = match (kind, message.value) {
             (Kind::Commit, value) => slot.on_commit(value),
             // A fast-path decision is being written. The commit is broadcast once it is durable.
             _ if slot.phase == Phase::Decided => Step::Nothing,
-            (Kind::Agreed, _) => slot.on_pre_accepted(me, from, None, silent),
-            (Kind::Amended(deps), _) => slot.on_pre_accepted(me, from, Some(deps), silent),
+            (Kind::Agreed, _) => slot.on_pre_accepted(me, from, None, silent, now),
+            (Kind::Amended(deps), _) => slot.on_pre_accepted(me, from, Some(deps), silent, now),
             (Kind::Accept, value) => slot.on_accept(sender, ballot, value),
             (Kind::Recover, _) => slot.on_recover(sender, ballot),
             _ if ballot != slot.promised => Step::Nothing,
@@ -163,6 +175,14 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             (Kind::Validated(verdict), _) => slot.on_validated(me, from, *verdict),
             (Kind::PreAccept, _) | (Kind::Validate, None) => Step::Nothing,
         };
+        if let Some(age) = request_age
+            && !matches!(step, Step::Nothing | Step::Send(_))
+        {
+            self.backoff.on_ended(age);
+            if !kind.is_request() && !matches!(kind, Kind::Commit) {
+                self.backoff.on_answered(age);
+            }
+        }
         let must_validate = matches!(step, Step::Validate(_));
         if matches!((kind, &step), (Kind::Accepted, Step::Commit(_))) {
             increment(&mut self.counters.slow_commits);

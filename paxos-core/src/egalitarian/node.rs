@@ -14,7 +14,8 @@ use super::commit::others;
 use super::error::{InputError, ProposeError};
 use super::frame::Peers;
 use super::instance::{Instance, members};
-use super::slot::{Phase, Step};
+use super::pace::{Backoff, Wait};
+use super::slot::{Phase, Role, Step};
 use super::state::State;
 use super::storage::{Journal, Recovered};
 use super::window::{Ring, Window};
@@ -31,7 +32,8 @@ pub struct Config {
     pub cluster: u32,
     /// The timer period. Allow for a few round trips, each including a write to storage. A request
     /// is repeated after one to two timeouts, and another member recovers the instance after three
-    /// or more. Each member reports its progress to the others once per timeout.
+    /// or more, or later while [round trips are slow](super#slow-members). Each member reports its
+    /// progress to the others once per timeout.
     pub timeout: Duration,
 }
 
@@ -129,6 +131,7 @@ pub struct Egalitarian<C: Command, const N: usize, const W: usize, const K: usiz
     pub(super) deadline: Option<Instant>,
     /// The latest clock reading, with detection of a clock that was set back.
     pub(super) clock: Latest,
+    pub(super) backoff: Backoff,
     pub(super) counters: Counters,
 }
 
@@ -159,6 +162,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             timeout,
             deadline: now.checked_add(timeout),
             clock: Latest::new(now),
+            backoff: Backoff::default(),
             counters: Counters::default(),
         };
         node.execute();
@@ -358,15 +362,18 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         self.execute();
     }
 
-    /// Turns fast-path decisions into commits once they are durable. `stored` has a bit for each
-    /// slot of this member's ring that has just been written.
-    pub(super) fn commit_decided(&mut self, stored: u64) {
+    /// Starts to time the proposals that are now durable, and turns durable fast-path decisions
+    /// into commits. `stored` has a bit for each slot of this member's ring that has been written.
+    pub(super) fn on_stored(&mut self, stored: u64) {
         let (owner, others) = (self.me, others::<N>(self.me));
         for index in set_bits(stored) {
-            if let Some(ring) = self.window.rings.get_mut(owner.index())
-                && let Some(slot) = ring.slots.get_mut(index)
-                && slot.phase == Phase::Decided
-            {
+            let ring = self.window.rings.get_mut(owner.index());
+            let Some(slot) = ring.and_then(|ring| ring.slots.get_mut(index)) else {
+                continue;
+            };
+            if let Role::PreAccepting { wait, .. } = &mut slot.role {
+                *wait = Wait::ForMajority(self.clock.now());
+            } else if slot.phase == Phase::Decided {
                 slot.phase = Phase::Committed;
                 let number = slot.number;
                 increment(&mut self.counters.fast_commits);
@@ -376,7 +383,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     }
 }
 
-/// For model checkers: the state of the protocol, without times, tickets and counters.
+/// For model checkers: the state of the protocol, without times, backoff, tickets and counters.
 impl<C, const N: usize, const W: usize, const K: usize> Hash for Egalitarian<C, N, W, K>
 where
     C: Command<Part: Hash, Output: Hash> + Hash,

@@ -6,11 +6,12 @@
 //! An *instance* is one position in the command sequence of one member, its *owner*. A *rival* of a
 //! proposal is a conflicting instance that neither depends on it nor is among its dependencies.
 
-use clocks::{BufferTooSmall, Canonical, DecodeError};
+use clocks::{BufferTooSmall, Canonical, DecodeError, Instant};
 use quorum::{Member, MemberSet};
 
 use super::command::{Access, Command};
 use super::instance::{Ballot, Instance, Vector};
+use super::pace::Wait;
 use super::wire::{Kind, Message, Reader, Value, Verdict, require};
 
 /// How far the instance has got at this member.
@@ -41,6 +42,7 @@ pub(super) enum Role<const N: usize> {
         answered: MemberSet,
         agreed: MemberSet,
         union: Vector<N>,
+        wait: Wait,
     },
     /// The coordinator of the slow path, collecting replies to `Accept`.
     Accepting {
@@ -48,6 +50,29 @@ pub(super) enum Role<const N: usize> {
     },
     /// The coordinator of a recovery.
     Recovering(Recovery<N>),
+}
+
+impl<const N: usize> Role<N> {
+    /// Whether this member waits for the replies to a request of its own.
+    #[inline]
+    pub(super) const fn is_coordinator(&self) -> bool {
+        matches!(
+            self,
+            Self::PreAccepting { .. } | Self::Accepting { .. } | Self::Recovering(_)
+        )
+    }
+
+    /// When the owner stops waiting for a fast quorum, if a majority has replied.
+    #[inline]
+    pub(super) const fn slow_path_at(&self) -> Option<Instant> {
+        match self {
+            Self::PreAccepting {
+                wait: Wait::ForFastQuorum(deadline),
+                ..
+            } => Some(*deadline),
+            _ => None,
+        }
+    }
 }
 
 /// What the coordinator of a recovery has learnt.
@@ -102,7 +127,7 @@ pub(super) struct Slot<C, const N: usize> {
     pub(super) proposed: Option<Vector<N>>,
     pub(super) role: Role<N>,
     /// Timeouts since the latest change became durable.
-    pub(super) age: u8,
+    pub(super) age: u16,
 }
 
 impl<C: Command, const N: usize> Slot<C, N> {

@@ -99,15 +99,16 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
     ///
     /// [`ForeignTicket`] if another node or an earlier incarnation issued the ticket.
     pub fn handle_persisted(&mut self, now: Instant, ticket: &Ticket) -> Result<(), ForeignTicket> {
-        if self.journal.is_outstanding(ticket)? {
+        let is_outstanding = self.journal.is_outstanding(ticket)?;
+        self.read_clock(now);
+        if is_outstanding {
             self.journal.is_writing = false;
             let own = self.window.rings.get(self.me.index());
             // This member's own slots that were in the write and have not changed since.
             let stored = own.map_or(0, |ring| ring.writing & !ring.changed);
             (self.window.rings.iter_mut()).for_each(|ring| ring.writing = 0);
-            self.commit_decided(stored);
+            self.on_stored(stored);
         }
-        self.read_clock(now);
         Ok(())
     }
 

@@ -1,4 +1,5 @@
-//! A member's only timer, which retransmits requests, starts recoveries and sends the status.
+//! A member's timers. The periodic one retransmits requests, starts recoveries and sends the
+//! status. The others end the waits for a fast quorum.
 //!
 //! An *instance* is one position in the command sequence of one member, its *owner*. Its *age* is
 //! the number of timeouts since it last changed. The *window* holds the `W` instances of each owner
@@ -10,29 +11,50 @@ use quorum::Member;
 use super::command::Command;
 use super::instance::{Ballot, Instance, members};
 use super::node::Egalitarian;
+use super::pace::Backoff;
 use super::slot::Role;
 use super::window::Ring;
 
 /// The age at which a request is retransmitted. It is 2 because the first timeout can fire right
 /// after the request.
-const RETRANSMIT_AGE: u8 = 2;
+const RETRANSMIT_AGE: u16 = 2;
 
 impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, N, W, K> {
-    /// When [`handle_timeout`](Self::handle_timeout) should be called next.
+    /// When [`handle_timeout`](Self::handle_timeout) should be called next. A frame can bring this
+    /// time forward.
     #[inline]
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let deadlines = [self.deadline, self.clock.poll_timeout()];
-        deadlines.into_iter().flatten().min()
+        let own = self.window.slots_after(self.me, &self.state.executed);
+        let waits = own.filter_map(|slot| slot.role.slow_path_at());
+        deadlines.into_iter().flatten().chain(waits).min()
     }
 
-    /// Fires the timer if it is due. A call before [`poll_timeout`](Self::poll_timeout) does
+    /// Fires the timers that are due. A call before [`poll_timeout`](Self::poll_timeout) does
     /// nothing.
     #[inline]
     pub fn handle_timeout(&mut self, now: Instant) {
         self.read_clock(now);
         if self.deadline.is_some_and(|at| at <= self.clock.now()) {
             self.on_timeout();
+        }
+        self.end_waits();
+    }
+
+    /// Takes the slow path in this member's instances that have waited long enough for the fast one.
+    fn end_waits(&mut self) {
+        let (owner, now) = (self.me, self.clock.now());
+        for previous in self.state.executed.at(owner)..self.window.highest_known().at(owner) {
+            let number = previous + 1;
+            let instance = Instance { owner, number };
+            if let Some(slot) = self.window.get(instance)
+                && slot.role.slow_path_at().is_some_and(|at| at <= now)
+                && let Some(slot) = self.window.get_or_create(instance)
+            {
+                let step = slot.retransmit(owner);
+                self.apply_step(instance, step);
+            }
         }
     }
 
@@ -70,7 +92,12 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
             && let Some(slot) = self.window.get_or_create(instance)
         {
             slot.age = slot.age.saturating_add(1);
-            if slot.age >= recovery_age::<N>(self.me, instance.owner, slot.promised) {
+            if slot.age >= recovery_age::<N>(self.me, instance.owner, slot.promised, self.backoff) {
+                // A member that is cut off learns nothing about round trips. If it backed off, it
+                // would recover late after the partition.
+                if slot.role.is_coordinator() && self.peers.hears_majority() {
+                    self.backoff.on_ended(slot.age);
+                }
                 self.recover(instance);
             } else if slot.age >= RETRANSMIT_AGE {
                 let is_recovering = matches!(slot.role, Role::Recovering(_));
@@ -87,8 +114,15 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
 /// The age at which `me` takes over from the coordinator of `promised`.
 ///
 /// The member after the coordinator waits 4 timeouts, the next one 5, and so on, with the
-/// coordinator itself last. The wait doubles in rounds 2 and 3, and again from round 4 on.
-fn recovery_age<const N: usize>(me: Member, owner: Member, promised: Ballot) -> u8 {
+/// coordinator itself last. The wait doubles in rounds 2 and 3, and again from round 4 on, or as
+/// often as `backoff` says if that is more.
+fn recovery_age<const N: usize>(
+    me: Member,
+    owner: Member,
+    promised: Ballot,
+    backoff: Backoff,
+) -> u16 {
     let turn = (me.index() + 2 * N - 1 - promised.coordinator(owner)) % N;
-    u8::try_from((4 + turn) << (promised.round() / 2).min(2)).unwrap_or(u8::MAX)
+    let doublings = (promised.round() / 2).min(2).max(backoff.doublings.into());
+    u16::try_from((4 + turn) << doublings).unwrap_or(u16::MAX)
 }

@@ -7,6 +7,7 @@ mod group;
 mod histories;
 mod machine;
 mod oracle;
+mod pace;
 mod rounds;
 mod simulation;
 

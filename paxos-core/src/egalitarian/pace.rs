@@ -1,0 +1,73 @@
+//! How long a member waits, which it learns from the round trips of its own requests.
+//!
+//! One slow member must not hold up the others, so an owner that has a majority's replies waits
+//! only briefly for a fast quorum ([`Wait`]). A slow group must go on, so a member whose requests
+//! take several timeouts starts its recoveries later ([`Backoff`]). Safety depends on neither.
+
+use core::hash::{Hash, Hasher};
+
+use clocks::{Duration, Instant};
+
+/// The timing of an owner's `PreAccept`.
+///
+/// A corrected clock can leave these times far in the future. The periodic timer then ends the
+/// wait, as it does whenever it is earlier.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub(super) enum Wait {
+    /// The proposal is not durable yet.
+    ForWrite,
+    /// The proposal became durable, and so could be sent, at this time.
+    ForMajority(Instant),
+    /// A majority has replied. The slow path begins at this time.
+    ForFastQuorum(Instant),
+}
+
+impl Wait {
+    /// Sets the deadline, once: half as long again as the majority took. Members at about the same
+    /// distance reply within that, and it adds at most a quarter to the slow path's round trips.
+    #[inline]
+    pub(super) const fn on_majority(&mut self, now: Instant) {
+        if let Self::ForMajority(sent) = *self {
+            // Rounded up, so that a coarse clock has to tick before the wait ends.
+            let wait = Duration::from_micros(now.saturating_since(sent).as_micros() / 2 + 1);
+            *self = Self::ForFastQuorum(now.saturating_add(wait));
+        }
+    }
+}
+
+/// Times are no part of the state that a model checker compares.
+impl Hash for Wait {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
+}
+
+/// How often this member has doubled the time after which it recovers an instance.
+///
+/// Only its own requests count. A member that reaches a majority quickly therefore still takes over
+/// from a slow or dead one quickly. An *age* is the number of timeouts that a request has waited.
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub(super) struct Backoff {
+    pub(super) doublings: u8,
+}
+
+impl Backoff {
+    const DOUBLINGS_MAX: u8 = 6;
+
+    /// A request has ended, answered or not. Doubles if it took more than half of the shortest wait
+    /// for a recovery, which is four timeouts before any doubling.
+    #[inline]
+    pub(super) const fn on_ended(&mut self, age: u16) {
+        if self.doublings < Self::DOUBLINGS_MAX && age > 2 << self.doublings {
+            self.doublings += 1;
+        }
+    }
+
+    /// A quorum has answered a request. Halves if it took at most an eighth of that wait.
+    #[inline]
+    pub(super) const fn on_answered(&mut self, age: u16) {
+        if self.doublings > 0 && age <= 1 << (self.doublings - 1) {
+            self.doublings -= 1;
+        }
+    }
+}
