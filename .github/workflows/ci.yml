@@ -35,7 +35,7 @@ jobs:
           - name: files
             command: cargo xtask files mishaps deploy
           - name: manual
-            command: cargo xtask clients course ntp playground
+            command: cargo xtask clients course c-api ntp playground
           - name: models
             command: cargo xtask simulate proof loom
           - name: firmware

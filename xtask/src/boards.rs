@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
+use crate::c_api;
 use crate::cluster;
 use crate::live;
 use crate::size_report::{self, Size};
@@ -103,7 +104,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     size_report::compare_instructions(context, &sysroot)?;
     cluster::run(context, &sysroot)?;
     lamps::run(context, &sysroot)?;
-    live::run(context, &sysroot)
+    live::run(context, &sysroot)?;
+    c_api::in_qemu(context)
 }
 
 /// Runs clippy on the whole workspace, and checks that its lockfile is current.

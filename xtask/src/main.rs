@@ -6,6 +6,7 @@
 mod big_endian;
 mod boards;
 mod book;
+mod c_api;
 mod clients;
 mod cluster;
 mod compat;

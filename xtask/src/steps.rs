@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 use crate::big_endian;
 use crate::boards;
 use crate::book;
+use crate::c_api;
 use crate::clients;
 use crate::compat;
 use crate::course;
@@ -170,6 +171,11 @@ pub(crate) const STEPS: &[Step] = &[
         word: "boards",
         what: "the core crates run on six CPUs in QEMU, with the instruction counts of docs/flash-and-ram.md",
         run: boards::step,
+    },
+    Step {
+        word: "c-api",
+        what: "raft-c builds with CMake, and its C tests and the manual's program pass under the sanitizers",
+        run: c_api::step,
     },
     Step {
         word: "ntp",

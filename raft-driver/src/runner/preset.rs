@@ -92,6 +92,11 @@ impl Preset {
         self.heartbeat_interval
     }
 
+    /// The shortest and the longest election timeout.
+    pub const fn election_timeout(&self) -> (Duration, Duration) {
+        (self.election_timeout_min, self.election_timeout_max)
+    }
+
     /// A deadline for the application's calls, which have none of their own. It outlasts the loss
     /// of the leader and two split votes.
     pub const fn call_timeout(&self) -> Duration {

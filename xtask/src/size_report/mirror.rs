@@ -21,8 +21,9 @@ const FIRMWARE_CRATES: [&str; 2] = ["board", "instructions"];
 
 /// The drivers, journals, links and `learn/chains`, with their dev-dependencies, which cargo also
 /// resolves.
-const DRIVER: [&str; 11] = [
+const DRIVER: [&str; 12] = [
     "raft-driver",
+    "raft-c",
     "paxos-driver",
     "pbft-driver",
     "replication-driver",

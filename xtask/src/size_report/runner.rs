@@ -4,6 +4,8 @@
 //! link only without any panic. Instead their calls are read from the machine code, and every chain
 //! that reaches the panic handler must pass through that one panic.
 
+use std::path::Path;
+
 use anyhow::{Result, anyhow, ensure};
 
 use super::mirror::Mirror;
@@ -28,13 +30,16 @@ edition = "2024"
 [dependencies]
 raft-driver = { path = "../raft-driver", default-features = false, features = ["quiet", "reads", "runner"] }
 links = { path = "../links", features = ["can"] }
+raft-c = { path = "../raft-c", optional = true }
 serde.workspace = true
 [features]
-default = ["raft-driver/default"]
+default = ["raft-driver/default", "dep:raft-c"]
 "#;
 
 /// The most flash that the first runner may take. `--write` refuses more, so growth is a decision.
 const BUDGET_BYTES: u64 = 114_000;
+/// The most that the first program of raft-c may add to that runner.
+const C_BUDGET_BYTES: u64 = 3_072;
 
 /// The name of each row, and what its program does. The others are compared with the first.
 const PROGRAMS: [(&str, &str); 4] = [
@@ -52,8 +57,21 @@ const PROGRAMS: [(&str, &str); 4] = [
         "block_on(runner(AsyncFlash(Stub, RANGE), can))",
     ),
 ];
+/// The rows of raft-c, and the functions that each adds to the one before.
+const C_PROGRAMS: [(&str, &str); 2] = [
+    (
+        "`raft-c`, sealed datagrams",
+        "init poll receive execute read peek remove_member transfer_leadership",
+    ),
+    (
+        "`raft-c` with all its functions and error texts",
+        "preset cancel status next_event forget deinit strerror",
+    ),
+];
 /// The negative control: a future with another panic.
 const CAN_PANIC: &str = "block_on(async { eventually(black_box(&[0][..])).await[1] })";
+/// The number of the first program of raft-c.
+const C_FIRST: usize = PROGRAMS.len() + 1;
 
 // Parts of the names of functions that are never inlined.
 const PANIC_HANDLER: &str = "rust_begin_unwind";
@@ -80,11 +98,19 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         let path = format!("runners/src/bin/runner-{index}.rs");
         mirror.0.write(&path, &program)?;
     }
+    let mut names = String::new();
+    for (index, (_, added)) in C_PROGRAMS.iter().enumerate() {
+        names.extend(added.split(' ').map(|name| format!("quorate_{name} ")));
+        let program = include_str!("raft_c.rs.in").replace("NAMES", &names);
+        let path = format!("runners/src/bin/runner-{}.rs", C_FIRST + index);
+        mirror.0.write(&path, &program)?;
+    }
     let build = |words: &[&str], more_flags: &str| {
         let mut cargo = mirror.cargo(context, sysroot, &["build", "--release", "-p", "runners"]);
         let flags = format!("'-Zemit-stack-sizes', '-Clink-arg=--emit-relocs'{more_flags}");
         cargo.args(words).args(["--target", CORTEX_M4, "--config"]);
         cargo.arg(format!("target.'cfg(not(unix))'.rustflags=[{flags}]"));
+        cargo.envs([("QUORATE_STATE_BYTES", "1"), ("QUORATE_COMMAND_BYTES", "1")]);
         context.run(cargo.env("RUSTC_BOOTSTRAP", "1"))
     };
     build(&[], "")?;
@@ -131,6 +157,14 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         flash <= BUDGET_BYTES,
         "the runner takes {flash} bytes of flash, and its budget is {BUDGET_BYTES}"
     );
+    for (index, (name, _)) in C_PROGRAMS.iter().enumerate() {
+        rows.push(c_row(name, &path(C_FIRST + index), node)?);
+    }
+    let added = Size::of(&path(C_FIRST))?.flash.saturating_sub(flash);
+    ensure!(
+        added <= C_BUDGET_BYTES,
+        "raft-c adds {added} bytes of flash to the runner, and its budget is {C_BUDGET_BYTES}"
+    );
     let smallest = ["--no-default-features", "--bin", "runner-1"];
     build(&smallest, ", '--cfg=raft_core_no_lanes'")?;
     let (name, panic) = (
@@ -146,4 +180,24 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         meaning: MEANING,
         rows,
     })
+}
+
+/// A row of raft-c, each of whose functions is an entry. `node` is the flash of the first row.
+fn c_row(name: &str, program: &Path, node: u64) -> Result<Vec<String>> {
+    let (functions, entries) = Functions::read(program, "FUNCTIONS")?;
+    let mut depths = [0; PHASES.len()];
+    for entry in entries {
+        let panic = functions.chain(entry, PANIC_HANDLER, FINISHED_FUTURE);
+        ensure!(panic.is_none(), "{name} can panic: {panic:#?}");
+        for (phase, deepest) in depths.iter_mut().enumerate() {
+            let mut others = PHASES.to_vec();
+            others.remove(phase);
+            let depth = functions.depth_without(entry, &others.concat());
+            *deepest = u64::from(depth.map_err(|why| anyhow!("{name}: {why}"))?).max(*deepest);
+        }
+    }
+    let flash = Size::of(program)?.flash;
+    let [replay, build, serve] = depths;
+    let figures = [flash, flash.saturating_sub(node), replay.max(build), serve].map(figure);
+    Ok([name.to_owned()].into_iter().chain(figures).collect())
 }

@@ -1,0 +1,95 @@
+# Builds raft-c with cargo, as the target `quorate`. Add this folder with add_subdirectory, as a Zephyr
+# module, or as an ESP-IDF component. It must stay inside the repository.
+#
+#   QUORATE_STATE_BYTES, ...   the sizes of include/quorate.h; Kconfig sets them where there is one
+#   QUORATE_RUST_TARGET        such as thumbv7em-none-eabihf; it must match the C compiler's float ABI
+#   QUORATE_CARGO_DIR          cargo's build folder, which only one configuration may use at a time
+
+if(ESP_PLATFORM)
+  idf_component_register()
+elseif(CMAKE_VERSION VERSION_LESS 3.16)
+  message(FATAL_ERROR "Quorate needs CMake 3.16")
+endif()
+if((ESP_PLATFORM OR DEFINED ZEPHYR_CURRENT_MODULE_DIR) AND NOT CONFIG_QUORATE)
+  return()
+endif()
+
+find_program(QUORATE_CARGO cargo)
+if(NOT QUORATE_CARGO)
+  message(FATAL_ERROR "Quorate needs cargo; install Rust with rustup")
+endif()
+set(cargo ${QUORATE_CARGO} rustc)
+set(float_abi eabi)
+if(CONFIG_FP_HARDABI)
+  set(float_abi eabihf)
+endif()
+
+if(QUORATE_RUST_TARGET)
+  set(target ${QUORATE_RUST_TARGET})
+elseif(CONFIG_IDF_TARGET_ARCH_XTENSA)
+  set(target xtensa-${IDF_TARGET}-none-elf)
+  set(cargo ${QUORATE_CARGO} +esp rustc -Zbuild-std=core)
+elseif(CONFIG_IDF_TARGET_ESP32P4)
+  set(target riscv32imafc-unknown-none-elf)
+elseif(CONFIG_IDF_TARGET_ARCH_RISCV OR (CONFIG_RISCV AND NOT CONFIG_64BIT AND NOT CONFIG_FLOAT_HARD))
+  set(target riscv32imc-unknown-none-elf)
+elseif(CONFIG_CPU_CORTEX_M0 OR CONFIG_CPU_CORTEX_M0PLUS)
+  set(target thumbv6m-none-eabi)
+elseif(CONFIG_CPU_CORTEX_M3)
+  set(target thumbv7m-none-eabi)
+elseif(CONFIG_CPU_CORTEX_M4 OR CONFIG_CPU_CORTEX_M7)
+  set(target thumbv7em-none-${float_abi})
+elseif(CONFIG_CPU_CORTEX_M23)
+  set(target thumbv8m.base-none-eabi)
+elseif(CONFIG_ARMV8_M_MAINLINE)
+  set(target thumbv8m.main-none-${float_abi})
+elseif(NOT CMAKE_CROSSCOMPILING)
+  execute_process(COMMAND rustc --print host-tuple OUTPUT_VARIABLE target OUTPUT_STRIP_TRAILING_WHITESPACE)
+endif()
+if(NOT target)
+  message(FATAL_ERROR "Set QUORATE_RUST_TARGET to your CPU's line in `rustc --print target-list`")
+endif()
+
+add_library(quorate INTERFACE)
+target_include_directories(quorate INTERFACE ${CMAKE_CURRENT_LIST_DIR}/include)
+
+set(environment CARGO_PROFILE_RELEASE_OPT_LEVEL=s CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1
+                CARGO_PROFILE_RELEASE_PANIC=abort)
+if(CMAKE_CROSSCOMPILING)
+  list(APPEND environment CARGO_PROFILE_RELEASE_LTO=fat)
+endif()
+foreach(size STATE_BYTES STATE_VERSION COMMAND_BYTES WINDOW_BYTES FRAME_BYTES MTU_BYTES MEMBERS
+             FLASH_WORD_BYTES FLASH_PAGE_BYTES NODE_BYTES)
+  if(DEFINED CONFIG_QUORATE_${size})
+    set(QUORATE_${size} ${CONFIG_QUORATE_${size}})
+  endif()
+  if(DEFINED QUORATE_${size})
+    # Cargo needs a decimal number.
+    math(EXPR value "${QUORATE_${size}}")
+    list(APPEND environment QUORATE_${size}=${value})
+    target_compile_definitions(quorate INTERFACE QUORATE_${size}=${value})
+  endif()
+endforeach()
+
+if(NOT QUORATE_CARGO_DIR)
+  set(QUORATE_CARGO_DIR ${CMAKE_CURRENT_BINARY_DIR}/cargo)
+endif()
+set(library ${QUORATE_CARGO_DIR}/${target}/release/libraft_c.a)
+# It always runs, because only cargo knows what is out of date.
+add_custom_target(quorate_cargo
+  COMMAND ${CMAKE_COMMAND} -E env ${environment}
+          ${cargo} --release --locked --package raft-c --features standalone --crate-type staticlib
+          --target ${target} --target-dir ${QUORATE_CARGO_DIR}
+  WORKING_DIRECTORY ${CMAKE_CURRENT_LIST_DIR}
+  BYPRODUCTS ${library}
+  USES_TERMINAL VERBATIM)
+add_dependencies(quorate quorate_cargo)
+target_link_libraries(quorate INTERFACE ${library})
+if(ESP_PLATFORM)
+  # The linker must take the program's function even if it comes before the library.
+  target_link_libraries(${COMPONENT_LIB} INTERFACE quorate "-u quorate_app_apply")
+elseif(DEFINED ZEPHYR_CURRENT_MODULE_DIR)
+  zephyr_link_libraries(quorate)
+elseif(target MATCHES linux)
+  target_link_libraries(quorate INTERFACE pthread dl m)
+endif()

@@ -1,0 +1,5 @@
+version: "0.1.0"
+description: Raft for firmware, with storage, encryption and rejoining
+license: MIT OR Apache-2.0
+dependencies:
+  idf: ">=5.0"

@@ -1,0 +1,222 @@
+//! The functions of `quorate.h`, which documents them. They check what can be checked of their
+//! arguments, and turn results into codes.
+//!
+//! # Safety
+//!
+//! The caller keeps the header's rules: a pointer that is neither null nor misaligned is valid for
+//! its type or its length, the node's memory is zeroed or holds what this library left there, no
+//! other argument points into it, and one thread at a time uses it.
+
+use core::ffi::{c_char, c_int, c_void};
+use core::ptr::NonNull;
+
+use raft_driver::Instant;
+
+use crate::Command;
+use crate::error::{self, Error};
+use crate::host::PACKET_BYTES;
+use crate::node::{Node, Phase, Request};
+use crate::sizes::{COMMAND_BYTES, HASH};
+use crate::types::{Config, Event, Info, Timers, node_id};
+
+fn code(body: impl FnOnce() -> Result<(), Error>) -> c_int {
+    body().map_or_else(|error| error as c_int, |()| 0)
+}
+
+fn checked<T>(pointer: *const T) -> Result<NonNull<T>, Error> {
+    let pointer = NonNull::new(pointer.cast_mut()).filter(|it| it.is_aligned());
+    pointer.ok_or(Error::Argument)
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_preset(
+    out: *mut Timers,
+    link: u32,
+    rate: u32,
+    boards: u8,
+) -> c_int {
+    code(|| {
+        let out = checked(out)?;
+        let timers = Timers::preset(link, rate, boards.into()).ok_or(Error::Timers)?;
+        // SAFETY: it is checked, and so valid for its type.
+        unsafe { out.write(timers) };
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_init(
+    node: *mut Node,
+    bytes: usize,
+    config: *const Config,
+) -> c_int {
+    code(|| {
+        checked(node)?;
+        let config = checked(config)?;
+        // SAFETY: the hash comes first in every layout. The rest is read only if the hash matches.
+        if bytes < size_of::<Node>() || unsafe { config.cast::<u32>().read() } != HASH {
+            return Err(Error::Sizes);
+        }
+        // SAFETY: the memory is zeroed or was left by this library.
+        match unsafe { Node::at(node, Phase::Outside) } {
+            // SAFETY: the memory is aligned, long enough and holds no node. The configuration has our
+            // layout and lies outside it, and the header binds its callbacks.
+            Err(Error::NoNode) => unsafe { Node::build(node, config.as_ref()) },
+            Err(error) => Err(error),
+            Ok(_) => Err(Error::Running),
+        }
+    })
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_poll(
+    node: *mut Node,
+    now_us: u64,
+    wake_us: *mut u64,
+) -> c_int {
+    code(|| {
+        // SAFETY: the memory is zeroed or was left by this library.
+        let node = unsafe { Node::at(node, Phase::Outside) }?;
+        let wake_us = checked(wake_us)?;
+        let wake = node.poll(Instant::from_micros(now_us))?;
+        // SAFETY: it is checked, and so valid for its type.
+        unsafe { wake_us.write(wake.as_micros()) };
+        node.check_running().map(drop)
+    })
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_receive(
+    node: *mut Node,
+    from: u8,
+    frame: *const c_void,
+    len: usize,
+) -> c_int {
+    code(|| {
+        // SAFETY: the memory is zeroed or was left by this library.
+        let node = unsafe { Node::at(node, Phase::Outside) }?.check_running()?;
+        let frame = checked(frame.cast::<u8>())?;
+        if len > PACKET_BYTES {
+            return Err(Error::Argument);
+        }
+        // SAFETY: it is checked, and so valid for its length.
+        let frame = unsafe { core::slice::from_raw_parts(frame.as_ptr(), len) };
+        node.host.deliver(node_id(from)?, frame)
+    })
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_execute(
+    node: *mut Node,
+    token: u32,
+    command: *const c_void,
+    len: usize,
+) -> c_int {
+    code(|| {
+        // SAFETY: the memory is zeroed or was left by this library.
+        let node = unsafe { Node::at(node, Phase::Outside) }?;
+        let bytes = checked(command.cast::<u8>())?;
+        // SAFETY: it is checked, and so valid for its length.
+        let bytes = || unsafe { core::slice::from_raw_parts(bytes.as_ptr(), len) };
+        let command = (len <= COMMAND_BYTES).then(bytes).and_then(Command::new);
+        node.start(token, Request::Execute(command.ok_or(Error::TooLarge)?))
+    })
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_read(node: *mut Node, token: u32) -> c_int {
+    // SAFETY: the memory is zeroed or was left by this library.
+    code(|| unsafe { Node::at(node, Phase::Outside) }?.start(token, Request::Read))
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_remove_member(
+    node: *mut Node,
+    token: u32,
+    id: u8,
+) -> c_int {
+    // SAFETY: the memory is zeroed or was left by this library.
+    code(|| unsafe { Node::at(node, Phase::Outside) }?.start(token, Request::Remove(node_id(id)?)))
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_transfer_leadership(node: *mut Node, token: u32) -> c_int {
+    // SAFETY: the memory is zeroed or was left by this library.
+    code(|| unsafe { Node::at(node, Phase::Outside) }?.start(token, Request::Transfer))
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_cancel(node: *mut Node, token: u32) -> c_int {
+    // SAFETY: the memory is zeroed or was left by this library.
+    code(|| unsafe { Node::at(node, Phase::Outside) }?.cancel(token))
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_peek(
+    node: *mut Node,
+    out: *mut c_void,
+    len: usize,
+) -> c_int {
+    code(|| {
+        // SAFETY: the memory is zeroed or was left by this library.
+        let node = unsafe { Node::at(node, Phase::Notifying) }?.check_running()?;
+        let out = checked(out.cast::<u8>())?;
+        let copied = node.handle.peek(|state| {
+            let bytes = state.0.get(..len).ok_or(Error::Argument)?;
+            // SAFETY: it is checked, and so valid for its length, and it lies outside the node.
+            unsafe { out.as_ptr().copy_from_nonoverlapping(bytes.as_ptr(), len) };
+            Ok(())
+        });
+        copied.unwrap_or(Err(Error::NotReady))
+    })
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_status(node: *mut Node, out: *mut Info) -> c_int {
+    code(|| {
+        // SAFETY: the memory is zeroed or was left by this library.
+        let node = unsafe { Node::at(node, Phase::Notifying) }?.check_running()?;
+        // SAFETY: it is checked, and so valid for its type.
+        unsafe { checked(out)?.write(Info::of(&node.handle)) };
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_next_event(node: *mut Node, out: *mut Event) -> c_int {
+    let mut count = 0;
+    let error = code(|| {
+        // SAFETY: the memory is zeroed or was left by this library.
+        let node = unsafe { Node::at(node, Phase::Outside) }?;
+        let out = checked(out)?;
+        if let Some(event) = node.next_event() {
+            // SAFETY: it is checked, and so valid for its type.
+            unsafe { out.write(event) };
+            count = 1;
+        }
+        Ok(())
+    });
+    error + count
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_forget(node: *mut Node) -> c_int {
+    // SAFETY: the memory is zeroed or was left by this library.
+    code(|| unsafe { Node::at(node, Phase::Outside) }?.forget())
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_deinit(node: *mut Node) -> c_int {
+    code(|| {
+        // SAFETY: the memory is zeroed or was left by this library.
+        unsafe { Node::at(node, Phase::Outside) }?;
+        // SAFETY: the line above has found it, and kept no reference.
+        unsafe { Node::destroy(node) };
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
+pub(crate) extern "C" fn quorate_strerror(error: c_int) -> *const c_char {
+    error::text(error).as_ptr()
+}

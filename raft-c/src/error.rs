@@ -1,0 +1,102 @@
+//! The error codes of `quorate.h`, their texts, and the runner's errors that each stands for.
+
+use core::ffi::{CStr, c_int};
+
+use raft_driver::Failure;
+use raft_driver::flashlog::{self, OpenError};
+use raft_driver::runner::{self, CallError};
+
+macro_rules! errors {
+    ($($name:ident = $code:literal, $text:literal;)*) => {
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        #[repr(i8)]
+        pub(crate) enum Error {
+            $($name = $code,)*
+        }
+
+        #[cfg(test)]
+        pub(crate) const ALL: &[Error] = &[$(Error::$name),*];
+
+        pub(crate) fn text(code: c_int) -> &'static CStr {
+            match code {
+                0 => c"no error",
+                $($code => $text,)*
+                _ => c"not an error code of Quorate",
+            }
+        }
+    };
+}
+
+errors! {
+    Argument = -1, c"a pointer is null or misaligned, or a length or an id is out of range";
+    Sizes = -2, c"pass sizeof(quorate_node) and QUORATE_SIZES, with the sizes of the library's build";
+    Ids = -3, c"give ids up to 254, and 1 to QUORATE_MEMBERS different seeds";
+    Secrets = -4, c"the key or the entropy is zero; make them random";
+    Timers = -5, c"the link or its rate is unknown, or the timers are not in rising order";
+    NoNode = -6, c"the node is not initialised, or is a copy";
+    Running = -7, c"the node is running; call quorate_deinit first";
+    InCallback = -8, c"called from a callback; call it after quorate_poll has returned";
+    Busy = -9, c"the node is busy; poll and try again";
+    Token = -10, c"a new call needs a free token, and quorate_cancel one in flight";
+    Time = -11, c"the time went back; use a monotonic 64-bit clock";
+    NotReady = -12, c"the node is starting; poll and try again";
+    TooLarge = -13, c"the command is too long; shorten it, or raise the sizes";
+    Unknown = -14, c"the call may or may not take effect";
+    Stopped = -15, c"the node has stopped; see the result of quorate_poll";
+    NotAMember = -16, c"the node is not a member";
+    NoOtherVoter = -17, c"no other voter could take over; let another node join first";
+    Flash = -18, c"the flash callbacks keep failing";
+    Damaged = -19, c"the journal is damaged; erase the range, or replace the board";
+    Foreign = -20, c"the range holds other data; correct it, or erase it";
+    Range = -21, c"the range is too small, or not whole pages";
+    RolledBack = -22, c"the flash is an older copy; check the id, and call quorate_forget";
+    Superseded = -23, c"another board has taken this id; if it is gone, call quorate_forget";
+    DuplicateId = -24, c"another running board has this id";
+    Unreadable = -25, c"the state or the log is of another version or size; update the firmware";
+    Config = -26, c"Raft refuses the timers or the sizes; use a preset, or raise the window and the frame";
+    Fault = -27, c"Raft or the link has stopped; restart, and if that repeats, erase the range";
+}
+
+impl From<CallError> for Error {
+    fn from(error: CallError) -> Self {
+        match error {
+            CallError::TooLarge | CallError::StateTooLarge => Self::TooLarge,
+            CallError::Stopped => Self::Stopped,
+            CallError::NotAMember => Self::NotAMember,
+            CallError::NoOtherVoter => Self::NoOtherVoter,
+            _ => Self::Unknown,
+        }
+    }
+}
+
+impl<E> From<OpenError<E>> for Error {
+    fn from(error: OpenError<E>) -> Self {
+        match error {
+            OpenError::Journal(flashlog::Error::Flash(_)) => Self::Flash,
+            OpenError::Journal(flashlog::Error::BufferTooShort(_)) => Self::Unreadable,
+            OpenError::Journal(flashlog::Error::Full) | OpenError::Unsupported(_) => Self::Range,
+            OpenError::Foreign | OpenError::Geometry { .. } => Self::Foreign,
+            _ => Self::Damaged,
+        }
+    }
+}
+
+impl<E> From<runner::Error<OpenError<E>, ()>> for Error {
+    fn from(error: runner::Error<OpenError<E>, ()>) -> Self {
+        use runner::Error as Runner;
+        match error {
+            Runner::Storage(error) => error.into(),
+            Runner::ForeignJournal => Self::Foreign,
+            Runner::RangeTooSmall { .. } | Runner::Node(Failure::Full) => Self::Range,
+            Runner::RolledBack => Self::RolledBack,
+            Runner::Superseded => Self::Superseded,
+            Runner::Link(links::Error::StartReused { .. }) => Self::DuplicateId,
+            Runner::SnapshotTooLarge { .. }
+            | Runner::UnreadableState
+            | Runner::UnreadableCommand { .. }
+            | Runner::Node(Failure::Restore(_)) => Self::Unreadable,
+            Runner::Node(Failure::Config(_)) => Self::Config,
+            _ => Self::Fault,
+        }
+    }
+}

@@ -1,0 +1,352 @@
+//! A node in the C program's memory: the runner's future, those of two calls, and the loop that
+//! polls them.
+//!
+//! The parts refer to each other as `'static`. That is sound because those references are stored
+//! only inside the node, the node is used only at the address at which it was built, and all parts
+//! end together. They own nothing outside it, unless `raft-driver` has its feature `std`.
+//!
+//! A callback may call the API while a future holds `&mut` references into the node. So every part
+//! that changes is in a cell, there is never a `&mut Node`, and [`Phase`] keeps such a call away from
+//! the futures.
+
+use core::cell::{Cell, UnsafeCell};
+use core::convert::Infallible;
+use core::future::poll_fn;
+use core::mem::MaybeUninit;
+use core::pin::{Pin, pin};
+use core::sync::atomic::Ordering;
+use core::task::{Context, Poll};
+
+use raft_driver::runner::{self, BlockingFlash, CallError, Handle, Settings};
+use raft_driver::{Instant, NodeId};
+
+use crate::error::Error;
+use crate::host::{Callbacks, Host, NEVER, Port, Reassembler, Wire};
+use crate::sizes::{FRAME_BYTES, MEMBERS, NODE_BYTES, WINDOW_BYTES};
+use crate::state::SNAPSHOT_BYTES;
+use crate::types::{Config, Event};
+use crate::{Command, Resources, State};
+
+/// The runner yields once for each message, so this bounds the time that a poll takes.
+const ROUNDS_MAX: usize = 64;
+/// As many as the runner has in flight.
+const CALLS: usize = 2;
+/// It is odd, so the mark of an aligned node is never zero.
+const MAGIC: usize = 0x5175_6f71;
+
+const _: () = {
+    assert!(align_of::<Node>() == 8);
+    assert!(
+        size_of::<Node>() <= NODE_BYTES,
+        "a node needs more than QUORATE_NODE_BYTES; set that to a larger number"
+    );
+};
+
+type Runner = runner::Runner<
+    'static,
+    State,
+    BlockingFlash<Port>,
+    Wire,
+    Port,
+    WINDOW_BYTES,
+    SNAPSHOT_BYTES,
+    FRAME_BYTES,
+    MEMBERS,
+>;
+
+/// How far inside the library the program is. A function names the last phase in which it works.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Phase {
+    Outside,
+    /// In `done`, while no future is being polled.
+    Notifying,
+    Polling,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Unpolled,
+    Forgetting,
+    Running,
+    Stopped(Error),
+}
+
+pub(crate) enum Request {
+    Execute(Command),
+    Read,
+    Remove(NodeId),
+    Transfer,
+}
+
+#[repr(C)]
+pub(crate) struct Node {
+    /// Its address XOR [`MAGIC`], which a copy does not match. It comes first, so that nothing else
+    /// is read from memory that holds no node.
+    mark: usize,
+    phase: Cell<Phase>,
+    stage: Cell<Stage>,
+    /// A call's room holds a future exactly while it has a token.
+    tokens: [Cell<Option<u32>>; CALLS],
+    pub(crate) handle: Handle<'static, State>,
+    pub(crate) host: Host,
+    key: [u8; 32],
+    seeds: [NodeId; MEMBERS],
+    calls: [Room<{ future_bytes(call) }>; CALLS],
+    serving: Room<{ future_bytes(serve) }>,
+    reassembler: UnsafeCell<MaybeUninit<Reassembler>>,
+    resources: UnsafeCell<MaybeUninit<Resources>>,
+}
+
+/// Memory for the future of an `async fn`. That type has no name, so the function stands for it.
+#[repr(C, align(8))]
+struct Room<const BYTES: usize>(UnsafeCell<MaybeUninit<[u8; BYTES]>>);
+
+const fn future_bytes<A, B, F>(_: fn(A, B) -> F) -> usize {
+    size_of::<F>()
+}
+
+impl<const BYTES: usize> Room<BYTES> {
+    fn of<A, B, F>(&self, _: fn(A, B) -> F) -> *mut F {
+        const { assert!(size_of::<F>() <= BYTES && align_of::<F>() <= 8) };
+        self.0.get().cast()
+    }
+}
+
+/// Not inlined, so that the frames of the calls are not on the stack below those of the runner.
+///
+/// # Safety
+///
+/// The future is initialised and stays at its address, and nothing else uses it during this call.
+#[inline(never)]
+unsafe fn poll<F: Future>(future: *mut F, context: &mut Context<'_>) -> Poll<F::Output> {
+    // SAFETY: the caller promises it.
+    unsafe { Pin::new_unchecked(&mut *future) }.poll(context)
+}
+
+/// It never finishes, so it is never polled after it has.
+async fn serve(mut runner: Runner, stage: &'static Cell<Stage>) -> Infallible {
+    loop {
+        let forgotten = match stage.replace(Stage::Running) {
+            Stage::Forgetting => runner.forget().await,
+            Stage::Unpolled | Stage::Running | Stage::Stopped(_) => Ok(()),
+        };
+        stage.set(Stage::Stopped(match forgotten {
+            Ok(()) => runner.run().await.into(),
+            Err(error) => error.into(),
+        }));
+        poll_fn(|_| match stage.get() == Stage::Forgetting {
+            true => Poll::Ready(()),
+            false => Poll::Pending,
+        })
+        .await;
+    }
+}
+
+async fn call(handle: &'static Handle<'static, State>, request: Request) -> Result<u32, CallError> {
+    match &request {
+        Request::Execute(command) => handle.execute(command).await,
+        Request::Read => handle.read(|_| 0).await,
+        Request::Remove(node) => handle.remove_member(*node).await.map(|()| 0),
+        Request::Transfer => handle.transfer_leadership().await.map(|()| 0),
+    }
+}
+
+impl Node {
+    /// Builds a node field by field, because a whole one would not fit a task's stack.
+    ///
+    /// # Safety
+    ///
+    /// `node` is aligned, writable and not in use, and the callbacks are as [`Callbacks::of`] requires.
+    pub(crate) unsafe fn build(node: *mut Self, config: &Config) -> Result<(), Error> {
+        // SAFETY: the caller promises it.
+        let callbacks = unsafe { Callbacks::of(config) }.ok_or(Error::Argument)?;
+        config.check()?;
+        // SAFETY: the caller lends all of the memory, and each field is written before a reference to
+        // it is made, unless it is `MaybeUninit`. The runner gets the only references to the insides
+        // of `reassembler` and `resources`. The module's documentation says why they may be `'static`.
+        unsafe {
+            (&raw mut (*node).phase).write(Cell::new(Phase::Outside));
+            (&raw mut (*node).stage).write(Cell::new(Stage::Unpolled));
+            (&raw mut (*node).tokens).write([const { Cell::new(None) }; CALLS]);
+            (&raw mut (*node).host).write(Host::new(callbacks, config.flash_end));
+            (&raw mut (*node).key).write(config.key);
+            (&raw mut (*node).seeds).write(config.seeds.map(|id| NodeId::new(id.into())));
+            let port = Port(&(*node).host);
+            let wire = Wire {
+                host: &(*node).host,
+                reassembler: in_place(
+                    &mut *(*node).reassembler.get(),
+                    || const { Reassembler::new() },
+                ),
+                number: 0,
+            };
+
+            let (id, seeds) = (NodeId::new(config.id.into()), &(*node).seeds);
+            let seeds = seeds.get(..config.seed_count.into()).unwrap_or_default();
+            let settings = Settings::new(id, seeds, &(*node).key, config.entropy);
+            let (handle, runner) = runner::new(
+                config.timers.apply(settings),
+                BlockingFlash(port, config.flash_start..config.flash_end),
+                wire,
+                port,
+                in_place(&mut *(*node).resources.get(), || const { Resources::new() }),
+            );
+            (&raw mut (*node).handle).write(handle);
+            let serving = (*node).serving.of(serve);
+            serving.write(serve(runner, &(*node).stage));
+            (&raw mut (*node).mark).write(node.addr() ^ MAGIC);
+        }
+        Ok(())
+    }
+
+    /// Ends a node, and zeroes its memory.
+    ///
+    /// # Safety
+    ///
+    /// [`at`](Self::at) has found it in [`Phase::Outside`], and that reference is not used again.
+    pub(crate) unsafe fn destroy(node: *mut Self) {
+        // SAFETY: `build` has written the future, and no poll is in progress. Dropping it calls no
+        // callback, and the zeros then clear the mark, so it is not used again.
+        unsafe {
+            // A Rust program on a host may turn `std` on, and then the future has buffers on the
+            // heap. Firmware is spared the code.
+            if cfg!(not(target_os = "none")) {
+                (*node).serving.of(serve).drop_in_place();
+            }
+            node.write_bytes(0, 1);
+        }
+    }
+
+    /// The node at this address, if the program is no further inside the library than `phase_max`.
+    ///
+    /// # Safety
+    ///
+    /// `node` is null, misaligned, or points to initialised memory that no other thread uses and that
+    /// only this library has changed since a node was built there. The result is dropped before the
+    /// API function returns.
+    #[inline(never)]
+    pub(crate) unsafe fn at(node: *mut Self, phase_max: Phase) -> Result<&'static Self, Error> {
+        if node.is_null() || !node.is_aligned() {
+            return Err(Error::Argument);
+        }
+        // SAFETY: the caller promises that the first word can be read.
+        if unsafe { node.cast::<usize>().read() } != node.addr() ^ MAGIC {
+            return Err(Error::NoNode);
+        }
+        // SAFETY: `build` writes the mark last, so there is a whole node that has not moved.
+        let node = unsafe { &*node };
+        match node.phase.get() <= phase_max {
+            true => Ok(node),
+            false => Err(Error::InCallback),
+        }
+    }
+
+    pub(crate) fn check_running(&self) -> Result<&Self, Error> {
+        match self.stage.get() {
+            Stage::Stopped(error) => Err(error),
+            Stage::Unpolled | Stage::Forgetting | Stage::Running => Ok(self),
+        }
+    }
+
+    /// Polls until nothing is woken, and returns when to poll again. Like `start` and `cancel`, it
+    /// is only for a node that [`at`](Self::at) has found in [`Phase::Outside`].
+    pub(crate) fn poll(&'static self, now: Instant) -> Result<Instant, Error> {
+        let host = &self.host;
+        if now < host.now.get() {
+            return Err(Error::Time);
+        }
+        host.now.set(now);
+        let waker = host.waker();
+        let context = &mut Context::from_waker(&waker);
+        let is_idle = (0..ROUNDS_MAX).any(|_| {
+            host.is_woken.store(false, Ordering::Relaxed);
+            host.deadline.set(NEVER);
+            self.round(context);
+            !host.is_woken.load(Ordering::Relaxed)
+        });
+        // A node that pauses after a flash failure takes no frames, and must not block the next.
+        host.arrived.set(None);
+        self.phase.set(Phase::Outside);
+        Ok(if is_idle { host.deadline.get() } else { now })
+    }
+
+    /// The runner is not polled between the end of a read and its `done`, so it cannot restart from
+    /// an older state before the program has peeked.
+    fn round(&self, context: &mut Context<'_>) {
+        self.phase.set(Phase::Polling);
+        // SAFETY: `build` has written this future, and the phase keeps callbacks from reaching it.
+        let Poll::Pending = unsafe { poll(self.serving.of(serve), context) };
+        for (slot, room) in self.tokens.iter().zip(&self.calls) {
+            let Some(token) = slot.get() else { continue };
+            // SAFETY: it has a token, so `start` has written the future. Polling it calls no callback.
+            if let Poll::Ready(result) = unsafe { poll(room.of(call), context) } {
+                // A finished future holds nothing to drop.
+                slot.set(None);
+                self.phase.set(Phase::Notifying);
+                self.host.done(token, result.map_err(Error::from));
+            }
+        }
+    }
+
+    #[inline(never)]
+    pub(crate) fn start(&'static self, token: u32, request: Request) -> Result<(), Error> {
+        self.check_running()?;
+        if self.find(Some(token)).is_some() {
+            return Err(Error::Token);
+        }
+        // If `forget` fails, the runner does not end the calls that wait for it.
+        let free = self.find(None);
+        let free = free.filter(|_| self.stage.get() != Stage::Forgetting);
+        let (slot, room) = free.ok_or(Error::Busy)?;
+        // SAFETY: the room has no token, so nothing uses it.
+        unsafe { room.of(call).write(call(&self.handle, request)) };
+        slot.set(Some(token));
+        Ok(())
+    }
+
+    pub(crate) fn cancel(&self, token: u32) -> Result<(), Error> {
+        let (slot, room) = self.find(Some(token)).ok_or(Error::Token)?;
+        slot.set(None);
+        // SAFETY: it had a token, so it holds a future, and no poll is in progress.
+        unsafe { room.of(call).drop_in_place() };
+        Ok(())
+    }
+
+    fn find(
+        &self,
+        token: Option<u32>,
+    ) -> Option<(&Cell<Option<u32>>, &Room<{ future_bytes(call) }>)> {
+        let mut calls = self.tokens.iter().zip(&self.calls);
+        calls.find(|(slot, _)| slot.get() == token)
+    }
+
+    pub(crate) fn next_event(&'static self) -> Option<Event> {
+        let waker = self.host.waker();
+        let context = &mut Context::from_waker(&waker);
+        while let Poll::Ready(event) = pin!(self.handle.next_event()).poll(context) {
+            if let Some(event) = Event::of(event) {
+                return Some(event);
+            }
+        }
+        None
+    }
+
+    /// A running node is refused, which spares the code that would drop the future of `run`.
+    pub(crate) fn forget(&self) -> Result<(), Error> {
+        if self.stage.get() == Stage::Running {
+            return Err(Error::Running);
+        }
+        if self.tokens.iter().any(|slot| slot.get().is_some()) {
+            return Err(Error::Busy);
+        }
+        self.stage.set(Stage::Forgetting);
+        Ok(())
+    }
+}
+
+/// In a function of its own, the compiler copies a constant straight to its place, and not through the
+/// stack.
+#[inline(never)]
+fn in_place<T>(room: &mut MaybeUninit<T>, make: impl FnOnce() -> T) -> &mut T {
+    room.write(make())
+}

@@ -1,0 +1,123 @@
+//! The state and the commands of a C program, as a [`StateMachine`].
+//!
+//! A `StateMachine` has no context, so the program's two functions are found by the linker.
+
+use core::ffi::{c_int, c_void};
+use core::fmt;
+
+use raft_driver::runner::{self, StateMachine};
+use serde::de::{Error, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::sizes::{COMMAND_BYTES, FRAME_BYTES, MEMBERS, STATE_BYTES, STATE_VERSION, WINDOW_BYTES};
+
+unsafe extern "C" {
+    fn quorate_app_apply(state: *mut c_void, command: *const c_void, len: usize) -> u32;
+    fn quorate_app_upgrade(
+        state: *mut c_void,
+        version: u8,
+        old: *const c_void,
+        len: usize,
+    ) -> c_int;
+}
+
+/// The version, the state's length in up to three bytes, and the state.
+pub(crate) const SNAPSHOT_BYTES: usize = STATE_BYTES + 4;
+
+/// The memory of a Rust member, with the sizes of the C nodes.
+pub type Resources = runner::Resources<State, WINDOW_BYTES, SNAPSHOT_BYTES, FRAME_BYTES, MEMBERS>;
+
+/// The bytes that `quorate_app_apply` changes. They are stored and sent after their length.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[repr(C, align(8))]
+pub struct State(pub [u8; STATE_BYTES]);
+
+/// The bytes that `quorate_app_apply` gets. They are stored and sent after their length.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+#[repr(C, align(8))]
+pub struct Command {
+    room: [u8; COMMAND_BYTES],
+    len: usize,
+}
+
+impl Command {
+    /// `None` if `bytes` is longer than [`COMMAND_BYTES`].
+    #[must_use]
+    pub fn new(bytes: &[u8]) -> Option<Self> {
+        let (mut room, len) = ([0; COMMAND_BYTES], bytes.len());
+        room.get_mut(..len)?.copy_from_slice(bytes);
+        Some(Self { room, len })
+    }
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self([0; STATE_BYTES])
+    }
+}
+
+impl StateMachine for State {
+    type Command = Command;
+    type Answer = u32;
+    #[expect(clippy::cast_possible_truncation, reason = "`sizes` checks it")]
+    const VERSION: u8 = STATE_VERSION as u8;
+
+    fn apply(&mut self, command: Command) -> u32 {
+        let (state, bytes) = (self.0.as_mut_ptr(), command.room.as_ptr());
+        // SAFETY: both pointers have the length and the alignment that the header promises.
+        unsafe { quorate_app_apply(state.cast(), bytes.cast(), command.len) }
+    }
+
+    fn upgrade(version: u8, bytes: &[u8]) -> Option<Self> {
+        // A program without versions need not define the function.
+        if const { STATE_VERSION == 0 } {
+            return None;
+        }
+        let (old, mut state) = (postcard::from_bytes::<&[u8]>(bytes).ok()?, Self::default());
+        let new = state.0.as_mut_ptr();
+        // SAFETY: both pointers have the length and the alignment that the header promises.
+        let result =
+            unsafe { quorate_app_upgrade(new.cast(), version, old.as_ptr().cast(), old.len()) };
+        (result == 0).then_some(state)
+    }
+}
+
+impl Serialize for State {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&self.0)
+    }
+}
+
+impl Serialize for Command {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self.room.get(..self.len).unwrap_or_default())
+    }
+}
+
+impl<'de> Deserialize<'de> for State {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_bytes(FromBytes(|bytes: &[u8]| bytes.try_into().ok().map(Self)))
+    }
+}
+
+impl<'de> Deserialize<'de> for Command {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_bytes(FromBytes(Self::new))
+    }
+}
+
+struct FromBytes<F>(F);
+
+impl<T, F: FnOnce(&[u8]) -> Option<T>> Visitor<'_> for FromBytes<F> {
+    type Value = T;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("bytes of the configured length")
+    }
+
+    fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<T, E> {
+        self.0(bytes).ok_or_else(|| E::custom("the length is not the configured one"))
+    }
+}

@@ -1,0 +1,38 @@
+//! The header against this crate, and a node of the C API among Rust nodes. The C tests are in
+//! `tests/`.
+
+#[cfg(unix)]
+mod header;
+mod mixed;
+
+use raft_driver::runner::{Preset, Settings};
+use raft_driver::{Duration, NodeId};
+
+use crate::types::{LINK_CAN, LINK_ETHERNET, LINK_IEEE802154, LINK_LORA, ON_BATTERY, Timers};
+
+#[test]
+fn timers_give_raft_the_settings_of_their_preset() {
+    let new = || Settings::new(NodeId::new(1), &[], &[7; 32], 1);
+    let describe = |settings: Settings<'_>| {
+        let mut text = std::string::String::new();
+        let _ = settings.raft(|raft| {
+            text = std::format!("{:?}", raft.clone().build().unwrap());
+            raft
+        });
+        text
+    };
+    for (link, rate, preset) in [
+        (LINK_ETHERNET, 0, Preset::ethernet()),
+        (LINK_CAN, 250_000, Preset::can(250_000, 5).unwrap()),
+        (LINK_IEEE802154, 0, Preset::ieee802154(5)),
+        (LINK_LORA, 8000, Preset::lora(Duration::from_millis(8), 5)),
+    ] {
+        for (link, preset) in [(link, preset), (link + ON_BATTERY, preset.on_battery())] {
+            let timers = Timers::preset(link, rate, 5).unwrap();
+            assert_eq!(
+                describe(timers.apply(new())),
+                describe(new().preset(preset))
+            );
+        }
+    }
+}

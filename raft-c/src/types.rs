@@ -1,0 +1,236 @@
+//! The structs and constants of `quorate.h`, and their conversions to and from the runner's types.
+
+use core::ffi::{c_int, c_void};
+use core::mem::offset_of;
+
+use raft_driver::raft_core::{self, Role};
+use raft_driver::runner::{self, Handle, Preset, Settings};
+use raft_driver::{Duration, NodeId};
+
+use crate::State;
+use crate::error::Error;
+use crate::sizes::MEMBERS;
+
+macro_rules! constants {
+    ($($name:ident: $type:ty = $value:literal;)*) => {
+        $(pub(crate) const $name: $type = $value;)*
+
+        #[cfg(test)]
+        pub(crate) const CONSTANTS: &[(&str, u32)] = &[$((stringify!($name), $value)),*];
+    };
+}
+
+constants! {
+    LINK_ETHERNET: u32 = 0;
+    LINK_CAN: u32 = 1;
+    LINK_IEEE802154: u32 = 2;
+    LINK_LORA: u32 = 3;
+    ON_BATTERY: u32 = 256;
+    FOLLOWER: u8 = 0;
+    CANDIDATE: u8 = 1;
+    LEADER: u8 = 2;
+    NOBODY: u8 = 255;
+    EVENT_LEADER_CHANGED: u32 = 1;
+    EVENT_MEMBERS_CHANGED: u32 = 2;
+    EVENT_REMOVED: u32 = 3;
+    EVENT_WAITING_FOR_SEED: u32 = 4;
+    EVENT_UNAUTHENTIC: u32 = 5;
+    EVENT_ADMISSION_REFUSED: u32 = 6;
+    EVENT_SNAPSHOT_REFUSED: u32 = 7;
+    EVENT_LINK_FAILED: u32 = 8;
+    EVENT_FLASH_FAILED: u32 = 9;
+    EVENT_FLASH_WORN: u32 = 10;
+}
+
+// The header asserts the same of its own types.
+const _: () = {
+    assert!(size_of::<Timers>() == 24);
+    assert!(offset_of!(Config, seeds) == 80 + 6 * size_of::<usize>());
+    assert!(size_of::<Info>() == 24);
+    assert!(size_of::<Event>() == 12);
+};
+
+/// A [`Preset`] as numbers, so that a program that sets them itself links no preset.
+#[derive(Clone, Copy, Default)]
+#[repr(C)]
+pub(crate) struct Timers {
+    pub(crate) election_min_ms: u32,
+    pub(crate) election_max_ms: u32,
+    pub(crate) heartbeat_ms: u32,
+    pub(crate) quiet_ms: u32,
+    pub(crate) has_long_backoff: u32,
+    pub(crate) call_timeout_ms: u32,
+}
+
+impl Timers {
+    pub(crate) fn preset(link: u32, rate: u32, boards: usize) -> Option<Self> {
+        let preset = match link & !ON_BATTERY {
+            LINK_ETHERNET => Preset::ethernet(),
+            LINK_CAN => Preset::can(rate, boards)?,
+            LINK_IEEE802154 => Preset::ieee802154(boards),
+            LINK_LORA if rate >= 1000 => Preset::lora(Duration::from_micros(rate.into()), boards),
+            _ => return None,
+        };
+        let millis = |time: Duration| u32::try_from(time.as_millis()).ok();
+        let ((min, max), is_quiet) = (preset.election_timeout(), link & ON_BATTERY != 0);
+        Some(Self {
+            call_timeout_ms: millis(preset.call_timeout())?,
+            election_min_ms: millis(min)?,
+            election_max_ms: millis(max)?,
+            heartbeat_ms: millis(preset.heartbeat_interval())?,
+            quiet_ms: millis(min)?.checked_mul(2 * u32::from(is_quiet))?,
+            has_long_backoff: (is_quiet || link == LINK_LORA).into(),
+        })
+    }
+
+    pub(crate) fn apply<'a>(&self, mut settings: Settings<'a>) -> Settings<'a> {
+        if self.heartbeat_ms == 0 {
+            return settings;
+        }
+        // Only a preset sets the backoff. Its other values are replaced.
+        settings = settings.preset(match self.has_long_backoff {
+            0 => const { Preset::ethernet() },
+            _ => const { Preset::lora(Duration::ZERO, 0) },
+        });
+        let time = |millis: u32| Duration::from_millis(millis.into());
+        settings.raft(|raft| {
+            let (min, max) = (time(self.election_min_ms), time(self.election_max_ms));
+            let raft = raft.election_timeout(min, max);
+            let raft = raft.heartbeat_interval(time(self.heartbeat_ms));
+            match self.quiet_ms {
+                0 => raft,
+                idle => raft.quiet_after(time(idle)),
+            }
+        })
+    }
+}
+
+pub(crate) type Read = unsafe extern "C" fn(*mut c_void, u32, *mut c_void, usize) -> c_int;
+pub(crate) type Write = unsafe extern "C" fn(*mut c_void, u32, *const c_void, usize) -> c_int;
+pub(crate) type Erase = unsafe extern "C" fn(*mut c_void, u32, usize) -> c_int;
+pub(crate) type Send = unsafe extern "C" fn(*mut c_void, u8, *const c_void, usize) -> c_int;
+pub(crate) type Done = unsafe extern "C" fn(*mut c_void, u32, c_int, u32);
+
+/// Every bit pattern is valid.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub(crate) struct Config {
+    pub(crate) sizes: u32,
+    pub(crate) flash_start: u32,
+    pub(crate) flash_end: u32,
+    pub(crate) timers: Timers,
+    pub(crate) id: u8,
+    pub(crate) seed_count: u8,
+    pub(crate) entropy: u64,
+    pub(crate) key: [u8; 32],
+    pub(crate) context: *mut c_void,
+    pub(crate) read: Option<Read>,
+    pub(crate) write: Option<Write>,
+    pub(crate) erase: Option<Erase>,
+    pub(crate) send: Option<Send>,
+    pub(crate) done: Option<Done>,
+    pub(crate) seeds: [u8; MEMBERS],
+}
+
+impl Config {
+    pub(crate) fn check(&self) -> Result<(), Error> {
+        let mut seeds = self.seeds.get(..self.seed_count.into()).unwrap_or_default();
+        if self.id == NOBODY || seeds.is_empty() {
+            return Err(Error::Ids);
+        }
+        while let [seed, later @ ..] = seeds {
+            if *seed == NOBODY || later.iter().any(|other| other == seed) {
+                return Err(Error::Ids);
+            }
+            seeds = later;
+        }
+        let timers = &self.timers;
+        let (min, max) = (timers.election_min_ms, timers.election_max_ms);
+        let is_default = timers.heartbeat_ms | min | max | timers.quiet_ms == 0;
+        if !(is_default || (1..min).contains(&timers.heartbeat_ms) && min < max) {
+            return Err(Error::Timers);
+        }
+        // Zeros are what a forgotten field holds.
+        if self.entropy == 0 || self.key == [0; 32] {
+            return Err(Error::Secrets);
+        }
+        Ok(())
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+#[repr(C)]
+pub(crate) struct Info {
+    pub(crate) term: u64,
+    pub(crate) commit: u64,
+    pub(crate) role: u8,
+    pub(crate) leader: u8,
+    pub(crate) is_voter: u8,
+    pub(crate) is_current: u8,
+    pub(crate) is_group_updated: u8,
+    pub(crate) reserved: [u8; 3],
+}
+
+impl Info {
+    pub(crate) fn of(handle: &Handle<'_, State>) -> Self {
+        let status = handle.status().unwrap_or_default();
+        Self {
+            term: status.term.value().into(),
+            commit: status.commit.value(),
+            role: match status.role {
+                Role::Follower => FOLLOWER,
+                Role::PreCandidate | Role::Candidate => CANDIDATE,
+                Role::Leader => LEADER,
+            },
+            leader: short_id(status.leader),
+            is_voter: handle.is_voter().into(),
+            is_current: handle.is_current().into(),
+            is_group_updated: handle.is_group_updated().into(),
+            reserved: [0; 3],
+        }
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+#[repr(C)]
+pub(crate) struct Event {
+    pub(crate) kind: u32,
+    pub(crate) node: u32,
+    pub(crate) detail: u32,
+}
+
+impl Event {
+    /// `None` for the events that a program need not act on.
+    pub(crate) fn of(event: runner::Event) -> Option<Self> {
+        use raft_core::Event as Raft;
+        use runner::Event as Runner;
+        let (kind, node, detail) = match event {
+            Runner::Raft(Raft::LeaderChanged { leader, .. }) => (EVENT_LEADER_CHANGED, leader, 0),
+            Runner::Raft(Raft::ConfigurationChanged { .. }) => (EVENT_MEMBERS_CHANGED, None, 0),
+            Runner::Raft(Raft::Removed) => (EVENT_REMOVED, None, 0),
+            Runner::WaitingForSeed { seed } => (EVENT_WAITING_FOR_SEED, Some(seed), 0),
+            Runner::Unauthentic { from } => (EVENT_UNAUTHENTIC, Some(from), 0),
+            Runner::AdmissionRefused { node, .. } => (EVENT_ADMISSION_REFUSED, Some(node), 0),
+            Runner::Notice(_) => (EVENT_SNAPSHOT_REFUSED, None, 0),
+            Runner::Link(_) => (EVENT_LINK_FAILED, None, 0),
+            Runner::FlashFailed => (EVENT_FLASH_FAILED, None, 0),
+            Runner::FlashWorn(wear) => (EVENT_FLASH_WORN, None, wear.bad_pages),
+            _ => return None,
+        };
+        let node = short_id(node).into();
+        Some(Self { kind, node, detail })
+    }
+}
+
+/// [`NOBODY`] also stands for a Rust member whose id is too large for C.
+pub(crate) fn short_id(node: Option<NodeId>) -> u8 {
+    let id = node.and_then(|node| node.value().try_into().ok());
+    id.unwrap_or(NOBODY)
+}
+
+pub(crate) fn node_id(id: u8) -> Result<NodeId, Error> {
+    match id {
+        NOBODY => Err(Error::Argument),
+        _ => Ok(NodeId::new(id.into())),
+    }
+}

@@ -1,0 +1,64 @@
+/* Three simulated boards on a lossy link, and the invariants that hold whatever happens to them. */
+#include <stdbool.h>
+
+#include "quorate.h"
+
+#define TEXT_(line) #line
+#define TEXT(line) TEXT_(line)
+#define CHECK(condition) ((condition) ? (void)0 : fail(__FILE__ ":" TEXT(__LINE__) ": " #condition))
+
+enum { BOARDS = 3, FLASH_START = 8192, FLASH_BYTES = 4 * 4096, PENDING = 1 };
+
+typedef struct {
+    uint32_t count, hash, upgrades;
+} state;
+
+typedef struct {
+    uint32_t token; /* Zero while no call is in flight. */
+    uint32_t command, count_min;
+    bool is_read;
+} call;
+
+typedef struct {
+    quorate_node node;
+    quorate_config config;
+    uint8_t flash[FLASH_BYTES];
+    bool is_on, is_flash_broken, has_lost_power;
+    uint32_t cut_after; /* This many more writes and erases begin, and the last is torn. */
+    uint64_t wake_us;
+    call calls[2];
+    int error, result; /* Of the latest poll, and of the latest call or PENDING. */
+    uint32_t events;   /* A bit for each kind since the start. */
+} board;
+
+extern board boards[BOARDS];
+extern uint64_t now_us;
+extern uint8_t loss;        /* Of 256 frames. */
+extern bool is_reentering;  /* Every callback tries a function of the API. */
+extern uint32_t acknowledged; /* The highest answer so far. */
+extern struct reached {
+    uint32_t commands, reads, unknown, cancelled, cuts, lost, reentries;
+} reached;
+
+/* hosted.c and qemu.c */
+void fail(const char *why) __attribute__((noreturn));
+void print(const char *name, uint32_t value);
+
+/* boards.c */
+uint32_t draw(void);
+void new_group(uint32_t seed);
+void switch_on(board *);
+void switch_off(board *);
+void poll_board(board *);
+void run(uint32_t millis);
+int execute(board *, size_t len);
+int read_state(board *);
+int track(board *, int result);
+uint32_t next_token(void);
+int outcome(board *, int started);
+void check_convergence(void);
+
+/* history.c and cases.c */
+void history(const uint8_t *data, size_t len);
+void random_histories(uint32_t count);
+void cases(void);

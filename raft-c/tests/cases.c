@@ -1,0 +1,218 @@
+/* The promises of quorate.h, one function each. */
+#include "boards.h"
+
+/* The flash of a group of one after 40 commands, with version 0 and a state of 16 bytes. */
+__asm__(".pushsection .rodata\nspecimen: .incbin \"specimens/journal-1.bin\"\n.popsection");
+extern const uint8_t specimen[FLASH_BYTES] __attribute__((visibility("hidden")));
+
+static board *const first = &boards[0];
+static quorate_node *const node = &boards[0].node;
+static quorate_node spare[2];
+
+static quorate_info status(board *it) {
+    quorate_info info;
+    CHECK(quorate_status(&it->node, &info) == QUORATE_OK);
+    return info;
+}
+
+static bool has_event(board *it, int kind) { return it->events >> kind & 1; }
+
+static void restart(board *it) { switch_off(it), switch_on(it); }
+
+#define REFUSES(change, error)                                                  \
+    config = first->config, config.change;                                      \
+    CHECK(quorate_init(spare, sizeof *spare, &config) == QUORATE_ERR_##error);  \
+    CHECK(quorate_deinit(spare) == QUORATE_ERR_NO_NODE)
+
+static void init_refuses_a_wrong_configuration(void) {
+    quorate_config config;
+    REFUSES(sizes++, SIZES);
+    REFUSES(id = 255, IDS);
+    REFUSES(seed_count = 0, IDS);
+    REFUSES(seed_count = QUORATE_MEMBERS + 1, IDS);
+    REFUSES(seeds[2] = 1, IDS);
+    REFUSES(seeds[2] = 255, IDS);
+    REFUSES(key[0] = 0, SECRETS);
+    REFUSES(entropy = 0, SECRETS);
+    REFUSES(timers.heartbeat_ms = 9, TIMERS);
+    REFUSES(timers.election_min_ms = 9, TIMERS);
+    REFUSES(read = NULL, ARGUMENT);
+    REFUSES(write = NULL, ARGUMENT);
+    REFUSES(erase = NULL, ARGUMENT);
+    REFUSES(send = NULL, ARGUMENT);
+    REFUSES(done = NULL, ARGUMENT);
+    CHECK(quorate_init(spare, sizeof *spare / 2, &first->config) == QUORATE_ERR_SIZES);
+    CHECK(quorate_init(spare, sizeof *spare, NULL) == QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_init(node, sizeof *node, &first->config) == QUORATE_ERR_RUNNING);
+}
+
+static void all_return(quorate_node *it, int error) {
+    union { uint64_t word; quorate_info info; quorate_event event; } out = {0};
+    CHECK(quorate_poll(it, now_us, &out.word) == error && quorate_receive(it, 1, &out, 1) == error);
+    CHECK(quorate_execute(it, 1, &out, 1) == error && quorate_read(it, 1) == error);
+    CHECK(quorate_remove_member(it, 1, 1) == error && quorate_transfer_leadership(it, 1) == error);
+    CHECK(quorate_peek(it, &out, 1) == error && quorate_status(it, &out.info) == error);
+    if (error <= QUORATE_ERR_FLASH) return;
+    CHECK(quorate_cancel(it, 1) == error && quorate_next_event(it, &out.event) == error);
+    CHECK(quorate_forget(it) == error && quorate_deinit(it) == error);
+}
+
+static void only_a_node_at_its_own_address_is_used(void) {
+    quorate_node *odd = (quorate_node *)((uintptr_t)spare + 4);
+    check_convergence();
+    all_return(NULL, QUORATE_ERR_ARGUMENT);
+    all_return(odd, QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_init(NULL, sizeof *node, &first->config) == QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_init(odd, sizeof *node, &first->config) == QUORATE_ERR_ARGUMENT);
+    all_return(spare, QUORATE_ERR_NO_NODE);
+    spare[1] = *node;
+    all_return(&spare[1], QUORATE_ERR_NO_NODE);
+    CHECK(execute(first, 4) == QUORATE_OK);
+    switch_off(first);
+    all_return(node, QUORATE_ERR_NO_NODE);
+    for (size_t at = 0; at < sizeof *node / 8; at++) CHECK(node->opaque[at] == 0);
+}
+
+static void wrong_arguments_are_refused(void) {
+    uint64_t out[4] = {0};
+    void *odd = (void *)((uintptr_t)out + 1);
+    CHECK(quorate_peek(node, out, 1) == QUORATE_ERR_NOT_READY && status(first).leader == QUORATE_NOBODY);
+    run(1);
+    for (int round = 0; round < 2; round++, odd = NULL) {
+        CHECK(quorate_poll(node, now_us, odd) == QUORATE_ERR_ARGUMENT);
+        CHECK(quorate_status(node, odd) == QUORATE_ERR_ARGUMENT);
+        CHECK(quorate_next_event(node, odd) == QUORATE_ERR_ARGUMENT);
+        CHECK(quorate_preset(odd, 0, 0, 3) == QUORATE_ERR_ARGUMENT);
+    }
+    CHECK(quorate_peek(node, NULL, 1) == QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_peek(node, out, QUORATE_STATE_BYTES + 1) == QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_receive(node, 2, NULL, 1) == QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_receive(node, 2, out, QUORATE_MTU_BYTES + 1) == QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_receive(node, 255, out, 1) == QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_remove_member(node, 1, 255) == QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_execute(node, 1, NULL, 1) == QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_execute(node, 1, out, QUORATE_COMMAND_BYTES + 1) == QUORATE_ERR_TOO_LARGE);
+    CHECK(quorate_execute(node, 1, out, SIZE_MAX) == QUORATE_ERR_TOO_LARGE);
+    CHECK(read_state(first) == QUORATE_OK);
+    CHECK(quorate_read(node, first->calls[0].token) == QUORATE_ERR_TOKEN);
+    CHECK(*quorate_strerror(QUORATE_ERR_TOKEN) == 'a' && *quorate_strerror(-999) == 'n');
+}
+
+static void cancelled_calls_free_their_slots(void) {
+    loss = 255;
+    for (int round = 0; round < 4; round++) {
+        CHECK(execute(first, 4) == QUORATE_OK);
+        run(10);
+        CHECK(quorate_cancel(node, first->calls[0].token) == QUORATE_OK);
+        first->calls[0].token = 0;
+    }
+    loss = 0;
+    check_convergence();
+    CHECK(acknowledged == 1);
+}
+
+static void every_preset_elects_a_leader(void) {
+    const uint32_t links[][2] = {{QUORATE_LINK_CAN, 500000}, {QUORATE_LINK_IEEE802154, 0}, {QUORATE_LINK_LORA, 1000}};
+    quorate_timers timers;
+    CHECK(quorate_preset(&timers, QUORATE_LINK_CAN, 250, 3) == QUORATE_ERR_TIMERS);
+    for (int at = 0; at < 3; at++) {
+        CHECK(quorate_preset(&timers, links[at][0], links[at][1], BOARDS) == QUORATE_OK);
+        CHECK(timers.call_timeout_ms > 5000);
+        new_group(1);
+        for (board *it = boards; it < boards + BOARDS; it++) it->config.timers = timers, restart(it);
+        check_convergence();
+    }
+}
+
+static void group_on_a_battery_sets_no_timer(void) {
+    for (board *it = boards; it < boards + BOARDS; it++) {
+        CHECK(quorate_preset(&it->config.timers, QUORATE_LINK_ETHERNET + QUORATE_ON_BATTERY, 0, 3) == 0);
+        restart(it);
+    }
+    check_convergence();
+    run(120000);
+    for (board *it = boards; it < boards + BOARDS; it++) CHECK(it->wake_us == UINT64_MAX);
+    check_convergence();
+}
+
+static void leadership_moves_and_a_member_is_removed(void) {
+    check_convergence();
+    board *old = &boards[status(first).leader - 1];
+    CHECK(status(old).role == QUORATE_LEADER && has_event(old, QUORATE_EVENT_LEADER_CHANGED));
+    CHECK(outcome(old, track(old, quorate_transfer_leadership(&old->node, next_token()))) == QUORATE_OK);
+    CHECK(status(old).role == QUORATE_FOLLOWER);
+    check_convergence();
+    switch_off(&boards[2]);
+    CHECK(outcome(first, track(first, quorate_remove_member(node, next_token(), 3))) == QUORATE_OK);
+    CHECK(outcome(first, track(first, quorate_remove_member(node, next_token(), 3))) == QUORATE_ERR_NOT_A_MEMBER);
+}
+
+static void erased_board_rejoins_and_an_old_image_stops_until_it_forgets(void) {
+    static uint8_t image[FLASH_BYTES];
+    check_convergence();
+    __builtin_memcpy(image, first->flash, FLASH_BYTES);
+    for (int round = 0; round < 3; round++) restart(first), check_convergence();
+    __builtin_memcpy(first->flash, image, FLASH_BYTES);
+    restart(first), run(5000);
+    all_return(node, QUORATE_ERR_ROLLED_BACK);
+    CHECK(quorate_forget(node) == QUORATE_OK && quorate_read(node, 1) == QUORATE_ERR_BUSY);
+    poll_board(first), check_convergence(), run(5000);
+    CHECK(status(first).is_voter);
+
+    for (int round = 0; round < 50; round++) CHECK(outcome(first, execute(first, 32)) == QUORATE_OK);
+    __builtin_memset(boards[1].flash, 0xff, FLASH_BYTES);
+    restart(&boards[1]), check_convergence(), run(5000);
+    CHECK(status(&boards[1]).is_voter && status(&boards[1]).is_group_updated);
+}
+
+static void broken_flash_stops_the_node_and_ends_its_calls(void) {
+    check_convergence();
+    first->is_flash_broken = true;
+    execute(&boards[1], 4), run(1000);
+    CHECK(has_event(first, QUORATE_EVENT_FLASH_FAILED));
+    CHECK(outcome(first, execute(first, 4)) == QUORATE_ERR_STOPPED && first->wake_us == UINT64_MAX);
+    all_return(node, QUORATE_ERR_FLASH);
+    CHECK(quorate_forget(node) == QUORATE_OK);
+    poll_board(first);
+    all_return(node, QUORATE_ERR_FLASH);
+    first->is_flash_broken = false;
+    restart(first), check_convergence();
+}
+
+static void wrong_range_or_key_is_named(void) {
+    first->config.flash_end--;
+    __builtin_memset(boards[1].flash, 0x5a, FLASH_BYTES);
+    restart(first), run(1);
+    CHECK(first->error == QUORATE_ERR_RANGE && boards[1].error == QUORATE_ERR_FOREIGN);
+    first->config.flash_end++, first->config.key[1] = 1;
+    restart(first), run(30000);
+    CHECK(has_event(first, QUORATE_EVENT_UNAUTHENTIC) && has_event(first, QUORATE_EVENT_WAITING_FOR_SEED));
+}
+
+static void stored_journal_opens_and_is_upgraded(void) {
+    state seen;
+    switch_off(&boards[1]), switch_off(&boards[2]);
+    first->config.seed_count = 1;
+    __builtin_memcpy(first->flash, specimen, FLASH_BYTES);
+    restart(first);
+    CHECK(outcome(first, read_state(first)) == QUORATE_OK && quorate_peek(node, &seen, sizeof seen) == 0);
+    CHECK(seen.count == 40 && seen.upgrades == QUORATE_STATE_VERSION);
+}
+
+#define CASE(name) print(#name, 1), new_group(1), name()
+
+void cases(void) {
+    is_reentering = true;
+    CASE(init_refuses_a_wrong_configuration);
+    CASE(only_a_node_at_its_own_address_is_used);
+    CASE(wrong_arguments_are_refused);
+    CASE(cancelled_calls_free_their_slots);
+    CASE(every_preset_elects_a_leader);
+    CASE(group_on_a_battery_sets_no_timer);
+    CASE(leadership_moves_and_a_member_is_removed);
+    CASE(erased_board_rejoins_and_an_old_image_stops_until_it_forgets);
+    CASE(broken_flash_stops_the_node_and_ends_its_calls);
+    CASE(wrong_range_or_key_is_named);
+    CASE(stored_journal_opens_and_is_upgraded);
+    CHECK(reached.reentries > 1000);
+}

@@ -1,0 +1,4 @@
+name: quorate
+build:
+  cmake: .
+  kconfig: Kconfig

@@ -1,0 +1,107 @@
+//! Builds raft-c with CMake as a user does, and runs its C tests on the host and in QEMU.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+
+use crate::boards::{self, emulator::emulator};
+use crate::book::blocks;
+use crate::sysroot::CORTEX_M4;
+use crate::tools::{self, Context};
+
+/// The C compiler links the sanitizers' runtimes, for the Rust code too.
+const C_FLAGS: &str = "-fsanitize=address,undefined -fno-sanitize-recover=all";
+/// With libFuzzer's counters, which do nothing in the other programs, so that one build serves all.
+const RUST_FLAGS: &str = "-Zsanitizer=address -Cdebug-assertions -Cpasses=sancov-module \
+                          -Cllvm-args=-sanitizer-coverage-level=3 \
+                          -Cllvm-args=-sanitizer-coverage-inline-8bit-counters";
+const FUZZER: (&str, &str) = ("/usr/lib/llvm-14/lib", "libfuzzer-14-dev");
+/// Each input is a whole history of a group.
+const FUZZ_RUNS: &str = "-runs=300";
+
+pub(crate) fn step(context: &Context) -> Result<()> {
+    tools::program("c++", "g++")?;
+    if !Path::new(FUZZER.0).join("libFuzzer.a").exists() {
+        tools::debian(&[FUZZER.1])?;
+    }
+    let mut header = Command::new("c++");
+    header.args("-xc++ -std=c++11 -Wall -Wextra -Wpedantic -Werror -fsyntax-only".split(' '));
+    context.run(header.arg(context.root.join("raft-c/include/quorate.h")))?;
+
+    let cargo = cargo_folder(context, "host");
+    let variables = [
+        ("CFLAGS", Path::new(C_FLAGS)),
+        ("RUSTFLAGS", Path::new(RUST_FLAGS)),
+        // A stable compiler has sanitizers only with this.
+        ("RUSTC_BOOTSTRAP", Path::new("1")),
+        ("CARGO_DIR", &cargo),
+    ];
+    let fuzzer = format!("-DFUZZER_DIR={}", FUZZER.0);
+    let folder = build(context, "host", &[&fuzzer], &variables)?;
+    context.run(&mut Command::new(folder.join("cases")))?;
+    let mut fuzz = Command::new(folder.join("fuzz"));
+    fuzz.args([FUZZ_RUNS, "-seed=1", "-max_len=400", "-len_control=0"]);
+    context.run(fuzz.current_dir(&folder))?;
+    println!("   the C tests and the fuzz target pass under the sanitizers");
+    blocks::run(context, "c_api", &variables)
+}
+
+/// A part of the step `boards`.
+pub(crate) fn in_qemu(context: &Context) -> Result<()> {
+    tools::program("arm-none-eabi-gcc", "gcc-arm-none-eabi")?;
+    let mut rustc = Command::new("rustc");
+    rustc.args(["--print", "target-libdir", "--target", CORTEX_M4]);
+    let (_, libraries) = tools::capture(&mut rustc)?;
+    if !libraries.lines().any(|line| Path::new(line).is_dir()) {
+        return tools::skip(format!("raft-c needs rustup target add {CORTEX_M4}"));
+    }
+    let options = [
+        "-DCMAKE_SYSTEM_NAME=Generic",
+        "-DCMAKE_TRY_COMPILE_TARGET_TYPE=STATIC_LIBRARY",
+        "-DCMAKE_C_COMPILER=arm-none-eabi-gcc",
+        "-DCMAKE_C_FLAGS=-mcpu=cortex-m4 -mfloat-abi=hard -ffreestanding",
+        &format!("-DQUORATE_RUST_TARGET={CORTEX_M4}"),
+    ];
+    let folder = build(context, "qemu", &options, &[])?;
+    let mut board = emulator("mps2-an386", &folder, &folder.join("cases"));
+    let (code, output) = boards::emulated(&mut board, 5 * boards::HANG)?;
+    ensure!(code == Some(0), "raft-c ended with {code:?}:\n{output}");
+    for line in output.lines().filter(|line| line.contains(" of ")) {
+        println!("   raft-c on a Cortex-M4F, {line}");
+    }
+    Ok(())
+}
+
+/// It outlives CMake's folder. The two builds have different flags, and may run at the same time.
+fn cargo_folder(context: &Context, name: &str) -> PathBuf {
+    context.target.join("c-api/cargo").join(name)
+}
+
+/// Builds `raft-c/tests`, and returns the folder of the programs.
+fn build(
+    context: &Context,
+    name: &str,
+    options: &[&str],
+    variables: &[(&str, &Path)],
+) -> Result<PathBuf> {
+    tools::program("cmake", "cmake")?;
+    tools::program("make", "make")?;
+    let folder = context.target.join("c-api").join(name);
+    // CMake would keep the flags of an earlier run.
+    if folder.exists() {
+        fs::remove_dir_all(&folder)?;
+    }
+    let mut configure = Command::new("cmake");
+    configure.arg("-S").arg(context.root.join("raft-c/tests"));
+    configure.arg("-B").arg(&folder).args(options);
+    let cargo = cargo_folder(context, name);
+    configure.arg(format!("-DQUORATE_CARGO_DIR={}", cargo.display()));
+    let mut build = Command::new("cmake");
+    build.arg("--build").arg(&folder);
+    for command in [&mut configure, &mut build] {
+        context.run(command.envs(variables.iter().copied()))?;
+    }
+    Ok(folder)
+}
