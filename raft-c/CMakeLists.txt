@@ -19,6 +19,8 @@ if(NOT QUORATE_CARGO)
   message(FATAL_ERROR "Quorate needs cargo; install Rust with rustup")
 endif()
 set(cargo ${QUORATE_CARGO} rustc)
+# The parent project may have a variable of this name.
+set(target "")
 set(float_abi eabi)
 if(CONFIG_FP_HARDABI)
   set(float_abi eabihf)
@@ -31,7 +33,8 @@ elseif(CONFIG_IDF_TARGET_ARCH_XTENSA)
   set(cargo ${QUORATE_CARGO} +esp rustc -Zbuild-std=core)
 elseif(CONFIG_IDF_TARGET_ESP32P4)
   set(target riscv32imafc-unknown-none-elf)
-elseif(CONFIG_IDF_TARGET_ARCH_RISCV OR (CONFIG_RISCV AND NOT CONFIG_64BIT AND NOT CONFIG_FLOAT_HARD))
+elseif(CONFIG_IDF_TARGET_ARCH_RISCV OR (CONFIG_RISCV_ISA_RV32I AND CONFIG_RISCV_ISA_EXT_M
+       AND CONFIG_RISCV_ISA_EXT_C AND NOT CONFIG_FLOAT_HARD))
   set(target riscv32imc-unknown-none-elf)
 elseif(CONFIG_CPU_CORTEX_M0 OR CONFIG_CPU_CORTEX_M0PLUS)
   set(target thumbv6m-none-eabi)
@@ -74,6 +77,8 @@ endforeach()
 if(NOT QUORATE_CARGO_DIR)
   set(QUORATE_CARGO_DIR ${CMAKE_CURRENT_BINARY_DIR}/cargo)
 endif()
+# Cargo and the linker run in different folders.
+get_filename_component(QUORATE_CARGO_DIR ${QUORATE_CARGO_DIR} ABSOLUTE BASE_DIR ${CMAKE_BINARY_DIR})
 set(library ${QUORATE_CARGO_DIR}/${target}/release/libraft_c.a)
 # It always runs, because only cargo knows what is out of date.
 add_custom_target(quorate_cargo
@@ -86,8 +91,8 @@ add_custom_target(quorate_cargo
 add_dependencies(quorate quorate_cargo)
 target_link_libraries(quorate INTERFACE ${library})
 if(ESP_PLATFORM)
-  # The linker must take the program's function even if it comes before the library.
-  target_link_libraries(${COMPONENT_LIB} INTERFACE quorate "-u quorate_app_apply")
+  # The linker must take the program's functions even if they come before the library.
+  target_link_libraries(${COMPONENT_LIB} INTERFACE quorate "-u quorate_app_apply" "-u quorate_app_upgrade")
 elseif(DEFINED ZEPHYR_CURRENT_MODULE_DIR)
   zephyr_link_libraries(quorate)
 elseif(target MATCHES linux)

@@ -118,7 +118,7 @@ enum {
     QUORATE_EVENT_WAITING_FOR_SEED = 4,  /* The first start needs `node` too. */
     QUORATE_EVENT_UNAUTHENTIC = 5,       /* A frame from `node` is damaged, or has another key. */
     QUORATE_EVENT_ADMISSION_REFUSED = 6, /* `node` cannot join; the group may be full. */
-    QUORATE_EVENT_SNAPSHOT_REFUSED = 7,  /* This node stays behind; update its firmware. */
+    QUORATE_EVENT_SNAPSHOT_REFUSED = 7,  /* It is damaged, or this node needs newer firmware. */
     QUORATE_EVENT_LINK_FAILED = 8,       /* A message was lost, as when `send` fails. */
     QUORATE_EVENT_FLASH_FAILED = 9,      /* The node restarts itself after a pause. */
     QUORATE_EVENT_FLASH_WORN = 10        /* `detail` pages are bad; plan to replace the board. */
@@ -139,7 +139,7 @@ typedef struct {
     uint32_t election_min_ms, election_max_ms, heartbeat_ms;
     uint32_t quiet_ms;         /* A group that is idle for this long sends nothing. 0 means never. */
     uint32_t has_long_backoff; /* A board that cannot join asks more rarely, to save airtime. */
-    uint32_t call_timeout_ms;  /* For you: calls have no deadline, so cancel them after this. */
+    uint32_t call_timeout_ms;  /* Cancel your calls after this. If you leave all zero, use 5,000. */
 } quorate_timers;
 
 typedef struct {
@@ -159,7 +159,8 @@ typedef struct {
     int (*read)(void *context, uint32_t at, void *to, size_t len);
     int (*write)(void *context, uint32_t at, const void *from, size_t len);
     int (*erase)(void *context, uint32_t at, size_t len);
-    /* Frames may be lost, repeated or reordered. The receiver must learn who sent one. */
+    /* Frames may be lost, repeated or reordered. The receiver must learn who sent one. All
+     * fragments of a message come in a row, and a failure loses it, so queue them or wait. */
     int (*send)(void *context, uint8_t to, const void *frame, size_t len);
     /* Ends a call. `answer` is that of quorate_app_apply, or 0. In here, and in no other callback,
      * you may call quorate_peek and quorate_status. */
@@ -198,7 +199,12 @@ QUORATE_ASSERT_(event, sizeof(quorate_event) == 12);
 uint32_t quorate_app_apply(void *state, const void *command, size_t len);
 
 /* YOU DEFINE THIS if QUORATE_STATE_VERSION is above 0. It converts the unaligned state of an earlier
- * version into `state`, which is zeroed, and returns 0. A state may grow, but not shrink. */
+ * version into `state`, which is zeroed, and returns 0. A state may grow, but not shrink.
+ *
+ * Each board converts its own last snapshot, and applies the later commands again. One without a
+ * snapshot starts from zeros, and converts nothing. So zeros must convert to zeros, old commands
+ * must keep their effect, and only new commands may change a new field. Otherwise the boards'
+ * states differ, and no error says so. Keep converting every earlier version. */
 int quorate_app_upgrade(void *state, uint8_t version, const void *old, size_t len);
 
 /* Chooses the timers for a link and a number of boards. Give all boards the same. */
@@ -207,8 +213,9 @@ int quorate_preset(quorate_timers *timers, uint32_t link, uint32_t rate, uint8_t
 /* Makes a node in `bytes` of zeroed memory, such as a static. The first poll opens the flash. */
 int quorate_init(quorate_node *node, size_t bytes, const quorate_config *config);
 
-/* Does the node's work. Call it after init, after every frame and call that you pass in, and at
- * `*wake_us`, which is UINT64_MAX if no timer runs. `now_us` never goes back, so widen 32-bit ticks. */
+/* Does the node's work. Call it after init, every frame, call, cancel and forget, and at `*wake_us`.
+ * That is UINT64_MAX if no timer runs, and may have passed when this returns, so check it before
+ * you subtract. `now_us` never goes back, so widen 32-bit ticks. */
 int quorate_poll(quorate_node *node, uint64_t now_us, uint64_t *wake_us);
 
 /* Passes in a frame. The node holds one until the next poll, and is QUORATE_ERR_BUSY until then. */

@@ -62,6 +62,7 @@ uint32_t quorate_app_apply(void *bytes, const void *command, size_t len) {
     return it->count;
 }
 
+/* Counting breaks the header's rule that zeros stay zeros. Only a group of one is upgraded here. */
 int quorate_app_upgrade(void *bytes, uint8_t version, const void *old, size_t len) {
     CHECK(version == 0 && len == 16);
     __builtin_memcpy(bytes, old, len);
