@@ -1,7 +1,8 @@
 # Builds raft-c with cargo, as the target `quorate`. Add this folder with add_subdirectory, as a Zephyr
-# module, or as an ESP-IDF component. It must stay inside the repository.
+# module, or as an ESP-IDF component. It stays inside the repository, unless it is the unpacked package.
 #
 #   QUORATE_STATE_BYTES, ...   the sizes of include/quorate.h; Kconfig sets them where there is one
+#   QUORATE_KEY_ROTATION       ON links the code that rotates keys
 #   QUORATE_RUST_TARGET        such as thumbv7em-none-eabihf; it must match the C compiler's float ABI
 #   QUORATE_CARGO_DIR          cargo's build folder, which only one configuration may use at a time
 
@@ -73,6 +74,10 @@ foreach(size STATE_BYTES STATE_VERSION COMMAND_BYTES WINDOW_BYTES FRAME_BYTES MT
     target_compile_definitions(quorate INTERFACE QUORATE_${size}=${value})
   endif()
 endforeach()
+if(QUORATE_KEY_ROTATION OR CONFIG_QUORATE_KEY_ROTATION)
+  list(APPEND environment QUORATE_KEY_ROTATION=1)
+  target_compile_definitions(quorate INTERFACE QUORATE_KEY_ROTATION=1)
+endif()
 
 if(NOT QUORATE_CARGO_DIR)
   set(QUORATE_CARGO_DIR ${CMAKE_CURRENT_BINARY_DIR}/cargo)
@@ -83,7 +88,7 @@ set(library ${QUORATE_CARGO_DIR}/${target}/release/libraft_c.a)
 # It always runs, because only cargo knows what is out of date.
 add_custom_target(quorate_cargo
   COMMAND ${CMAKE_COMMAND} -E env ${environment}
-          ${cargo} --release --locked --package raft-c --features standalone --crate-type staticlib
+          ${cargo} --release --locked --features standalone --crate-type staticlib
           --target ${target} --target-dir ${QUORATE_CARGO_DIR}
   WORKING_DIRECTORY ${CMAKE_CURRENT_LIST_DIR}
   BYPRODUCTS ${library}
@@ -92,7 +97,8 @@ add_dependencies(quorate quorate_cargo)
 target_link_libraries(quorate INTERFACE ${library})
 if(ESP_PLATFORM)
   # The linker must take the program's functions even if they come before the library.
-  target_link_libraries(${COMPONENT_LIB} INTERFACE quorate "-u quorate_app_apply" "-u quorate_app_upgrade")
+  target_link_libraries(${COMPONENT_LIB} INTERFACE quorate
+                        "-u quorate_app_apply" "-u quorate_app_upgrade" "-u quorate_app_downgrade")
 elseif(DEFINED ZEPHYR_CURRENT_MODULE_DIR)
   zephyr_link_libraries(quorate)
 elseif(target MATCHES linux)

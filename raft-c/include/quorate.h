@@ -6,6 +6,9 @@
  * Functions return QUORATE_OK or a negative error. They refuse a null or misaligned pointer, a
  * wrong length, a copy of a node, and a call from one of the node's callbacks. They copy what they
  * need, and keep only `context` and the callbacks. No other argument may point into the node.
+ *
+ * Later versions may add fields at the end of quorate_config and quorate_info, which is why you pass
+ * their sizes. Zero in a new field will keep today's behaviour, so zero the fields that you do not set.
  */
 #ifndef QUORATE_H
 #define QUORATE_H
@@ -46,21 +49,25 @@ extern "C" {
 #ifndef QUORATE_FLASH_PAGE_BYTES /* The unit of `erase`. It may differ by board. */
 #define QUORATE_FLASH_PAGE_BYTES 4096
 #endif
+#ifndef QUORATE_KEY_ROTATION /* 1 links the code for `old_key`. It may differ by board. */
+#define QUORATE_KEY_ROTATION 0
+#endif
 #ifndef QUORATE_NODE_BYTES /* The library does not compile if a node needs more. */
 #define QUORATE_NODE_BYTES                                                                       \
     (2 * QUORATE_WINDOW_BYTES + 3 * QUORATE_STATE_BYTES + 4 * QUORATE_COMMAND_BYTES +            \
      7 * QUORATE_FRAME_BYTES + QUORATE_MEMBERS * (576 + 16 * sizeof(void *)) +                   \
      4400 + 300 * sizeof(void *) + (QUORATE_MTU_BYTES < QUORATE_FRAME_BYTES) *                   \
-     (QUORATE_MEMBERS + 1) * (QUORATE_FRAME_BYTES + 128))
+     (QUORATE_MEMBERS + 1) * (QUORATE_FRAME_BYTES + 128) +                                       \
+     QUORATE_KEY_ROTATION * (2 * QUORATE_FRAME_BYTES + 512 + 64 * sizeof(void *)))
 #endif
 
 #define QUORATE_MIX_(hash, size) ((uint32_t)(hash) * UINT32_C(16777619) + (uint32_t)(size))
-/* A hash of the sizes and of this header's version, for quorate_config.sizes. */
+/* A hash of the sizes, for quorate_config.sizes. */
 #define QUORATE_SIZES                                                                            \
     QUORATE_MIX_(QUORATE_MIX_(QUORATE_MIX_(QUORATE_MIX_(QUORATE_MIX_(QUORATE_MIX_(QUORATE_MIX_(  \
-    QUORATE_MIX_(QUORATE_MIX_(1, QUORATE_STATE_BYTES), QUORATE_STATE_VERSION),                   \
+    QUORATE_MIX_(QUORATE_MIX_(QUORATE_MIX_(1, QUORATE_STATE_BYTES), QUORATE_STATE_VERSION),      \
     QUORATE_COMMAND_BYTES), QUORATE_WINDOW_BYTES), QUORATE_FRAME_BYTES), QUORATE_MTU_BYTES),     \
-    QUORATE_MEMBERS), QUORATE_FLASH_WORD_BYTES), QUORATE_FLASH_PAGE_BYTES)
+    QUORATE_MEMBERS), QUORATE_FLASH_WORD_BYTES), QUORATE_FLASH_PAGE_BYTES), QUORATE_KEY_ROTATION)
 
 /* quorate_strerror says what to do about each. Later versions may add more. */
 enum {
@@ -114,7 +121,8 @@ enum { QUORATE_NOBODY = 255 };
 enum {
     QUORATE_EVENT_LEADER_CHANGED = 1,    /* `node` leads, or QUORATE_NOBODY is known to. */
     QUORATE_EVENT_MEMBERS_CHANGED = 2,
-    QUORATE_EVENT_REMOVED = 3,           /* This node stays out until quorate_forget. */
+    /* This node stays out until quorate_forget. A leader that removes itself gets only `done`. */
+    QUORATE_EVENT_REMOVED = 3,
     QUORATE_EVENT_WAITING_FOR_SEED = 4,  /* The first start needs `node` too. */
     QUORATE_EVENT_UNAUTHENTIC = 5,       /* A frame from `node` is damaged, or has another key. */
     QUORATE_EVENT_ADMISSION_REFUSED = 6, /* `node` cannot join; the group may be full. */
@@ -148,8 +156,13 @@ typedef struct {
     quorate_timers timers;
     uint8_t id;                      /* 0 to 254, and different on each board. */
     uint8_t seed_count;              /* 1 to QUORATE_MEMBERS. */
+    uint8_t is_on_trial;             /* The bootloader can revert, until quorate_confirm_update, */
+    uint8_t previous_version;        /* to firmware with this QUORATE_STATE_VERSION. */
     uint64_t entropy;                /* From a true random number generator, new at every init. */
     uint8_t key[32];                 /* Random, secret, and used only by this group. */
+    /* NULL, or the 32 bytes that `key` replaces; see quorate_retire_old_key. It needs
+     * QUORATE_KEY_ROTATION, which takes 128 more bytes in each half of the flash's range. */
+    const uint8_t *old_key;
 
     /* Only quorate_poll calls back. A callback gets `context`, must return normally, and must not
      * keep its pointers, which may be unaligned. Those with a result return 0 for success. */
@@ -171,12 +184,17 @@ typedef struct {
 
 typedef struct {
     uint64_t term, commit;    /* Zero until the node knows its group. */
+    uint32_t erases;          /* Of each page so far, estimated. Zero until the first write. */
+    uint32_t bad_pages;       /* Pages that are skipped, at most four. */
     uint8_t role;             /* QUORATE_FOLLOWER, QUORATE_CANDIDATE or QUORATE_LEADER. */
     uint8_t leader;           /* An id, or QUORATE_NOBODY. */
     uint8_t is_voter;         /* After replacing a board, wait for this before the next. */
     uint8_t is_current;       /* The state has all that was acknowledged before this start. */
-    uint8_t is_group_updated; /* All members run this QUORATE_STATE_VERSION or a later one. */
-    uint8_t reserved[3];
+    /* All members run this QUORATE_STATE_VERSION or a later one, and none is on trial. A dead
+     * member keeps it 0 until you remove it. With version 0 it is always 1. */
+    uint8_t is_group_updated;
+    uint8_t is_old_key_retired; /* The node refuses `old_key`, also after a reset, or has none. */
+    uint8_t reserved[2];
 } quorate_info;
 
 typedef struct {
@@ -186,8 +204,8 @@ typedef struct {
 /* The library asserts the same of its own types. */
 #define QUORATE_ASSERT_(name, condition) typedef char quorate_assert_##name[(condition) ? 1 : -1]
 QUORATE_ASSERT_(timers, sizeof(quorate_timers) == 24);
-QUORATE_ASSERT_(config, offsetof(quorate_config, seeds) == 80 + 6 * sizeof(void *));
-QUORATE_ASSERT_(info, sizeof(quorate_info) == 24);
+QUORATE_ASSERT_(config, offsetof(quorate_config, seeds) == 80 + 7 * sizeof(void *));
+QUORATE_ASSERT_(info, sizeof(quorate_info) == 32);
 QUORATE_ASSERT_(event, sizeof(quorate_event) == 12);
 
 /* YOU DEFINE THIS. It applies a committed command, and returns the answer for `done`.
@@ -207,13 +225,22 @@ uint32_t quorate_app_apply(void *state, const void *command, size_t len);
  * states differ, and no error says so. Keep converting every earlier version. */
 int quorate_app_upgrade(void *state, uint8_t version, const void *old, size_t len);
 
+/* YOU DEFINE THIS if QUORATE_STATE_VERSION is above 0. It writes the state as the previous firmware
+ * has it into `old`, sets `*version` to that firmware's, and returns its QUORATE_STATE_BYTES. `old`
+ * has this firmware's QUORATE_STATE_BYTES, and is zeroed and aligned to 8.
+ *
+ * Snapshots keep that format until `is_group_updated`, so that old boards can catch up and a
+ * bootloader can revert. The new format is written earlier, and for good, if you return 0 or if
+ * quorate_app_upgrade would not give the same state back. */
+size_t quorate_app_downgrade(const void *state, uint8_t *version, void *old);
+
 /* Chooses the timers for a link and a number of boards. Give all boards the same. */
 int quorate_preset(quorate_timers *timers, uint32_t link, uint32_t rate, uint8_t boards);
 
 /* Makes a node in `bytes` of zeroed memory, such as a static. The first poll opens the flash. */
-int quorate_init(quorate_node *node, size_t bytes, const quorate_config *config);
+int quorate_init(quorate_node *node, size_t bytes, const quorate_config *config, size_t config_bytes);
 
-/* Does the node's work. Call it after init, every frame, call, cancel and forget, and at `*wake_us`.
+/* Does the node's work. Call it after each function that changes the node, and at `*wake_us`.
  * That is UINT64_MAX if no timer runs, and may have passed when this returns, so check it before
  * you subtract. `now_us` never goes back, so widen 32-bit ticks. */
 int quorate_poll(quorate_node *node, uint64_t now_us, uint64_t *wake_us);
@@ -240,16 +267,26 @@ int quorate_cancel(quorate_node *node, uint32_t token);
 /* Copies the first `len` bytes of this node's state, which may be stale. */
 int quorate_peek(quorate_node *node, void *state, size_t len);
 
-int quorate_status(quorate_node *node, quorate_info *info);
+/* `info_bytes` is sizeof(quorate_info). */
+int quorate_status(quorate_node *node, quorate_info *info, size_t info_bytes);
 
-/* Returns 1 and the oldest event, or 0 if there is none. At most the latest four are kept. */
+/* Returns 1 and the oldest event, or 0 if there is none. Take them after each poll: newer events
+ * displace older ones, except QUORATE_EVENT_REMOVED. */
 int quorate_next_event(quorate_node *node, quorate_event *event);
+
+/* Ends the trial. Call it once the bootloader can no longer revert this firmware. */
+int quorate_confirm_update(quorate_node *node);
+
+/* A node with an `old_key` uses only that, until this is called or it hears a frame with the new
+ * key. Then it refuses the old key for good, and so does each node that hears it. Call it at any
+ * board once all have the new key and none can revert. Until then the old key opens the group. */
+int quorate_retire_old_key(quorate_node *node);
 
 /* Has the next poll delete the node's log and votes, and join as a new member. It works before the
  * first poll, and after the node has stopped. Do it to one board at a time, while a majority runs. */
 int quorate_forget(quorate_node *node);
 
-/* Ends the node, which is as safe as a power cut, and zeroes its memory, the key included. */
+/* Ends the node, which is as safe as a power cut, and zeroes its memory, the keys included. */
 int quorate_deinit(quorate_node *node);
 
 /* A static text for any number. */

@@ -49,12 +49,14 @@ pub(crate) unsafe extern "C" fn quorate_init(
     node: *mut Node,
     bytes: usize,
     config: *const Config,
+    config_bytes: usize,
 ) -> c_int {
     code(|| {
         checked(node)?;
         let config = checked(config)?;
-        // SAFETY: the hash comes first in every layout. The rest is read only if the hash matches.
-        if bytes < size_of::<Node>() || unsafe { config.cast::<u32>().read() } != HASH {
+        let is_whole = bytes >= size_of::<Node>() && config_bytes == size_of::<Config>();
+        // SAFETY: it is checked and has the length of our type, of which every bit pattern is valid.
+        if !is_whole || unsafe { config.as_ref() }.sizes != HASH {
             return Err(Error::Sizes);
         }
         // SAFETY: the memory is zeroed or was left by this library.
@@ -172,10 +174,17 @@ pub(crate) unsafe extern "C" fn quorate_peek(
 }
 
 #[unsafe(no_mangle)]
-pub(crate) unsafe extern "C" fn quorate_status(node: *mut Node, out: *mut Info) -> c_int {
+pub(crate) unsafe extern "C" fn quorate_status(
+    node: *mut Node,
+    out: *mut Info,
+    out_bytes: usize,
+) -> c_int {
     code(|| {
         // SAFETY: the memory is zeroed or was left by this library.
         let node = unsafe { Node::at(node, Phase::Notifying) }?.check_running()?;
+        if out_bytes != size_of::<Info>() {
+            return Err(Error::Sizes);
+        }
         // SAFETY: it is checked, and so valid for its type.
         unsafe { checked(out)?.write(Info::of(&node.handle)) };
         Ok(())
@@ -197,6 +206,26 @@ pub(crate) unsafe extern "C" fn quorate_next_event(node: *mut Node, out: *mut Ev
         Ok(())
     });
     error + count
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_confirm_update(node: *mut Node) -> c_int {
+    code(|| {
+        // SAFETY: the memory is zeroed or was left by this library.
+        let node = unsafe { Node::at(node, Phase::Outside) }?.check_running()?;
+        node.handle.confirm_update();
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
+pub(crate) unsafe extern "C" fn quorate_retire_old_key(node: *mut Node) -> c_int {
+    code(|| {
+        // SAFETY: the memory is zeroed or was left by this library.
+        let node = unsafe { Node::at(node, Phase::Outside) }?.check_running()?;
+        node.handle.retire_old_key();
+        Ok(())
+    })
 }
 
 #[unsafe(no_mangle)]

@@ -29,9 +29,9 @@ macro_rules! errors {
 
 errors! {
     Argument = -1, c"a pointer is null or misaligned, or a length or an id is out of range";
-    Sizes = -2, c"pass sizeof(quorate_node) and QUORATE_SIZES, with the sizes of the library's build";
+    Sizes = -2, c"pass each sizeof and QUORATE_SIZES, with the sizes of the library's build";
     Ids = -3, c"give ids up to 254, and 1 to QUORATE_MEMBERS different seeds";
-    Secrets = -4, c"the key or the entropy is zero; make them random";
+    Secrets = -4, c"make the keys and the entropy random, not zero; an old key needs QUORATE_KEY_ROTATION";
     Timers = -5, c"the link or its rate is unknown, or the timers are not in rising order";
     NoNode = -6, c"the node is not initialised, or is a copy";
     Running = -7, c"the node is running; call quorate_deinit first";

@@ -34,8 +34,8 @@ mod state;
 mod tests;
 mod types;
 
-pub use raft_driver;
 pub use state::{Command, Resources, State};
+pub use {raft_driver, serde};
 
 /// Every program needs one. The size report checks that only polling a finished future leads here,
 /// and this crate never does that.

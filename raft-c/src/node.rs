@@ -17,12 +17,15 @@ use core::pin::{Pin, pin};
 use core::sync::atomic::Ordering;
 use core::task::{Context, Poll};
 
-use raft_driver::runner::{self, BlockingFlash, CallError, Handle, Settings};
+use links::Link;
+use raft_driver::runner::{self, BlockingFlash, CallError, Handle, Settings, Storage};
 use raft_driver::{Instant, NodeId};
 
 use crate::error::Error;
 use crate::host::{Callbacks, Host, NEVER, Port, Reassembler, Wire};
-use crate::sizes::{FRAME_BYTES, MEMBERS, NODE_BYTES, WINDOW_BYTES};
+use crate::sizes::{
+    FRAME_BYTES, HAS_ROTATION, KEY_ROTATION, MEMBERS, NODE_BYTES, STATE_VERSION, WINDOW_BYTES,
+};
 use crate::state::SNAPSHOT_BYTES;
 use crate::types::{Config, Event};
 use crate::{Command, Resources, State};
@@ -42,17 +45,11 @@ const _: () = {
     );
 };
 
-type Runner = runner::Runner<
-    'static,
-    State,
-    BlockingFlash<Port>,
-    Wire,
-    Port,
-    WINDOW_BYTES,
-    SNAPSHOT_BYTES,
-    FRAME_BYTES,
-    MEMBERS,
->;
+type Flash = BlockingFlash<Port>;
+/// The key to retire, if this build rotates keys.
+type OldKey = [[u8; 32]; KEY_ROTATION];
+type Runner<D = Flash, L = Wire> =
+    runner::Runner<'static, State, D, L, Port, WINDOW_BYTES, SNAPSHOT_BYTES, FRAME_BYTES, MEMBERS>;
 
 /// How far inside the library the program is. A function names the last phase in which it works.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,6 +87,7 @@ pub(crate) struct Node {
     pub(crate) handle: Handle<'static, State>,
     pub(crate) host: Host,
     key: [u8; 32],
+    old_key: OldKey,
     seeds: [NodeId; MEMBERS],
     calls: [Room<{ future_bytes(call) }>; CALLS],
     serving: Room<{ future_bytes(serve) }>,
@@ -123,8 +121,42 @@ unsafe fn poll<F: Future>(future: *mut F, context: &mut Context<'_>) -> Poll<F::
     unsafe { Pin::new_unchecked(&mut *future) }.poll(context)
 }
 
+/// What the runner's future borrows from its node.
+type Borrowed = (&'static Cell<Stage>, &'static OldKey);
+
+/// A runner with an old key has another type. This chooses one, and the other is not compiled.
+struct Rotation<const IS_ON: bool>;
+
+trait Serve {
+    fn serve(runner: Runner, borrowed: Borrowed) -> impl Future<Output = Infallible>;
+}
+
+impl Serve for Rotation<false> {
+    fn serve(runner: Runner, (stage, _): Borrowed) -> impl Future<Output = Infallible> {
+        run(runner, stage)
+    }
+}
+
+impl Serve for Rotation<true> {
+    fn serve(runner: Runner, (stage, old_key): Borrowed) -> impl Future<Output = Infallible> {
+        // With rotation the array has a key.
+        run(
+            runner.with_old_key(old_key.first().unwrap_or(&[0; 32])),
+            stage,
+        )
+    }
+}
+
+fn serve(runner: Runner, borrowed: Borrowed) -> impl Future<Output = Infallible> {
+    Rotation::<HAS_ROTATION>::serve(runner, borrowed)
+}
+
 /// It never finishes, so it is never polled after it has.
-async fn serve(mut runner: Runner, stage: &'static Cell<Stage>) -> Infallible {
+async fn run<D, L>(mut runner: Runner<D, L>, stage: &'static Cell<Stage>) -> Infallible
+where
+    D: Storage<Error = <Flash as Storage>::Error>,
+    L: Link<DriverError = ()>,
+{
     loop {
         let forgotten = match stage.replace(Stage::Running) {
             Stage::Forgetting => runner.forget().await,
@@ -156,11 +188,14 @@ impl Node {
     ///
     /// # Safety
     ///
-    /// `node` is aligned, writable and not in use, and the callbacks are as [`Callbacks::of`] requires.
+    /// `node` is aligned, writable and not in use, the old key is null or readable, and the
+    /// callbacks are as [`Callbacks::of`] requires.
     pub(crate) unsafe fn build(node: *mut Self, config: &Config) -> Result<(), Error> {
         // SAFETY: the caller promises it.
         let callbacks = unsafe { Callbacks::of(config) }.ok_or(Error::Argument)?;
-        config.check()?;
+        // SAFETY: the caller promises it, and bytes need no alignment.
+        let old_key = unsafe { config.old_key.as_ref() };
+        config.check(old_key)?;
         // SAFETY: the caller lends all of the memory, and each field is written before a reference to
         // it is made, unless it is `MaybeUninit`. The runner gets the only references to the insides
         // of `reassembler` and `resources`. The module's documentation says why they may be `'static`.
@@ -170,6 +205,8 @@ impl Node {
             (&raw mut (*node).tokens).write([const { Cell::new(None) }; CALLS]);
             (&raw mut (*node).host).write(Host::new(callbacks, config.flash_end));
             (&raw mut (*node).key).write(config.key);
+            // If both keys are equal, the runner has nothing to retire.
+            (&raw mut (*node).old_key).write([*old_key.unwrap_or(&config.key); KEY_ROTATION]);
             (&raw mut (*node).seeds).write(config.seeds.map(|id| NodeId::new(id.into())));
             let port = Port(&(*node).host);
             let wire = Wire {
@@ -183,7 +220,10 @@ impl Node {
 
             let (id, seeds) = (NodeId::new(config.id.into()), &(*node).seeds);
             let seeds = seeds.get(..config.seed_count.into()).unwrap_or_default();
-            let settings = Settings::new(id, seeds, &(*node).key, config.entropy);
+            let mut settings = Settings::new(id, seeds, &(*node).key, config.entropy);
+            if const { STATE_VERSION != 0 } && config.is_on_trial != 0 {
+                settings = settings.on_trial(config.previous_version);
+            }
             let (handle, runner) = runner::new(
                 config.timers.apply(settings),
                 BlockingFlash(port, config.flash_start..config.flash_end),
@@ -193,7 +233,7 @@ impl Node {
             );
             (&raw mut (*node).handle).write(handle);
             let serving = (*node).serving.of(serve);
-            serving.write(serve(runner, &(*node).stage));
+            serving.write(serve(runner, (&(*node).stage, &(*node).old_key)));
             (&raw mut (*node).mark).write(node.addr() ^ MAGIC);
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! The sizes of this build, which `quorate.h` describes.
 //!
 //! Each is read at compile time from the environment variable of its name with `QUORATE_` in front.
-//! The defaults are those of the header.
+//! The defaults are those of the header, except that this crate's unit tests use fragments.
 
 macro_rules! sizes {
     ($($(#[$doc:meta])* $name:ident = $default:expr;)*) => {
@@ -27,13 +27,15 @@ sizes! {
     /// The length of the longest message.
     FRAME_BYTES = 256;
     /// The most that the link carries at a time. Longer messages go in fragments.
-    MTU_BYTES = FRAME_BYTES;
+    MTU_BYTES = if cfg!(test) { 48 } else { FRAME_BYTES };
     /// The largest number of members.
     MEMBERS = 5;
     /// The unit in which the flash is written.
     FLASH_WORD_BYTES = 4;
     /// The unit in which the flash is erased.
     FLASH_PAGE_BYTES = 4096;
+    /// 1 if a node can have an old key, and 0 if that code is left out.
+    KEY_ROTATION = 0;
 }
 
 /// `sizeof(quorate_node)`, before rounding. C needs it before this crate is compiled, so it is an
@@ -48,12 +50,14 @@ pub(crate) const NODE_BYTES: usize = match option_env!("QUORATE_NODE_BYTES") {
             + MEMBERS * (576 + 16 * size_of::<usize>())
             + (4400 + 300 * size_of::<usize>())
             + IS_FRAGMENTED as usize * (MEMBERS + 1) * (FRAME_BYTES + 128)
+            + KEY_ROTATION * (2 * FRAME_BYTES + 512 + 64 * size_of::<usize>())
     }
 };
 
 pub(crate) const IS_FRAGMENTED: bool = MTU_BYTES < FRAME_BYTES;
+pub(crate) const HAS_ROTATION: bool = KEY_ROTATION > 0;
 
-/// `QUORATE_SIZES`. It starts from the header's version, which changes with the layout of a type.
+/// `QUORATE_SIZES`.
 #[expect(clippy::cast_possible_truncation, reason = "the header does the same")]
 pub(crate) const HASH: u32 = {
     let (mut hash, mut rest) = (1_u32, ALL);
@@ -82,6 +86,10 @@ const _: () = {
     assert!(
         !IS_FRAGMENTED || links::fragments::message_bytes_max(MTU_BYTES, usize::MAX) >= FRAME_BYTES,
         "a frame must fit 256 fragments; raise QUORATE_MTU_BYTES, or lower QUORATE_FRAME_BYTES"
+    );
+    assert!(
+        matches!(KEY_ROTATION, 0..=1),
+        "QUORATE_KEY_ROTATION must be 0 or 1"
     );
     assert!(matches!(MEMBERS, 1..=64), "QUORATE_MEMBERS must be 1 to 64");
     assert!(

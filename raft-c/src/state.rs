@@ -1,6 +1,6 @@
 //! The state and the commands of a C program, as a [`StateMachine`].
 //!
-//! A `StateMachine` has no context, so the program's two functions are found by the linker.
+//! A `StateMachine` has no context, so the program's functions are found by the linker.
 
 use core::ffi::{c_int, c_void};
 use core::fmt;
@@ -19,6 +19,7 @@ unsafe extern "C" {
         old: *const c_void,
         len: usize,
     ) -> c_int;
+    fn quorate_app_downgrade(state: *const c_void, version: *mut u8, old: *mut c_void) -> usize;
 }
 
 /// The version, the state's length in up to three bytes, and the state.
@@ -81,6 +82,28 @@ impl StateMachine for State {
         let result =
             unsafe { quorate_app_upgrade(new.cast(), version, old.as_ptr().cast(), old.len()) };
         (result == 0).then_some(state)
+    }
+
+    fn downgrade(&self) -> Option<(u8, impl Serialize)> {
+        if const { STATE_VERSION == 0 } {
+            return None;
+        }
+        let (mut version, mut old) = (Self::VERSION, Self::default());
+        let (from, to) = (self.0.as_ptr(), old.0.as_mut_ptr());
+        // SAFETY: the pointers have the length and the alignment that the header promises.
+        let len = unsafe { quorate_app_downgrade(from.cast(), &raw mut version, to.cast()) };
+        let is_valid = version < Self::VERSION && (1..=STATE_BYTES).contains(&len);
+        is_valid.then_some((version, Prefix(old, len)))
+    }
+}
+
+/// The state of an earlier version, which has this many of the bytes.
+struct Prefix(State, usize);
+
+impl Serialize for Prefix {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self(State(bytes), len) = self;
+        serializer.serialize_bytes(bytes.get(..*len).unwrap_or_default())
     }
 }
 

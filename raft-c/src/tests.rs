@@ -1,14 +1,26 @@
-//! The header against this crate, and a node of the C API among Rust nodes. The C tests are in
+//! The header against this crate, and a C node among Rust nodes. The other C tests are in
 //! `tests/`.
 
 #[cfg(unix)]
 mod header;
+#[cfg(unix)]
 mod mixed;
+
+use core::ffi::c_void;
 
 use raft_driver::runner::{Preset, Settings};
 use raft_driver::{Duration, NodeId};
 
 use crate::types::{LINK_CAN, LINK_ETHERNET, LINK_IEEE802154, LINK_LORA, ON_BATTERY, Timers};
+
+/// Adds the lengths of the commands.
+#[unsafe(no_mangle)]
+extern "C" fn quorate_app_apply(state: *mut c_void, _: *const c_void, len: usize) -> u32 {
+    // SAFETY: the state is aligned and long enough.
+    let sum = unsafe { &mut *state.cast::<u32>() };
+    *sum += len as u32;
+    *sum
+}
 
 #[test]
 fn timers_give_raft_the_settings_of_their_preset() {

@@ -9,7 +9,7 @@ use raft_driver::{Duration, NodeId};
 
 use crate::State;
 use crate::error::Error;
-use crate::sizes::MEMBERS;
+use crate::sizes::{HAS_ROTATION, MEMBERS};
 
 macro_rules! constants {
     ($($name:ident: $type:ty = $value:literal;)*) => {
@@ -45,8 +45,8 @@ constants! {
 // The header asserts the same of its own types.
 const _: () = {
     assert!(size_of::<Timers>() == 24);
-    assert!(offset_of!(Config, seeds) == 80 + 6 * size_of::<usize>());
-    assert!(size_of::<Info>() == 24);
+    assert!(offset_of!(Config, seeds) == 80 + 7 * size_of::<usize>());
+    assert!(size_of::<Info>() == 32);
     assert!(size_of::<Event>() == 12);
 };
 
@@ -111,7 +111,8 @@ pub(crate) type Erase = unsafe extern "C" fn(*mut c_void, u32, usize) -> c_int;
 pub(crate) type Send = unsafe extern "C" fn(*mut c_void, u8, *const c_void, usize) -> c_int;
 pub(crate) type Done = unsafe extern "C" fn(*mut c_void, u32, c_int, u32);
 
-/// Every bit pattern is valid.
+/// Every bit pattern is valid. New fields go beyond its present size, and `quorate_init` must then
+/// take them as zero if its caller passes this size. [`Info`] grows in the same way.
 #[derive(Clone, Copy)]
 #[repr(C)]
 pub(crate) struct Config {
@@ -121,8 +122,11 @@ pub(crate) struct Config {
     pub(crate) timers: Timers,
     pub(crate) id: u8,
     pub(crate) seed_count: u8,
+    pub(crate) is_on_trial: u8,
+    pub(crate) previous_version: u8,
     pub(crate) entropy: u64,
     pub(crate) key: [u8; 32],
+    pub(crate) old_key: *const [u8; 32],
     pub(crate) context: *mut c_void,
     pub(crate) read: Option<Read>,
     pub(crate) write: Option<Write>,
@@ -133,7 +137,7 @@ pub(crate) struct Config {
 }
 
 impl Config {
-    pub(crate) fn check(&self) -> Result<(), Error> {
+    pub(crate) fn check(&self, old_key: Option<&[u8; 32]>) -> Result<(), Error> {
         let mut seeds = self.seeds.get(..self.seed_count.into()).unwrap_or_default();
         if self.id == NOBODY || seeds.is_empty() {
             return Err(Error::Ids);
@@ -151,7 +155,8 @@ impl Config {
             return Err(Error::Timers);
         }
         // Zeros are what a forgotten field holds.
-        if self.entropy == 0 || self.key == [0; 32] {
+        let is_old_key_wrong = old_key.is_some_and(|key| !HAS_ROTATION || *key == [0; 32]);
+        if self.entropy == 0 || self.key == [0; 32] || is_old_key_wrong {
             return Err(Error::Secrets);
         }
         Ok(())
@@ -163,20 +168,26 @@ impl Config {
 pub(crate) struct Info {
     pub(crate) term: u64,
     pub(crate) commit: u64,
+    pub(crate) erases: u32,
+    pub(crate) bad_pages: u32,
     pub(crate) role: u8,
     pub(crate) leader: u8,
     pub(crate) is_voter: u8,
     pub(crate) is_current: u8,
     pub(crate) is_group_updated: u8,
-    pub(crate) reserved: [u8; 3],
+    pub(crate) is_old_key_retired: u8,
+    pub(crate) reserved: [u8; 2],
 }
 
 impl Info {
     pub(crate) fn of(handle: &Handle<'_, State>) -> Self {
         let status = handle.status().unwrap_or_default();
+        let wear = handle.wear();
         Self {
             term: status.term.value().into(),
             commit: status.commit.value(),
+            erases: wear.map_or(0, |wear| wear.erases),
+            bad_pages: wear.map_or(0, |wear| wear.bad_pages),
             role: match status.role {
                 Role::Follower => FOLLOWER,
                 Role::PreCandidate | Role::Candidate => CANDIDATE,
@@ -186,7 +197,8 @@ impl Info {
             is_voter: handle.is_voter().into(),
             is_current: handle.is_current().into(),
             is_group_updated: handle.is_group_updated().into(),
-            reserved: [0; 3],
+            is_old_key_retired: handle.is_old_key_retired().into(),
+            reserved: [0; 2],
         }
     }
 }

@@ -1,11 +1,11 @@
 #include "boards.h"
 
-enum { QUEUE = 256, COMMANDS_MAX = 4096, REFUSED = -1 };
+enum { QUEUE = 256, COMMANDS_MAX = 4096, REFUSED = -1, NEW_COMMAND = 9 };
 
 board boards[BOARDS];
 uint64_t now_us;
 uint8_t loss;
-bool is_reentering;
+bool is_reentering, is_command_new, has_no_downgrade;
 uint32_t acknowledged;
 struct reached reached;
 
@@ -29,10 +29,10 @@ static void reenter(uint32_t first) {
     quorate_node *node = &polled->node;
     union { uint64_t word; quorate_info info; quorate_event event; } out = {0};
     int result;
-    switch (first + draw() % (13 - first)) {
+    switch (first + draw() % (15 - first)) {
     case 0: result = quorate_peek(node, &out, 1); break;
-    case 1: result = quorate_status(node, &out.info); break;
-    case 2: result = quorate_init(node, sizeof *node, &polled->config); break;
+    case 1: result = quorate_status(node, &out.info, sizeof(quorate_info)); break;
+    case 2: result = quorate_init(node, sizeof *node, &polled->config, sizeof(quorate_config)); break;
     case 3: result = quorate_poll(node, now_us, &out.word); break;
     case 4: result = quorate_receive(node, 1, &out, 1); break;
     case 5: result = quorate_execute(node, 0, &out, 1); break;
@@ -42,6 +42,8 @@ static void reenter(uint32_t first) {
     case 9: result = quorate_cancel(node, polled->calls[0].token); break;
     case 10: result = quorate_next_event(node, &out.event); break;
     case 11: result = quorate_forget(node); break;
+    case 12: result = quorate_confirm_update(node); break;
+    case 13: result = quorate_retire_old_key(node); break;
     default: result = quorate_deinit(node); break;
     }
     CHECK(result == QUORATE_ERR_IN_CALLBACK);
@@ -59,15 +61,22 @@ uint32_t quorate_app_apply(void *bytes, const void *command, size_t len) {
     CHECK(positions[id] == 0 || positions[id] == position);
     log_[position] = id, positions[id] = position;
     for (size_t at = 0; at < len; at++) it->hash = it->hash * 31 + ((const uint8_t *)command)[at];
+    if (len >= 8 && ((const uint32_t *)command)[1] == NEW_COMMAND) ((next_state *)bytes)->new_commands++;
     return it->count;
 }
 
-/* Counting breaks the header's rule that zeros stay zeros. Only a group of one is upgraded here. */
 int quorate_app_upgrade(void *bytes, uint8_t version, const void *old, size_t len) {
-    CHECK(version == 0 && len == 16);
+    reenter(0);
+    CHECK(version == 0 && len == sizeof(state));
     __builtin_memcpy(bytes, old, len);
-    ((state *)bytes)->upgrades++;
+    reached.upgrades++;
     return 0;
+}
+
+size_t quorate_app_downgrade(const void *bytes, uint8_t *version, void *old) {
+    reenter(0);
+    *(state *)old = ((const next_state *)bytes)->old, *version = 0;
+    return has_no_downgrade ? 0 : sizeof(state);
 }
 
 static uint8_t *flash_at(board *it, uint32_t at, size_t len, size_t unit) {
@@ -132,16 +141,15 @@ static void on_done(void *context, uint32_t token, int result, uint32_t answer) 
         reached.commands++;
     } else if (ended->is_read && result == QUORATE_OK) {
         state seen;
-        quorate_info info;
         CHECK(quorate_peek(&it->node, &seen, sizeof seen) == 0 && seen.count >= ended->count_min);
-        CHECK(quorate_status(&it->node, &info) == 0 && info.is_current);
+        CHECK(status(it).is_current);
         reached.reads++;
     }
 }
 
 void switch_on(board *it) {
     it->config.entropy = (uint64_t)draw() << 32 | draw() | 1;
-    CHECK(quorate_init(&it->node, sizeof it->node, &it->config) == QUORATE_OK);
+    CHECK(quorate_init(&it->node, sizeof it->node, &it->config, sizeof(quorate_config)) == QUORATE_OK);
     it->is_on = true, it->has_lost_power = false;
     it->wake_us = it->events = it->calls[0].token = it->calls[1].token = 0;
     it->error = 0;
@@ -151,6 +159,16 @@ void switch_off(board *it) {
     CHECK(quorate_deinit(&it->node) == (it->is_on ? QUORATE_OK : QUORATE_ERR_NO_NODE));
     it->is_on = false;
 }
+
+void restart(board *it) { switch_off(it), switch_on(it); }
+
+quorate_info status(board *it) {
+    quorate_info info;
+    CHECK(quorate_status(&it->node, &info, sizeof info) == QUORATE_OK);
+    return info;
+}
+
+bool has_event(board *it, int kind) { return it->events >> kind & 1; }
 
 void new_group(uint32_t seed) {
     __builtin_memset(boards, 0, sizeof boards);
@@ -174,7 +192,7 @@ void poll_board(board *it) {
     polled = it;
     it->error = quorate_poll(&it->node, now_us, &it->wake_us);
     CHECK(it->wake_us >= now_us);
-    while (quorate_next_event(&it->node, &event) == 1) it->events |= 1u << event.kind;
+    while (!it->ignores_events && quorate_next_event(&it->node, &event) == 1) it->events |= 1u << event.kind;
     if (it->has_lost_power) {
         __builtin_memset(&it->node, 0, sizeof it->node);
         reached.cuts++;
@@ -217,7 +235,7 @@ int track(board *it, int result) { return note(it, result, (call){0}); }
 int read_state(board *it) { return note(it, quorate_read(&it->node, next_token()), (call){.is_read = true}); }
 
 int execute(board *it, size_t len) {
-    uint32_t command[QUORATE_COMMAND_BYTES / 4] = {++commands, 1, 2, 3};
+    uint32_t command[QUORATE_COMMAND_BYTES / 4] = {++commands, is_command_new ? NEW_COMMAND : 1, 2, 3};
     return note(it, quorate_execute(&it->node, next_token(), command, len), (call){.command = commands});
 }
 

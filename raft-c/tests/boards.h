@@ -10,8 +10,14 @@
 enum { BOARDS = 3, FLASH_START = 8192, FLASH_BYTES = 4 * 4096, PENDING = 1 };
 
 typedef struct {
-    uint32_t count, hash, upgrades;
+    uint32_t count, hash, unused[2];
 } state;
+
+/* Version 1 adds a field, which only a new command changes. */
+typedef struct {
+    state old;
+    uint32_t new_commands;
+} next_state;
 
 typedef struct {
     uint32_t token; /* Zero while no call is in flight. */
@@ -23,7 +29,7 @@ typedef struct {
     quorate_node node;
     quorate_config config;
     uint8_t flash[FLASH_BYTES];
-    bool is_on, is_flash_broken, has_lost_power;
+    bool is_on, is_flash_broken, has_lost_power, ignores_events;
     uint32_t cut_after; /* This many more writes and erases begin, and the last is torn. */
     uint64_t wake_us;
     call calls[2];
@@ -35,12 +41,13 @@ extern board boards[BOARDS];
 extern uint64_t now_us;
 extern uint8_t loss;        /* Of 256 frames. */
 extern bool is_reentering;  /* Every callback tries a function of the API. */
+extern bool is_command_new, has_no_downgrade;
 extern uint32_t acknowledged; /* The highest answer so far. */
 extern struct reached {
-    uint32_t commands, reads, unknown, cancelled, cuts, lost, reentries;
+    uint32_t commands, reads, unknown, cancelled, cuts, lost, reentries, upgrades;
 } reached;
 
-/* hosted.c and qemu.c */
+/* hosted.c or qemu.c */
 void fail(const char *why) __attribute__((noreturn));
 void print(const char *name, uint32_t value);
 
@@ -57,8 +64,12 @@ int track(board *, int result);
 uint32_t next_token(void);
 int outcome(board *, int started);
 void check_convergence(void);
+quorate_info status(board *);
+bool has_event(board *, int kind);
+void restart(board *);
 
-/* history.c and cases.c */
+/* history.c, cases.c and updates.c */
 void history(const uint8_t *data, size_t len);
-void random_histories(uint32_t count);
+void random_histories(uint32_t first, uint32_t count);
 void cases(void);
+void updates(const char *old_firmware, const char *next_firmware);

@@ -9,22 +9,13 @@ static board *const first = &boards[0];
 static quorate_node *const node = &boards[0].node;
 static quorate_node spare[2];
 
-static quorate_info status(board *it) {
-    quorate_info info;
-    CHECK(quorate_status(&it->node, &info) == QUORATE_OK);
-    return info;
-}
-
-static bool has_event(board *it, int kind) { return it->events >> kind & 1; }
-
-static void restart(board *it) { switch_off(it), switch_on(it); }
-
 #define REFUSES(change, error)                                                  \
     config = first->config, config.change;                                      \
-    CHECK(quorate_init(spare, sizeof *spare, &config) == QUORATE_ERR_##error);  \
+    CHECK(quorate_init(spare, sizeof *spare, &config, sizeof config) == QUORATE_ERR_##error); \
     CHECK(quorate_deinit(spare) == QUORATE_ERR_NO_NODE)
 
 static void init_refuses_a_wrong_configuration(void) {
+    static const uint8_t zeros[32];
     quorate_config config;
     REFUSES(sizes++, SIZES);
     REFUSES(id = 255, IDS);
@@ -33,6 +24,7 @@ static void init_refuses_a_wrong_configuration(void) {
     REFUSES(seeds[2] = 1, IDS);
     REFUSES(seeds[2] = 255, IDS);
     REFUSES(key[0] = 0, SECRETS);
+    REFUSES(old_key = QUORATE_KEY_ROTATION ? zeros : first->config.key, SECRETS);
     REFUSES(entropy = 0, SECRETS);
     REFUSES(timers.heartbeat_ms = 9, TIMERS);
     REFUSES(timers.election_min_ms = 9, TIMERS);
@@ -41,9 +33,10 @@ static void init_refuses_a_wrong_configuration(void) {
     REFUSES(erase = NULL, ARGUMENT);
     REFUSES(send = NULL, ARGUMENT);
     REFUSES(done = NULL, ARGUMENT);
-    CHECK(quorate_init(spare, sizeof *spare / 2, &first->config) == QUORATE_ERR_SIZES);
-    CHECK(quorate_init(spare, sizeof *spare, NULL) == QUORATE_ERR_ARGUMENT);
-    CHECK(quorate_init(node, sizeof *node, &first->config) == QUORATE_ERR_RUNNING);
+    CHECK(quorate_init(spare, sizeof *spare / 2, &first->config, sizeof(quorate_config)) == QUORATE_ERR_SIZES);
+    CHECK(quorate_init(spare, sizeof *spare, &first->config, sizeof config - 8) == QUORATE_ERR_SIZES);
+    CHECK(quorate_init(spare, sizeof *spare, NULL, sizeof(quorate_config)) == QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_init(node, sizeof *node, &first->config, sizeof(quorate_config)) == QUORATE_ERR_RUNNING);
 }
 
 static void all_return(quorate_node *it, int error) {
@@ -51,7 +44,8 @@ static void all_return(quorate_node *it, int error) {
     CHECK(quorate_poll(it, now_us, &out.word) == error && quorate_receive(it, 1, &out, 1) == error);
     CHECK(quorate_execute(it, 1, &out, 1) == error && quorate_read(it, 1) == error);
     CHECK(quorate_remove_member(it, 1, 1) == error && quorate_transfer_leadership(it, 1) == error);
-    CHECK(quorate_peek(it, &out, 1) == error && quorate_status(it, &out.info) == error);
+    CHECK(quorate_peek(it, &out, 1) == error && quorate_status(it, &out.info, sizeof(quorate_info)) == error);
+    CHECK(quorate_confirm_update(it) == error && quorate_retire_old_key(it) == error);
     if (error <= QUORATE_ERR_FLASH) return;
     CHECK(quorate_cancel(it, 1) == error && quorate_next_event(it, &out.event) == error);
     CHECK(quorate_forget(it) == error && quorate_deinit(it) == error);
@@ -62,8 +56,8 @@ static void only_a_node_at_its_own_address_is_used(void) {
     check_convergence();
     all_return(NULL, QUORATE_ERR_ARGUMENT);
     all_return(odd, QUORATE_ERR_ARGUMENT);
-    CHECK(quorate_init(NULL, sizeof *node, &first->config) == QUORATE_ERR_ARGUMENT);
-    CHECK(quorate_init(odd, sizeof *node, &first->config) == QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_init(NULL, sizeof *node, &first->config, sizeof(quorate_config)) == QUORATE_ERR_ARGUMENT);
+    CHECK(quorate_init(odd, sizeof *node, &first->config, sizeof(quorate_config)) == QUORATE_ERR_ARGUMENT);
     all_return(spare, QUORATE_ERR_NO_NODE);
     spare[1] = *node;
     all_return(&spare[1], QUORATE_ERR_NO_NODE);
@@ -80,10 +74,11 @@ static void wrong_arguments_are_refused(void) {
     run(1);
     for (int round = 0; round < 2; round++, odd = NULL) {
         CHECK(quorate_poll(node, now_us, odd) == QUORATE_ERR_ARGUMENT);
-        CHECK(quorate_status(node, odd) == QUORATE_ERR_ARGUMENT);
+        CHECK(quorate_status(node, odd, sizeof(quorate_info)) == QUORATE_ERR_ARGUMENT);
         CHECK(quorate_next_event(node, odd) == QUORATE_ERR_ARGUMENT);
         CHECK(quorate_preset(odd, 0, 0, 3) == QUORATE_ERR_ARGUMENT);
     }
+    CHECK(quorate_status(node, (quorate_info *)out, 8) == QUORATE_ERR_SIZES);
     CHECK(quorate_peek(node, NULL, 1) == QUORATE_ERR_ARGUMENT);
     CHECK(quorate_peek(node, out, QUORATE_STATE_BYTES + 1) == QUORATE_ERR_ARGUMENT);
     CHECK(quorate_receive(node, 2, NULL, 1) == QUORATE_ERR_ARGUMENT);
@@ -147,6 +142,20 @@ static void leadership_moves_and_a_member_is_removed(void) {
     CHECK(outcome(first, track(first, quorate_remove_member(node, next_token(), 3))) == QUORATE_ERR_NOT_A_MEMBER);
 }
 
+/* A board with another key causes events, which are reported once in 20 election timeouts. */
+static void later_events_do_not_displace_the_removal(void) {
+    check_convergence();
+    board *other = &boards[status(first).leader - 1], *it = &boards[other->config.id % BOARDS];
+    it->ignores_events = true;
+    CHECK(outcome(other, track(other, quorate_remove_member(&other->node, next_token(), it->config.id))) == 0);
+    run(5000);
+    other->config.key[1] = 1;
+    for (int round = 0; round < 5; round++) restart(other), run(12000);
+    it->ignores_events = false, it->events = 0;
+    poll_board(it);
+    CHECK(it->events == (1u << QUORATE_EVENT_REMOVED | 1u << QUORATE_EVENT_UNAUTHENTIC));
+}
+
 static void erased_board_rejoins_and_an_old_image_stops_until_it_forgets(void) {
     static uint8_t image[FLASH_BYTES];
     check_convergence();
@@ -163,6 +172,8 @@ static void erased_board_rejoins_and_an_old_image_stops_until_it_forgets(void) {
     __builtin_memset(boards[1].flash, 0xff, FLASH_BYTES);
     restart(&boards[1]), check_convergence(), run(5000);
     CHECK(status(&boards[1]).is_voter && status(&boards[1]).is_group_updated);
+    CHECK(!has_event(first, QUORATE_EVENT_REMOVED) && !has_event(&boards[1], QUORATE_EVENT_REMOVED));
+    CHECK(status(first).erases > 0 && status(first).bad_pages == 0);
 }
 
 static void broken_flash_stops_the_node_and_ends_its_calls(void) {
@@ -194,9 +205,9 @@ static void stored_journal_opens_and_is_upgraded(void) {
     switch_off(&boards[1]), switch_off(&boards[2]);
     first->config.seed_count = 1;
     __builtin_memcpy(first->flash, specimen, FLASH_BYTES);
-    restart(first);
+    restart(first), reached.upgrades = 0;
     CHECK(outcome(first, read_state(first)) == QUORATE_OK && quorate_peek(node, &seen, sizeof seen) == 0);
-    CHECK(seen.count == 40 && seen.upgrades == QUORATE_STATE_VERSION);
+    CHECK(seen.count == 40 && (reached.upgrades > 0) == QUORATE_STATE_VERSION);
 }
 
 #define CASE(name) print(#name, 1), new_group(1), name()
@@ -210,6 +221,7 @@ void cases(void) {
     CASE(every_preset_elects_a_leader);
     CASE(group_on_a_battery_sets_no_timer);
     CASE(leadership_moves_and_a_member_is_removed);
+    CASE(later_events_do_not_displace_the_removal);
     CASE(erased_board_rejoins_and_an_old_image_stops_until_it_forgets);
     CASE(broken_flash_stops_the_node_and_ends_its_calls);
     CASE(wrong_range_or_key_is_named);

@@ -62,9 +62,9 @@ void history(const uint8_t *data, size_t len) {
     check_convergence();
 }
 
-void random_histories(uint32_t count) {
+void random_histories(uint32_t first, uint32_t count) {
     static uint8_t data[2 * OPERATIONS_MAX];
-    for (uint32_t seed = 1; seed <= count; seed++) {
+    for (uint32_t seed = first; seed - first < count; seed++) {
         print("history", seed);
         new_group(seed);
         for (size_t at = 0; at < sizeof data; at++) data[at] = (uint8_t)(draw() >> 8);

@@ -1,4 +1,5 @@
-/* The tests on a host. Without FUZZING, an argument is the number of random histories. */
+/* The tests on a host. The arguments are the first seed and the number of random histories, or with
+ * UPDATES the files of two firmwares. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -19,8 +20,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len) {
 }
 #else
 int main(int count, char **arguments) {
+    CHECK(count == 3);
+#ifdef UPDATES
+    updates(arguments[1], arguments[2]);
+#else
     cases();
-    random_histories(count > 1 ? (uint32_t)atoi(arguments[1]) : 40);
+    random_histories((uint32_t)atol(arguments[1]), (uint32_t)atol(arguments[2]));
+#endif
     return 0;
 }
 #endif

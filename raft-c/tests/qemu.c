@@ -35,9 +35,13 @@ static void measure(const char *name, void (*test)(void)) {
     CHECK(4 * (top - at) <= STACK_BYTES_MAX);
 }
 
-static void init(void) { switch_on(boards); }
+static void init(void) {
+    static const uint8_t old_key[32] = {8};
+    boards->config.old_key = old_key;
+    switch_on(boards);
+}
 
-static void serve(void) { random_histories(3); }
+static void serve(void) { random_histories(1, 3); }
 
 void reset(void) {
     /* Turns the FPU on. QEMU has loaded the variables. */

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 
 use crate::boards::{self, emulator::emulator};
 use crate::book::blocks;
@@ -19,7 +19,10 @@ const RUST_FLAGS: &str = "-Zsanitizer=address -Cdebug-assertions -Cpasses=sancov
                           -Cllvm-args=-sanitizer-coverage-inline-8bit-counters";
 const FUZZER: (&str, &str) = ("/usr/lib/llvm-14/lib", "libfuzzer-14-dev");
 /// Each input is a whole history of a group.
-const FUZZ_RUNS: &str = "-runs=300";
+const FUZZ_RUNS: u32 = 100;
+const HISTORIES: u32 = 20;
+/// The firmware after an update: it has a new version of the state, and rotates keys.
+const NEXT_FIRMWARE: &str = "-DNEXT_FIRMWARE=ON";
 
 pub(crate) fn step(context: &Context) -> Result<()> {
     tools::program("c++", "g++")?;
@@ -39,13 +42,35 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         ("CARGO_DIR", &cargo),
     ];
     let fuzzer = format!("-DFUZZER_DIR={}", FUZZER.0);
-    let folder = build(context, "host", &[&fuzzer], &variables)?;
-    context.run(&mut Command::new(folder.join("cases")))?;
-    let mut fuzz = Command::new(folder.join("fuzz"));
-    fuzz.args([FUZZ_RUNS, "-seed=1", "-max_len=400", "-len_control=0"]);
-    context.run(fuzz.current_dir(&folder))?;
-    println!("   the C tests and the fuzz target pass under the sanitizers");
+    let next = build(context, "next", &cargo, &[NEXT_FIRMWARE], &variables)?;
+    // This one is last, so that the manual's program finds its library built.
+    let old = build(context, "old", &cargo, &[&fuzzer], &variables)?;
+
+    let (seed, factor) = seeds()?;
+    let count = HISTORIES * factor / 2;
+    for (folder, first) in [(&old, seed), (&next, seed + count)] {
+        let arguments = [first, count].map(|it| it.to_string());
+        context.run(Command::new(folder.join("cases")).args(arguments))?;
+    }
+    let firmwares = [&old, &next].map(|folder| folder.join("libfirmware.so"));
+    context.run(Command::new(next.join("updates")).args(firmwares))?;
+    let options = format!(
+        "-runs={} -seed={seed} -max_len=400 -len_control=0",
+        FUZZ_RUNS * factor
+    );
+    let mut fuzz = Command::new(old.join("fuzz"));
+    context.run(fuzz.args(options.split(' ')).current_dir(&old))?;
+    println!("   the C tests, a rolling update and the fuzz target pass under the sanitizers");
     blocks::run(context, "c_api", &variables)
+}
+
+/// The first seed, and by how much to multiply the runs. Each slice of the soak test has its own.
+fn seeds() -> Result<(u32, u32)> {
+    let Ok(slice) = std::env::var("SOAK") else {
+        return Ok((1, 1));
+    };
+    let slice: u16 = slice.parse().context("SOAK is the number of a slice")?;
+    Ok(((u32::from(slice) + 1) * 10_000, 20))
 }
 
 /// A part of the step `boards`.
@@ -63,8 +88,10 @@ pub(crate) fn in_qemu(context: &Context) -> Result<()> {
         "-DCMAKE_C_COMPILER=arm-none-eabi-gcc",
         "-DCMAKE_C_FLAGS=-mcpu=cortex-m4 -mfloat-abi=hard -ffreestanding",
         &format!("-DQUORATE_RUST_TARGET={CORTEX_M4}"),
+        NEXT_FIRMWARE,
     ];
-    let folder = build(context, "qemu", &options, &[])?;
+    let cargo = cargo_folder(context, "qemu");
+    let folder = build(context, "qemu", &cargo, &options, &[])?;
     let mut board = emulator("mps2-an386", &folder, &folder.join("cases"));
     let (code, output) = boards::emulated(&mut board, 5 * boards::HANG)?;
     ensure!(code == Some(0), "raft-c ended with {code:?}:\n{output}");
@@ -74,7 +101,7 @@ pub(crate) fn in_qemu(context: &Context) -> Result<()> {
     Ok(())
 }
 
-/// It outlives CMake's folder. The two builds have different flags, and may run at the same time.
+/// It outlives CMake's folder. The host and QEMU have different flags, and may run at the same time.
 fn cargo_folder(context: &Context, name: &str) -> PathBuf {
     context.target.join("c-api/cargo").join(name)
 }
@@ -83,6 +110,7 @@ fn cargo_folder(context: &Context, name: &str) -> PathBuf {
 fn build(
     context: &Context,
     name: &str,
+    cargo: &Path,
     options: &[&str],
     variables: &[(&str, &Path)],
 ) -> Result<PathBuf> {
@@ -96,7 +124,6 @@ fn build(
     let mut configure = Command::new("cmake");
     configure.arg("-S").arg(context.root.join("raft-c/tests"));
     configure.arg("-B").arg(&folder).args(options);
-    let cargo = cargo_folder(context, name);
     configure.arg(format!("-DQUORATE_CARGO_DIR={}", cargo.display()));
     let mut build = Command::new("cmake");
     build.arg("--build").arg(&folder);

@@ -37,7 +37,7 @@ const fn whole(name: &'static str) -> Subject {
     }
 }
 
-const SUBJECTS: [Subject; 13] = [
+const SUBJECTS: [Subject; 14] = [
     whole("pbft-core"),
     whole("coordination-core"),
     whole("replication-core"),
@@ -81,6 +81,11 @@ const SUBJECTS: [Subject; 13] = [
         // Most of its tests are those of raft-driver.
         tests: &["--package=raft-driver", "--test=on_paxos"],
         ..whole("paxos-driver")
+    },
+    Subject {
+        // Its other files are tested in C, by the step `c-api`.
+        files: &["node.rs"],
+        ..whole("raft-c")
     },
 ];
 

@@ -28,7 +28,7 @@ const APART: [(&str, &[&str]); 2] = [
     (
         "5",
         &[
-            "clippy", "doc", "promises", "museum", "simulate", "proof", "boards",
+            "clippy", "doc", "promises", "museum", "simulate", "proof", "c-api", "boards",
         ],
     ),
     (

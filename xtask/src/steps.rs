@@ -341,11 +341,12 @@ fn bare_metal(context: &Context) -> Result<()> {
     context.run(on_m4.args(ASYNC_CRATES.iter().flat_map(|name| ["-p", name])))?;
     let features = features.join(",");
     // Features only add code, so without them the most limited CPU is enough.
-    let poorest = ["--no-default-features", "--target", sysroot::CORTEX_M0];
+    let mut poorest = check(&["--no-default-features", "--target", sysroot::CORTEX_M0]);
+    // raft-c would turn on features of the crates below it.
+    let plain = libraries.iter().filter(|library| library.name != "raft-c");
+    context.run(poorest.args(plain.flat_map(|library| ["-p", &library.name])))?;
     let all = [&["--features", &features], kinds.as_flattened()].concat();
-    for words in [&poorest[..], &all] {
-        context.run(check(words).args(workspace::selection(&libraries)))?;
-    }
+    context.run(check(&all).args(workspace::selection(&libraries)))?;
     println!(
         "   {} no_std libraries compile without alloc for {}",
         libraries.len(),

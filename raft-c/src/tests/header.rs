@@ -35,10 +35,10 @@ fn facts() -> Vec<String> {
     layout!(facts, "quorate_timers", Timers: election_min_ms election_max_ms heartbeat_ms quiet_ms
         has_long_backoff call_timeout_ms);
     layout!(facts, "quorate_event", Event: kind node detail);
-    layout!(facts, "quorate_info", Info: term commit role leader is_voter is_current
-        is_group_updated reserved);
+    layout!(facts, "quorate_info", Info: term commit erases bad_pages role leader is_voter
+        is_current is_group_updated is_old_key_retired reserved);
     layout!(facts, "quorate_config", Config: sizes flash_start flash_end timers id seed_count
-        entropy key context read write erase send done seeds);
+        is_on_trial previous_version entropy key old_key context read write erase send done seeds);
     for (name, value) in CONSTANTS {
         facts.push(format!("QUORATE_{name} == {value}"));
     }
@@ -54,13 +54,22 @@ fn facts() -> Vec<String> {
     facts
 }
 
+/// With the sizes of this build, in the crate's folder.
+pub(super) fn compiler() -> Command {
+    let mut compiler = Command::new("cc");
+    compiler.args("-std=c99 -Wall -Wextra -pedantic-errors".split(' '));
+    compiler.arg(format!("-DQUORATE_MTU_BYTES={}", sizes::MTU_BYTES));
+    compiler.current_dir(env!("CARGO_MANIFEST_DIR"));
+    compiler
+}
+
 fn compile(facts: &[String]) -> Result<(), String> {
     let mut source = HEADER.to_owned();
     for (number, fact) in facts.iter().enumerate() {
         source += &format!("QUORATE_ASSERT_({number}, {fact});\n");
     }
-    let mut compiler = Command::new("cc");
-    compiler.args("-std=c99 -Wall -Wextra -pedantic-errors -fsyntax-only -xc -".split(' '));
+    let mut compiler = compiler();
+    compiler.args(["-fsyntax-only", "-xc", "-"]);
     compiler.stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut compiler = compiler.spawn().expect("a C compiler");
     let input = compiler.stdin.take();
@@ -90,5 +99,5 @@ fn header_declares_the_functions_of_this_crate() {
         name.split('(').next()
     });
     let declared: Vec<_> = declared.filter(|it| !it.contains("_app_")).collect();
-    assert_eq!((declared.len(), declared), (15, exported));
+    assert_eq!((declared.len(), declared), (17, exported));
 }

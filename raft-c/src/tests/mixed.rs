@@ -1,25 +1,29 @@
-//! Node 1 runs through the C API, and nodes 2 and 3 on the runner, as the README describes.
+//! Node 1 is written in C, and nodes 2 and 3 run on the runner, as the README describes. Their link
+//! needs fragments.
 
 use core::cell::{Cell, RefCell};
-use core::ffi::{c_int, c_void};
+use core::ffi::{CStr, c_char, c_int, c_void};
 use core::future::poll_fn;
-use core::mem::MaybeUninit;
+use core::mem::transmute_copy;
 use core::pin::pin;
 use core::task::{Context, Poll, Waker};
 use std::collections::VecDeque;
+use std::ffi::CString;
+use std::path::Path;
 use std::prelude::rust_2024::*;
 use std::{thread_local, vec};
 
+use links::fragments::{CHECKSUM_BYTES, Fragmented};
 use links::{Instant, Link, NodeId, Timer};
 use raft_driver::embedded_storage::nor_flash::{
     ErrorType, NorFlash, NorFlashErrorKind, ReadNorFlash,
 };
-use raft_driver::runner::{self, BlockingFlash, Settings};
+use raft_driver::runner::{self, BlockingFlash, Handle, Settings};
 
 use crate::api::*;
-use crate::node::Node;
-use crate::types::{Config, Info, Timers};
-use crate::{Command, Resources, sizes};
+use crate::error::Error;
+use crate::sizes::{FRAME_BYTES, MTU_BYTES};
+use crate::{Command, Resources, State};
 
 const FLASH_BYTES: u32 = 4 * 4096;
 const KEY: [u8; 32] = [7; 32];
@@ -33,19 +37,9 @@ thread_local! {
     /// By the receiver's id.
     static FRAMES: RefCell<[VecDeque<Frame>; 4]> = RefCell::default();
     static FLASH: RefCell<Vec<u8>> = RefCell::new(vec![0xff; 4 * FLASH_BYTES as usize]);
-    static ANSWER: Cell<Option<u32>> = const { Cell::new(None) };
 }
 
-/// Adds the lengths of the commands.
-#[unsafe(no_mangle)]
-extern "C" fn quorate_app_apply(state: *mut c_void, _: *const c_void, len: usize) -> u32 {
-    // SAFETY: the state is aligned and long enough.
-    let sum = unsafe { &mut *state.cast::<u32>() };
-    *sum += len as u32;
-    *sum
-}
-
-/// The drivers of the board with this id. All boards use their own range of one flash.
+/// The drivers of the board with this id. The Rust boards use their own range of one flash.
 struct Board(u8);
 
 impl ErrorType for Board {
@@ -93,11 +87,11 @@ impl Link for Board {
     type DriverError = ();
 
     fn message_bytes_max(&self) -> usize {
-        sizes::FRAME_BYTES
+        MTU_BYTES
     }
 
     async fn send(&mut self, to: NodeId, frame: &[u8]) -> Result<(), links::Error<()>> {
-        FRAMES.with_borrow_mut(|all| all[to.value() as usize].push_back((self.0, frame.into())));
+        push_frame(to.value() as usize, self.0, frame);
         Ok(())
     }
 
@@ -112,60 +106,97 @@ fn until<T>(check: impl Fn() -> Option<T>) -> impl Future<Output = T> {
     poll_fn(move |_| check().map_or(Poll::Pending, Poll::Ready))
 }
 
+fn push_frame(to: usize, from: u8, frame: &[u8]) {
+    assert!(frame.len() <= MTU_BYTES);
+    FRAMES.with_borrow_mut(|all| all[to].push_back((from, frame.into())));
+}
+
 fn take_frame(id: u8) -> Option<Frame> {
     FRAMES.with_borrow_mut(|all| all[usize::from(id)].pop_front())
-}
-
-extern "C" fn read(_: *mut c_void, at: u32, to: *mut c_void, len: usize) -> c_int {
-    // SAFETY: the header promises this many bytes.
-    let to = unsafe { core::slice::from_raw_parts_mut(to.cast(), len) };
-    Board(1).read(at, to).is_err().into()
-}
-
-extern "C" fn write(_: *mut c_void, at: u32, from: *const c_void, len: usize) -> c_int {
-    // SAFETY: the header promises this many bytes.
-    let from = unsafe { core::slice::from_raw_parts(from.cast(), len) };
-    Board(1).write(at, from).is_err().into()
-}
-
-extern "C" fn erase(_: *mut c_void, at: u32, len: usize) -> c_int {
-    Board(1).erase(at, at + len as u32).is_err().into()
 }
 
 extern "C" fn send(_: *mut c_void, to: u8, frame: *const c_void, len: usize) -> c_int {
     // SAFETY: the header promises this many bytes.
     let frame = unsafe { core::slice::from_raw_parts(frame.cast::<u8>(), len) };
-    FRAMES.with_borrow_mut(|all| all[usize::from(to)].push_back((1, frame.into())));
+    push_frame(to.into(), 1, frame);
     0
 }
 
-extern "C" fn done(_: *mut c_void, _: u32, result: c_int, answer: u32) {
-    assert_eq!(result, 0);
-    ANSWER.set(Some(answer));
+unsafe extern "C" {
+    fn dlopen(path: *const c_char, flags: c_int) -> *mut c_void;
+    fn dlsym(library: *mut c_void, name: *const c_char) -> *mut c_void;
 }
 
-fn config() -> Config {
-    Config {
-        sizes: sizes::HASH,
-        flash_start: FLASH_BYTES,
-        flash_end: 2 * FLASH_BYTES,
-        timers: Timers::default(),
-        id: 1,
-        seed_count: 3,
-        entropy: NOW.get() + 1,
-        key: KEY,
-        context: core::ptr::null_mut(),
-        read: Some(read),
-        write: Some(write),
-        erase: Some(erase),
-        send: Some(send),
-        done: Some(done),
-        seeds: core::array::from_fn(|index| index as u8 + 1),
+/// `tests/member.c`. Each test loads a copy of its own, because it has static variables.
+struct Member(*mut c_void);
+
+impl Member {
+    fn load(folder: &Path) -> Self {
+        const RTLD_LAZY: c_int = 1;
+        let path = folder.join("member.so");
+        let mut compiler = super::header::compiler();
+        compiler.args("-Wno-unused-parameter -shared -fPIC -Iinclude tests/member.c -o".split(' '));
+        assert!(compiler.arg(&path).status().unwrap().success());
+        let path = CString::new(path.into_os_string().into_encoded_bytes()).unwrap();
+        // SAFETY: the path ends in a zero, and the library has no constructors.
+        let library = unsafe { dlopen(path.as_ptr(), RTLD_LAZY) };
+        assert!(!library.is_null());
+        Self(library)
+    }
+
+    /// # Safety
+    ///
+    /// `F` is the type of a pointer to this function.
+    unsafe fn function<F>(&self, name: &CStr) -> F {
+        // SAFETY: the library is never closed, and the caller promises the type.
+        unsafe { transmute_copy::<_, Option<F>>(&dlsym(self.0, name.as_ptr())) }.unwrap()
+    }
+
+    /// Calls one of the functions without arguments.
+    fn call(&self, name: &CStr) -> c_int {
+        // SAFETY: they all return an `int`.
+        unsafe { self.function::<extern "C" fn() -> c_int>(name)() }
+    }
+
+    fn start(&self) {
+        type Start = extern "C" fn(&[*const (); 8], u64) -> c_int;
+        let imports = [
+            quorate_init as *const (),
+            quorate_poll as _,
+            quorate_receive as _,
+            quorate_execute as _,
+            quorate_cancel as _,
+            quorate_status as _,
+            quorate_deinit as _,
+            send as _,
+        ];
+        // SAFETY: this is its type, and the array has the layout of its `imports`.
+        let start = unsafe { self.function::<Start>(c"member_start") };
+        assert_eq!(start(&imports, NOW.get() + 1), 0);
+    }
+
+    fn step(&self, (from, frame): Frame) {
+        type Step = extern "C" fn(u64, u8, *const u8, usize) -> c_int;
+        // SAFETY: this is its type.
+        let step = unsafe { self.function::<Step>(c"member_step") };
+        assert_eq!(step(NOW.get(), from, frame.as_ptr(), frame.len()), 0);
+    }
+
+    async fn execute(&self) -> c_int {
+        assert_eq!(self.call(c"member_execute"), 0);
+        until(|| Some(self.call(c"member_answer")).filter(|answer| *answer != 0)).await
+    }
+
+    async fn wait_for_leader(&self, ids: &[c_int]) {
+        until(|| ids.contains(&self.call(c"member_leader")).then_some(())).await;
     }
 }
 
-#[test]
-fn c_node_follows_leads_and_rejoins_among_rust_nodes() {
+/// Runs the three nodes until the script ends. It gets the C node and the handles of the others.
+fn with_group(script: impl AsyncFnOnce(&Member, [Handle<'_, State>; 2])) {
+    type Split = Fragmented<Board, MTU_BYTES, { FRAME_BYTES + CHECKSUM_BYTES }, 3>;
+    let folder = tempfile::tempdir().unwrap();
+    let member = Member::load(folder.path());
     let mut resources = [const { Resources::new() }; 2];
     let mut id = 1;
     let [(second, mut second_runner), (third, mut third_runner)] =
@@ -174,63 +205,69 @@ fn c_node_follows_leads_and_rejoins_among_rust_nodes() {
             let settings = Settings::new(NodeId::new(id.into()), &SEEDS, &KEY, id.into());
             let start = u32::from(id) * FLASH_BYTES;
             let flash = BlockingFlash(Board(id), start..start + FLASH_BYTES);
-            runner::new(settings, flash, Board(id), Board(id), resources)
+            let link = Split::new(Board(id)).unwrap();
+            runner::new(settings, flash, link, Board(id), resources)
         });
-    let mut memory = Box::new(MaybeUninit::<Node>::zeroed());
-    let node = memory.as_mut_ptr();
-    let init = || {
-        // SAFETY: here and below, the node and all other arguments are valid.
-        let result = unsafe { quorate_init(node, size_of::<Node>(), &config()) };
-        assert_eq!(result, 0);
-    };
-    let leader = || {
-        let mut info = Info::default();
-        // SAFETY: as above.
-        assert_eq!(unsafe { quorate_status(node, &mut info) }, 0);
-        (info.is_voter == 1).then_some(info.leader)
-    };
-    let execute = async || {
-        // SAFETY: as above.
-        let result = unsafe { quorate_execute(node, 1, c"C".as_ptr().cast(), 1) };
-        assert_eq!(result, 0);
-        until(|| ANSWER.take()).await
-    };
-
-    let mut script = pin!(async {
-        let command = Command::new(b"Rust").unwrap();
-        for round in 0..40 {
-            assert_eq!(second.execute(&command).await, Ok(5 * round + 4));
-            assert_eq!(execute().await, 5 * round + 5);
-        }
-        // After an erase, it needs a snapshot from a Rust node.
-        // SAFETY: as above.
-        assert_eq!(unsafe { quorate_deinit(node) }, 0);
-        Board(1).erase(FLASH_BYTES, 2 * FLASH_BYTES).unwrap();
-        init();
-        until(|| leader().filter(|id| matches!(id, 2 | 3))).await;
-        assert_eq!(execute().await, 201);
-        // With one other voter left, the transfer has to choose the C node.
-        second.remove_member(SEEDS[2]).await.unwrap();
-        until(|| leader().filter(|id| matches!(id, 1 | 2))).await;
-        second.transfer_leadership().await.unwrap();
-        until(|| leader().filter(|id| *id == 1)).await;
-        assert_eq!(second.execute(&command).await, Ok(205));
-        assert_eq!(third.peek(|state| state.0[0] >= 200), Some(true));
-    });
+    let mut script = pin!(script(&member, [second, third]));
     let mut runs = [Box::pin(second_runner.run()), Box::pin(third_runner.run())];
     let context = &mut Context::from_waker(Waker::noop());
-    init();
+    member.start();
     while script.as_mut().poll(context).is_pending() {
         assert!(NOW.replace(NOW.get() + 1000) < 120_000_000, "no progress");
         for run in &mut runs {
             assert!(run.as_mut().poll(context).is_pending());
         }
-        if let Some((from, frame)) = take_frame(1) {
-            // SAFETY: as above.
-            let result = unsafe { quorate_receive(node, from, frame.as_ptr().cast(), frame.len()) };
-            assert_eq!(result, 0);
-        }
-        // SAFETY: as above.
-        assert_eq!(unsafe { quorate_poll(node, NOW.get(), &mut 0) }, 0);
+        member.step(take_frame(1).unwrap_or_default());
     }
+}
+
+#[test]
+fn c_node_follows_leads_and_rejoins_among_rust_nodes() {
+    with_group(async |member, [second, third]| {
+        let command = Command::new(b"Rust").unwrap();
+        for sum in (0..200).step_by(5) {
+            assert_eq!(second.execute(&command).await, Ok(sum as u32 + 4));
+            assert_eq!(member.execute().await, sum + 5);
+        }
+        // After an erase, it needs a snapshot from a Rust node.
+        member.start();
+        member.wait_for_leader(&[2, 3]).await;
+        assert_eq!(member.execute().await, 201);
+        // With one other voter left, the transfer has to choose the C node.
+        second.remove_member(SEEDS[2]).await.unwrap();
+        member.wait_for_leader(&[1, 2]).await;
+        second.transfer_leadership().await.unwrap();
+        member.wait_for_leader(&[1]).await;
+        assert_eq!(second.execute(&command).await, Ok(205));
+        assert_eq!(third.peek(|state| state.0[0] >= 200), Some(true));
+    });
+}
+
+#[test]
+fn call_from_a_callback_is_refused() {
+    with_group(async |member, _| {
+        assert_eq!(member.execute().await, 1);
+        let result = member.call(c"member_leader_in_a_callback");
+        assert_eq!(result, Error::InCallback as c_int);
+    });
+}
+
+#[test]
+fn copy_of_a_node_is_refused() {
+    with_group(async |member, _| {
+        let result = member.call(c"member_leader_of_a_copy");
+        assert_eq!(result, Error::NoNode as c_int);
+    });
+}
+
+#[test]
+fn cancelled_call_frees_its_slot_and_has_no_effect_before_there_is_a_leader() {
+    with_group(async |member, _| {
+        for _ in 0..3 {
+            assert_eq!(member.call(c"member_execute"), 0);
+            member.step(Frame::default());
+            assert_eq!(member.call(c"member_cancel"), 0);
+        }
+        assert_eq!(member.execute().await, 1);
+    });
 }

@@ -140,7 +140,8 @@ impl<S: StateMachine> Shared<S> {
         wakers.for_each(Waker::wake);
     }
 
-    /// Logs an event and queues it. If the queue is full, the oldest event is dropped.
+    /// Logs an event and queues it. If the queue is full, the oldest event is dropped, unless it
+    /// reports this node's removal, which nothing else shows.
     #[inline(never)]
     pub(super) fn report(&self, event: Event) {
         // A program for a host has no global logger for defmt.
@@ -149,8 +150,11 @@ impl<S: StateMachine> Shared<S> {
         #[cfg(feature = "std")]
         tracing::info!(?event);
         if let Ok(mut events) = self.events.try_borrow_mut() {
-            if events.is_full() {
-                events.pop_front();
+            if events.is_full()
+                && let Some(Event::Raft(raft_core::Event::Removed)) = events.pop_front()
+                && let Some(next) = events.front_mut()
+            {
+                *next = Event::Raft(raft_core::Event::Removed);
             }
             let _ = events.push_back(event);
         }

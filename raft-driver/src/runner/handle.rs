@@ -187,8 +187,9 @@ impl<'a, S: StateMachine> Handle<'a, S> {
         self.shared.wear.get().into_option()
     }
 
-    /// Waits for the next event. The latest four are kept, and each goes to one caller. They are also
-    /// logged: through `defmt` on a board, and through `tracing` with `std`.
+    /// Waits for the next event. Four are kept: the latest, and this node's removal until it is
+    /// taken. Each goes to one caller. They are also logged: through `defmt` on a board, and through
+    /// `tracing` with `std`.
     pub async fn next_event(&self) -> Event {
         self.until(|| self.shared.take_event()).await
     }

@@ -65,7 +65,7 @@ const C_PROGRAMS: [(&str, &str); 2] = [
     ),
     (
         "`raft-c` with all its functions and error texts",
-        "preset cancel status next_event forget deinit strerror",
+        "preset cancel status next_event confirm_update retire_old_key forget deinit strerror",
     ),
 ];
 /// The negative control: a future with another panic.

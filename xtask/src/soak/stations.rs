@@ -85,12 +85,14 @@ pub(super) fn all(context: &Context) -> Result<Vec<Station>> {
         let step = steps::LONG.get(usize::try_from(number)?);
         Ok(step.map(|step| xtask(context, &[step])))
     }));
-    stations.push(Station::new("proof", |context, number| {
-        let mut slice = xtask(context, &["proof"]);
-        slice.line = format!("SOAK={} {}", number + 1, slice.line);
-        slice.commands[0].env("SOAK", (number + 1).to_string());
-        Ok(Some(slice))
-    }));
+    for step in ["proof", "c-api"] {
+        stations.push(Station::new(step, move |context, number| {
+            let mut slice = xtask(context, &[step]);
+            slice.line = format!("SOAK={} {}", number + 1, slice.line);
+            slice.commands[0].env("SOAK", (number + 1).to_string());
+            Ok(Some(slice))
+        }));
+    }
     stations.push(Station::new("models", models));
     stations.extend(simulator::stations());
     Ok(stations)
