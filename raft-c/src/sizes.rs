@@ -50,12 +50,12 @@ pub(crate) const NODE_BYTES: usize = match option_env!("QUORATE_NODE_BYTES") {
             + MEMBERS * (576 + 16 * size_of::<usize>())
             + (4400 + 300 * size_of::<usize>())
             + IS_FRAGMENTED as usize * (MEMBERS + 1) * (FRAME_BYTES + 128)
-            + KEY_ROTATION * (2 * FRAME_BYTES + 512 + 64 * size_of::<usize>())
+            + HAS_ROTATION as usize * (2 * FRAME_BYTES + 512 + 64 * size_of::<usize>())
     }
 };
 
 pub(crate) const IS_FRAGMENTED: bool = MTU_BYTES < FRAME_BYTES;
-pub(crate) const HAS_ROTATION: bool = KEY_ROTATION > 0;
+pub(crate) const HAS_ROTATION: bool = KEY_ROTATION != 0;
 
 /// `QUORATE_SIZES`.
 #[expect(clippy::cast_possible_truncation, reason = "the header does the same")]

@@ -92,7 +92,7 @@ impl StateMachine for State {
         let (from, to) = (self.0.as_ptr(), old.0.as_mut_ptr());
         // SAFETY: the pointers have the length and the alignment that the header promises.
         let len = unsafe { quorate_app_downgrade(from.cast(), &raw mut version, to.cast()) };
-        let is_valid = version < Self::VERSION && (1..=STATE_BYTES).contains(&len);
+        let is_valid = (1..=STATE_BYTES).contains(&len);
         is_valid.then_some((version, Prefix(old, len)))
     }
 }
