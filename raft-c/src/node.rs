@@ -9,6 +9,7 @@
 //! that changes is in a cell, there is never a `&mut Node`, and [`Phase`] keeps such a call away from
 //! the futures.
 
+use core::borrow::BorrowMut;
 use core::cell::{Cell, UnsafeCell};
 use core::convert::Infallible;
 use core::future::poll_fn;
@@ -90,6 +91,7 @@ pub(crate) struct Node {
     old_key: OldKey,
     seeds: [NodeId; MEMBERS],
     calls: [Room<{ future_bytes(call) }>; CALLS],
+    runner: RunnerRoom,
     serving: Room<{ future_bytes(serve) }>,
     reassembler: UnsafeCell<MaybeUninit<Reassembler>>,
     resources: UnsafeCell<MaybeUninit<Resources>>,
@@ -122,48 +124,71 @@ unsafe fn poll<F: Future>(future: *mut F, context: &mut Context<'_>) -> Poll<F::
 }
 
 /// What the runner's future borrows from its node.
-type Borrowed = (&'static Cell<Stage>, &'static OldKey);
+type Borrowed<R> = (&'static Cell<Stage>, &'static OldKey, &'static mut R);
+type RunnerRoom = <Rotation<HAS_ROTATION> as Serve>::Room;
 
-/// A runner with an old key has another type. This chooses one, and the other is not compiled.
+/// A runner with an old key has another type. This chooses one, and the other is not linked.
 struct Rotation<const IS_ON: bool>;
 
 trait Serve {
-    fn serve(runner: Runner, borrowed: Borrowed) -> impl Future<Output = Infallible>;
+    type Room;
+
+    fn serve(runner: Runner, borrowed: Borrowed<Self::Room>) -> impl Future<Output = Infallible>;
 }
 
 impl Serve for Rotation<false> {
-    fn serve(runner: Runner, (stage, _): Borrowed) -> impl Future<Output = Infallible> {
+    type Room = ();
+
+    fn serve(runner: Runner, (stage, ..): Borrowed<()>) -> impl Future<Output = Infallible> {
         run(runner, stage)
     }
 }
 
 impl Serve for Rotation<true> {
-    fn serve(runner: Runner, (stage, old_key): Borrowed) -> impl Future<Output = Infallible> {
-        // With rotation the array has a key.
-        run(
-            runner.with_old_key(old_key.first().unwrap_or(&[0; 32])),
-            stage,
-        )
+    /// If the future held this larger runner, the compiler would build all of it on the stack.
+    type Room = Room<{ future_bytes(with_old_key) }>;
+
+    fn serve(runner: Runner, borrowed: Borrowed<Self::Room>) -> impl Future<Output = Infallible> {
+        let (stage, old_key, room) = borrowed;
+        let place = room.of(with_old_key).cast();
+        // SAFETY: the room fits the runner, and is lent for good.
+        let place: &mut MaybeUninit<_> = unsafe { &mut *place };
+        run(in_place(place, || with_old_key(runner, old_key)), stage)
     }
 }
 
-fn serve(runner: Runner, borrowed: Borrowed) -> impl Future<Output = Infallible> {
+fn with_old_key(
+    runner: Runner,
+    old_key: &'static OldKey,
+) -> Runner<impl Storage<Error = <Flash as Storage>::Error>, impl Link<DriverError = ()>> {
+    // With rotation the array has a key.
+    runner.with_old_key(old_key.first().unwrap_or(&[0; 32]))
+}
+
+fn serve(runner: Runner, borrowed: Borrowed<RunnerRoom>) -> impl Future<Output = Infallible> {
     Rotation::<HAS_ROTATION>::serve(runner, borrowed)
 }
 
+fn mark_of(node: *mut Node) -> usize {
+    node.addr() ^ MAGIC
+}
+
 /// It never finishes, so it is never polled after it has.
-async fn run<D, L>(mut runner: Runner<D, L>, stage: &'static Cell<Stage>) -> Infallible
+async fn run<D, L>(
+    mut runner: impl BorrowMut<Runner<D, L>>,
+    stage: &'static Cell<Stage>,
+) -> Infallible
 where
     D: Storage<Error = <Flash as Storage>::Error>,
     L: Link<DriverError = ()>,
 {
     loop {
         let forgotten = match stage.replace(Stage::Running) {
-            Stage::Forgetting => runner.forget().await,
+            Stage::Forgetting => runner.borrow_mut().forget().await,
             Stage::Unpolled | Stage::Running | Stage::Stopped(_) => Ok(()),
         };
         stage.set(Stage::Stopped(match forgotten {
-            Ok(()) => runner.run().await.into(),
+            Ok(()) => runner.borrow_mut().run().await.into(),
             Err(error) => error.into(),
         }));
         poll_fn(|_| match stage.get() == Stage::Forgetting {
@@ -198,7 +223,8 @@ impl Node {
         config.check(old_key)?;
         // SAFETY: the caller lends all of the memory, and each field is written before a reference to
         // it is made, unless it is `MaybeUninit`. The runner gets the only references to the insides
-        // of `reassembler` and `resources`. The module's documentation says why they may be `'static`.
+        // of `runner`, `reassembler` and `resources`.
+        // The module's documentation says why they may be `'static`.
         unsafe {
             (&raw mut (*node).phase).write(Cell::new(Phase::Outside));
             (&raw mut (*node).stage).write(Cell::new(Stage::Unpolled));
@@ -233,8 +259,9 @@ impl Node {
             );
             (&raw mut (*node).handle).write(handle);
             let serving = (*node).serving.of(serve);
-            serving.write(serve(runner, (&(*node).stage, &(*node).old_key)));
-            (&raw mut (*node).mark).write(node.addr() ^ MAGIC);
+            let borrowed = (&(*node).stage, &(*node).old_key, &mut (*node).runner);
+            serving.write(serve(runner, borrowed));
+            (&raw mut (*node).mark).write(mark_of(node));
         }
         Ok(())
     }
@@ -270,7 +297,7 @@ impl Node {
             return Err(Error::Argument);
         }
         // SAFETY: the caller promises that the first word can be read.
-        if unsafe { node.cast::<usize>().read() } != node.addr() ^ MAGIC {
+        if unsafe { node.cast::<usize>().read() } != mark_of(node) {
             return Err(Error::NoNode);
         }
         // SAFETY: `build` writes the mark last, so there is a whole node that has not moved.
