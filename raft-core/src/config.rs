@@ -44,6 +44,8 @@ pub struct Config {
     pub(crate) priority: u8,
     pub(crate) commands_version: u8,
     pub(crate) are_members_alike: bool,
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub(crate) has_fixed_timeouts: bool,
 }
 
 /// The highest election priority, which is also the default.
@@ -82,6 +84,7 @@ impl Config {
             priority: PRIORITY_MAX,
             commands_version: 0,
             are_members_alike: false,
+            has_fixed_timeouts: false,
         }
     }
 
@@ -124,9 +127,19 @@ impl ConfigBuilder {
     /// times the network's jitter, and several ticks if the driver reads its clock periodically.
     /// The bootstrap node's `min` becomes the group's stickiness period, see
     /// [`change_stickiness`](crate::Raft::change_stickiness).
+    ///
+    /// If disks or links become too slow for it, the timeout
+    /// [backs off](crate::Raft::backoff_factor).
     pub const fn election_timeout(mut self, min: Duration, max: Duration) -> Self {
         self.config.election_timeout_min = min;
         self.config.election_timeout_max = max;
+        self
+    }
+
+    /// Turns backoff off, for a model checker: the canonical form of a node leaves it out.
+    #[doc(hidden)]
+    pub const fn fixed_timeouts(mut self) -> Self {
+        self.config.has_fixed_timeouts = true;
         self
     }
 

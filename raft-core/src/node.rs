@@ -5,7 +5,7 @@
 //! - The core algorithm: [`election`], [`leader`], [`follower`], [`membership`], [`snapshot`],
 //!   [`read`] and [`transfer`].
 //! - Sending: [`pending`], [`outbox`], [`flow`], and the steady-state [`fast_path`].
-//! - Extensions: [`broadcast`], [`capabilities`], [`change`], [`clock_correction`],
+//! - Extensions: [`backoff`], [`broadcast`], [`capabilities`], [`change`], [`clock_correction`],
 //!   [`compaction_hold`], [`lend`] (catch-up from storage), [`quiescence`] and [`witness`].
 //!
 //! A *round* is a counter that the leader increments for each heartbeat or batch of reads.
@@ -17,6 +17,7 @@
 //! The *window* is the fixed-size buffer that holds the uncompacted log. A *slot* is a member's row
 //! in the member table.
 
+mod backoff;
 mod broadcast;
 mod canonical;
 mod capabilities;

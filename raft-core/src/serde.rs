@@ -36,6 +36,8 @@ struct Unchecked {
     priority: u8,
     commands_version: u8,
     are_members_alike: bool,
+    #[serde(skip)]
+    has_fixed_timeouts: bool,
 }
 
 /// Refuses what [`ConfigBuilder::build`] refuses.

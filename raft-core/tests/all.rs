@@ -3,6 +3,7 @@
 #![allow(deprecated)]
 
 mod abandoned_writes;
+mod backoff;
 mod backups;
 mod basics;
 mod boundaries;

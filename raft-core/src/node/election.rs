@@ -57,30 +57,6 @@ impl Node {
         }
     }
 
-    /// Picks a new random election timeout. A node that cannot campaign has no election timer.
-    pub(super) fn arm_election(&mut self) {
-        if !self.is_electable() {
-            self.timers.clear(Timer::Election);
-            return;
-        }
-        let min = self
-            .config
-            .election_timeout_min
-            .max(self.membership.stickiness)
-            .saturating_add(self.config.priority_delay());
-        let spread = self
-            .config
-            .election_timeout_max
-            .saturating_sub(self.config.election_timeout_min);
-        self.election.started = self.now;
-        self.election.timeout = self
-            .election
-            .jitter
-            .between(min, min.saturating_add(spread));
-        let deadline = self.now.saturating_add(self.election.timeout);
-        self.timers.set(Timer::Election, deadline);
-    }
-
     pub(super) fn enter_term(&mut self, term: Term) {
         self.storage.enter_term(term);
         self.mark_dirty();
@@ -118,6 +94,7 @@ impl Node {
             quiet_round: Round::ZERO,
         }));
         self.set_leader(Some(leader.node));
+        self.reset_backoff();
         self.handshake_with_unknown();
     }
 
@@ -142,23 +119,6 @@ impl Node {
                 leader,
                 term: self.term(),
             });
-        }
-    }
-
-    /// Starts a pre-vote, unless the leader was heard from after the timer was armed.
-    pub(super) fn on_election_timeout(&mut self) {
-        let deadline = self.election.started.saturating_add(self.election.timeout);
-        if self.now < deadline {
-            self.timers.set(Timer::Election, deadline);
-            return;
-        }
-        self.arm_election();
-        // While the node's own vote is being written, a new term would only restart that wait.
-        let is_writing_vote = self.is_role(RoleName::Candidate) && !self.may_request_votes();
-        // The timer may have been armed before this node's removal was committed.
-        let is_sticky = self.is_sticky_by_old_clock();
-        if !self.write.is_stalled && !is_writing_vote && !is_sticky && self.is_electable() {
-            self.become_pre_candidate();
         }
     }
 
@@ -228,7 +188,7 @@ impl Node {
 
     /// Whether requests may be sent. A pre-vote binds no one, but a vote request needs the term,
     /// the node's own vote and the log to be durable.
-    fn may_request_votes(&self) -> bool {
+    pub(super) fn may_request_votes(&self) -> bool {
         match self.role {
             Role::PreCandidate(_) => true,
             Role::Candidate(_) => self.storage.is_all_durable(self.window.last().index),
@@ -344,7 +304,8 @@ impl Node {
                     self.become_removed(removal);
                 }
             }
-            Role::PreCandidate(_) | Role::Follower(_) | Role::Candidate(_) | Role::Leader(_) => {}
+            Role::PreCandidate(_) => self.note_late(reply.is_granted),
+            Role::Follower(_) | Role::Candidate(_) | Role::Leader(_) => {}
         }
         None
     }
@@ -442,6 +403,8 @@ impl Node {
         if let Role::Candidate(votes) = &mut self.role {
             votes.count(member, reply.is_granted);
             self.count_votes(memory)?;
+        } else {
+            self.note_late(reply.is_granted && self.is_role(RoleName::PreCandidate));
         }
         Ok(())
     }

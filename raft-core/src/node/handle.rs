@@ -215,8 +215,8 @@ impl Node {
                     self.drop_message(sender.node, reason);
                 }
             }
-            Body::VoteReply(_)
-            | Body::Ack(_)
+            Body::VoteReply(reply) => self.note_late(reply.is_granted),
+            Body::Ack(_)
             | Body::ReadRequest(_)
             | Body::ReadReply(_)
             | Body::TimeoutNow

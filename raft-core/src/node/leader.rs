@@ -42,6 +42,7 @@ impl Node {
         }
         self.mark_dirty();
         let now = self.now;
+        self.apply_backoff();
         self.enter_leader_role(first);
         self.set_leader(Some(self.config.id));
         self.timers.clear(Timer::Election);
@@ -95,9 +96,8 @@ impl Node {
 
     /// How long a leader continues without a response from a quorum.
     pub(super) fn quorum_timeout(&self) -> Duration {
-        self.config
-            .election_timeout_max
-            .max(self.membership.stickiness)
+        let configured = self.config.election_timeout_max;
+        self.with_backoff(configured.max(self.membership.stickiness))
     }
 
     pub(super) fn on_heartbeat_timeout(&mut self) {
@@ -105,9 +105,10 @@ impl Node {
             return;
         }
         let now = self.now;
+        self.decay_backoff();
+        self.open_heartbeat_round();
         match &mut self.role {
             Role::Leader(leader) => {
-                leader.open_round(now);
                 let round = leader.round;
                 self.arm_heartbeat();
                 let cutoff = now.saturating_sub(self.config.election_timeout_min);
@@ -169,7 +170,7 @@ impl Node {
     }
 
     /// The latest time at which a quorum is known to have followed this leader.
-    fn quorum_contact(&self) -> clocks::Instant {
+    pub(super) fn quorum_contact(&self) -> clocks::Instant {
         let contact = |slot: &Slot| match slot.identity == self.storage.identity {
             true => self.now.as_micros(),
             false => slot.progress.heard_at.as_micros(),

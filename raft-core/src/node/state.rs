@@ -7,6 +7,7 @@ use clocks::{Duration, Instant, Jitter, TimerKey};
 use heapless::Vec;
 use quorum::{Joint, Member, MemberSet};
 
+use super::backoff::Backoff;
 use super::rounds::RoundStarts;
 use super::transfer::Transfer;
 use crate::message::{ChunkAck, Reject};
@@ -153,6 +154,8 @@ pub(crate) struct Sending {
     pub(crate) has_handshakes: bool,
     /// The member to serve first. Sends go round-robin, so that no member is starved.
     pub(crate) cursor: u8,
+    /// How long answers are awaited. In [`Election`] it would add six bytes of padding.
+    pub(super) backoff: Backoff,
     /// Members that may need an append or a snapshot chunk.
     pub(crate) append_due: MemberSet,
     /// Voters that still have to be sent a vote or pre-vote request.

@@ -1,4 +1,4 @@
-//! Timer dispatch, and the write timeout.
+//! Timer dispatch, the election timeout and the write timeout.
 //!
 //! A message from the leader does not move the election timer. The node only records when the
 //! message arrived; the timer checks that time when it fires, and re-arms itself. The disk timer
@@ -14,6 +14,7 @@ use clocks::{Instant, TimerKey};
 use super::{Hint, Node, Timer};
 use crate::error::Fault;
 use crate::event::Event;
+use crate::types::RoleName;
 
 impl Node {
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> Result<(), Fault> {
@@ -41,6 +42,54 @@ impl Node {
             self.maybe_correct_clock(now);
         }
         Ok(())
+    }
+
+    /// Picks a new random election timeout. A node that cannot campaign has no election timer.
+    pub(super) fn arm_election(&mut self) {
+        if !self.is_electable() {
+            self.timers.clear(Timer::Election);
+            return;
+        }
+        let min = self
+            .config
+            .election_timeout_min
+            .max(self.membership.stickiness)
+            .saturating_add(self.config.priority_delay());
+        let spread = self
+            .config
+            .election_timeout_max
+            .saturating_sub(self.config.election_timeout_min);
+        self.apply_backoff();
+        let (min, spread) = (self.with_backoff(min), self.with_backoff(spread));
+        self.election.started = self.now;
+        self.election.timeout = self
+            .election
+            .jitter
+            .between(min, min.saturating_add(spread));
+        let deadline = self.now.saturating_add(self.election.timeout);
+        self.timers.set(Timer::Election, deadline);
+    }
+
+    /// Starts a pre-vote, unless the leader was heard from after the timer was armed.
+    pub(super) fn on_election_timeout(&mut self) {
+        let deadline = self.election.started.saturating_add(self.election.timeout);
+        if self.now < deadline {
+            self.timers.set(Timer::Election, deadline);
+            return;
+        }
+        // While the node's own vote is being written, a new term would only restart that wait. A
+        // voter waits too, because its candidate cannot win before that.
+        let is_writing_vote = match self.is_role(RoleName::Candidate) {
+            true => !self.may_request_votes(),
+            false => self.storage.vote() != self.storage.hard_durable().get().vote,
+        };
+        self.note_late(is_writing_vote);
+        self.arm_election();
+        // The timer may have been armed before this node's removal was committed.
+        let is_sticky = self.is_sticky_by_old_clock();
+        if !self.write.is_stalled && !is_writing_vote && !is_sticky && self.is_electable() {
+            self.become_pre_candidate();
+        }
     }
 
     /// Handles a stalled disk. A leader steps down, because its heartbeats would otherwise keep the

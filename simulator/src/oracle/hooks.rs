@@ -159,7 +159,9 @@ impl Oracles {
             return Ok(());
         }
         let oracle = &mut self.deaf_leader;
-        match oracle.on_woken(number, told, view, members, waits.election_max) {
+        let factor = host.raft.as_ref().map_or(1, |raft| raft.backoff_factor());
+        let timeout = waits.election_max.saturating_mul(factor.into());
+        match oracle.on_woken(number, told, view, members, timeout) {
             Some(found) => self.court.judge(Oracle::DeafLeader, found),
             None => Ok(()),
         }

@@ -100,7 +100,7 @@ oracles! {
     JointLeft = "joint-left", [LosesConfigurations];
     /// Then no node disturbs a leader that has a healthy majority.
     StableLeader = "stable-leader", [HurriesTime];
-    /// A leader steps down one longest timeout after it opened the latest round that a majority answered, or left quiescence.
+    /// A leader steps down one longest timeout, with its backoff, after it opened the latest round that a majority answered, or left quiescence.
     DeafLeader = "deaf-leader", [EchoesAppends];
     /// A leader whose disk does not finish a write steps down in time.
     HungDisk = "hung-disk", [ReportsEarly];

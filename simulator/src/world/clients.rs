@@ -62,7 +62,7 @@ pub struct Reading {
     pub ticket: ReadTicket,
     /// The number of the command.
     pub number: u64,
-    /// The latest time that its machine knew then.
+    /// The latest time that its machine knew then, plus what backoff adds to its timeout.
     pub since: Instant,
 }
 

@@ -55,10 +55,11 @@ impl World {
     pub(crate) fn read_at(&mut self, number: usize, count: u64) -> Result<(), Violation> {
         let (now, host) = (self.now, &mut self.hosts[number]);
         let local = host.tell(now);
-        let since = host.told;
         let Some(raft) = host.raft.as_mut() else {
             return Ok(());
         };
+        let backoff = u64::from(raft.backoff_factor() - 1);
+        let since = (host.told).saturating_add(host.waits.election_max.saturating_mul(backoff));
         self.stats.add(Count::Event);
         let decision = || Decision::Read(number as u8, count as u32);
         self.trace.decide(now, number, decision);

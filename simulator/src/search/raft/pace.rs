@@ -50,6 +50,7 @@ impl Pace {
             .election_timeout(self.election_min, self.election_max)
             .heartbeat_interval(self.heartbeat)
             .persist_timeout(PERSIST)
+            .fixed_timeouts()
             .frame_bytes_max(1024);
         if let Some(drift) = self.drift {
             builder = builder.lease(drift);
