@@ -7,10 +7,17 @@ use std::io::{Error, ErrorKind, Read as _, Result, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::background::{Background, Job, Zeroing, is_unlinked};
+
+/// A file of at most this length is freed as quickly as it is handed to another thread.
+const SMALL_FILE_BYTES_MAX: u64 = 1 << 20;
+
 /// A flat directory. Every method returns the operating system's error on failure.
 ///
 /// A write is durable after [`sync`](Self::sync) of its file. Creating, renaming or removing a file
 /// is durable after [`sync_names`](Self::sync_names).
+///
+/// The last three methods keep long work away from writes. A wrapper forwards all of them or none.
 #[allow(clippy::missing_errors_doc, reason = "the trait states them once")]
 pub trait Directory {
     /// The names of all files.
@@ -29,6 +36,20 @@ pub trait Directory {
     fn remove(&mut self, name: &str) -> Result<()>;
     /// Makes the names of all files durable.
     fn sync_names(&mut self) -> Result<()>;
+
+    /// Removes a file at once, but may free its space later. The default is [`remove`](Self::remove).
+    fn remove_gradually(&mut self, name: &str) -> Result<()> {
+        self.remove(name)
+    }
+
+    /// May begin to write `len` zeros to `NAME.tmp`, and renames that to `name` when they are
+    /// durable. It never replaces `name`, and reports no error. The default does nothing.
+    fn zero_in_background(&mut self, name: &str, len: u64) {
+        let _ = (name, len);
+    }
+
+    /// Cancels the zeroing and frees the space of removed files, before it returns.
+    fn end_background_work(&mut self) {}
 }
 
 /// A directory of the operating system, locked against other processes. Clones share the lock.
@@ -36,6 +57,13 @@ pub trait Directory {
 /// A sync is `fdatasync` on Linux, `F_FULLFSYNC` on macOS and `FlushFileBuffers` on Windows.
 /// Windows documents no way to sync a directory, so renames use `MOVEFILE_WRITE_THROUGH` there,
 /// and this crate gives every file its final name by a rename.
+///
+/// A locked folder starts one thread when it first has background work, and its last clone joins
+/// that thread. A write that finds the disk full ends that work, and is tried again.
+///
+/// On Unix, [`remove_gradually`](Directory::remove_gradually) shortens a large file in steps. A file
+/// with another hard link stays whole, and so does one from [`open_file`](Self::open_file) until it
+/// is closed. Another program that still reads the file needs a shared `flock` on it.
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
@@ -54,10 +82,12 @@ struct Open {
 /// A locked file. Closing it would not be enough to unlock it: a child process that another thread
 /// is starting holds a copy of the descriptor until it runs its program.
 #[derive(Debug)]
-struct Lock(File);
+struct Lock(File, Background);
 
 impl Drop for Lock {
     fn drop(&mut self) {
+        // The next owner must not meet this one's thread in the directory.
+        self.1.stop();
         // If this fails, the lock ends when the last copy is closed.
         let _ = self.0.unlock();
     }
@@ -87,7 +117,7 @@ impl Folder {
             TryLockError::Error(error) => error,
         })?;
         Ok(Folder {
-            lock: Some(Arc::new(Lock(lock))),
+            lock: Some(Arc::new(Lock(lock, Background::default()))),
             ..Self::unlocked(path)
         })
     }
@@ -119,6 +149,43 @@ impl Folder {
     /// Where the directory is.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Opens a file for reading. It stays whole while it is open, even if it is removed.
+    ///
+    /// # Errors
+    ///
+    /// It is missing, or cannot be opened or locked.
+    pub fn open_file(&self, name: &str) -> Result<File> {
+        let file = File::open(self.path.join(name))?;
+        let locked = file.try_lock_shared();
+        // It may have been removed and shortened before it was locked.
+        if is_unlinked(&file)? {
+            return Err(ErrorKind::NotFound.into());
+        }
+        locked?;
+        Ok(file)
+    }
+
+    fn submit(&self, job: Job) {
+        if let Some(lock) = &self.lock {
+            // The thread's own folder has no lock, which would keep the thread alive.
+            lock.1.submit(job, || Folder {
+                lock: None,
+                ..self.clone()
+            });
+        }
+    }
+
+    /// Repeats a change for which the background work may have left no room.
+    fn with_room(&mut self, change: impl Fn(&mut Self) -> Result<()>) -> Result<()> {
+        match change(self).map_err(|error| (error.kind(), error)) {
+            Err((ErrorKind::StorageFull | ErrorKind::QuotaExceeded, _)) if self.lock.is_some() => {
+                self.end_background_work();
+                change(self)
+            }
+            changed => changed.map_err(|(_, error)| error),
+        }
     }
 
     fn file(&mut self, name: &str) -> Result<&mut Open> {
@@ -216,6 +283,11 @@ impl Directory for Folder {
         let mut file = File::open(self.path.join(name))?;
         file.seek(SeekFrom::Start(offset))?;
         file.read_exact(into)
+            .or_else(|error| match is_unlinked(&file)? {
+                // A clone has removed it meanwhile, and it was shortened.
+                true => Err(ErrorKind::NotFound.into()),
+                false => Err(error),
+            })
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> Result<()> {
@@ -223,12 +295,14 @@ impl Directory for Folder {
             // A clone may have renamed or removed the file that is open under this name.
             self.files.remove(name);
         }
-        let open = self.file(name)?;
-        open.is_synced = false;
-        if offset == 0 {
-            open.file.set_len(0)?;
-        }
-        write_at(&open.file, offset, bytes)
+        self.with_room(|folder| {
+            let open = folder.file(name)?;
+            open.is_synced = false;
+            if offset == 0 {
+                open.file.set_len(0)?;
+            }
+            write_at(&open.file, offset, bytes)
+        })
     }
 
     fn sync(&mut self, name: &str) -> Result<()> {
@@ -242,7 +316,7 @@ impl Directory for Folder {
         self.files.remove(from);
         self.files.remove(to);
         let (from, to) = (self.path.join(from), self.path.join(to));
-        rename(from.as_path(), to.as_path())
+        self.with_room(|_| rename(from.as_path(), to.as_path()))
     }
 
     fn remove(&mut self, name: &str) -> Result<()> {
@@ -252,6 +326,26 @@ impl Directory for Folder {
 
     fn sync_names(&mut self) -> Result<()> {
         sync_names(&self.path)
+    }
+
+    fn remove_gradually(&mut self, name: &str) -> Result<()> {
+        let is_large = cfg!(unix) && self.len(name)? > Some(SMALL_FILE_BYTES_MAX);
+        let file = is_large.then(|| File::options().write(true).open(self.path.join(name)));
+        self.remove(name)?;
+        if let Some(Ok(file)) = file {
+            self.submit(Job::Free(file));
+        }
+        Ok(())
+    }
+
+    fn zero_in_background(&mut self, name: &str, len: u64) {
+        self.submit(Job::Zero(Zeroing::new(name, len)));
+    }
+
+    fn end_background_work(&mut self) {
+        if let Some(lock) = &self.lock {
+            lock.1.end_jobs();
+        }
     }
 }
 
@@ -282,5 +376,20 @@ mod tests {
         };
         assert_eq!(synced(), [&root.path().join("cluster"), root.path()]);
         assert!(synced().is_empty());
+    }
+
+    #[test]
+    fn a_change_that_finds_the_disk_full_is_repeated_without_the_background_work() {
+        let root = tempfile::tempdir().unwrap();
+        let mut folder = Folder::open(root.path()).unwrap();
+        folder.zero_in_background("next", 1 << 30);
+        while folder.len("next.tmp").unwrap().is_none() {
+            std::thread::yield_now();
+        }
+        let change = |folder: &mut Folder| match folder.len("next.tmp")? {
+            Some(_) => Err(ErrorKind::StorageFull.into()),
+            None => Ok(()),
+        };
+        folder.with_room(change).unwrap();
     }
 }

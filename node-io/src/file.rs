@@ -3,6 +3,8 @@
 //! A checked file is the line `node-io NAME 1`, the contents, and the line `checksum XXXXXXXX` with
 //! the CRC-32 of all that precedes it.
 
+use std::ops::Range;
+
 use crate::{Directory, Error};
 
 /// The format version of every file that this release writes.
@@ -96,6 +98,18 @@ fn trailer(bytes: &[u8]) -> String {
 /// The name of a file while it is incomplete.
 pub(crate) fn temporary(name: &str) -> String {
     format!("{name}.tmp")
+}
+
+/// Fills a part of a file with zeros, in writes of `step` bytes.
+pub(crate) fn write_zeros(
+    directory: &mut dyn Directory,
+    name: &str,
+    part: Range<u64>,
+    step: u64,
+) -> std::io::Result<()> {
+    let (zeros, end) = (vec![0; step as usize], part.end);
+    part.step_by(step as usize)
+        .try_for_each(|at| directory.write(name, at, &zeros[..step.min(end - at) as usize]))
 }
 
 /// The first line of a file of this kind.

@@ -37,6 +37,7 @@ mod manifest;
 mod options;
 mod recovery;
 mod segments;
+mod spares;
 
 use crate::{Directory, Error, Folder, file};
 pub use batch::{BATCH_BYTES_MAX, Batch, Record};
@@ -58,7 +59,7 @@ pub struct Position {
     offset: u64,
 }
 
-/// A journal in a directory. Its files are `journal`, `segment-*` and `reserve`.
+/// A journal in a directory. Its files are `journal`, `segment-*`, `segment.*` and `reserve`.
 ///
 /// A clone can [read](Self::read) what was appended before or later. Only one of the clones may write.
 #[derive(Clone, Debug)]
@@ -75,6 +76,7 @@ pub struct Journal<D = Folder> {
     /// The number of the first batch, as the newest batch has recorded it. `None` if the newest
     /// batch is a replacement, which counts only with its manifest.
     recorded_oldest: Option<u64>,
+    has_looked_ahead: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -132,6 +134,7 @@ impl<D: Directory> Journal<D> {
             end: START,
             name: String::new(),
             recorded_oldest: Some(0),
+            has_looked_ahead: false,
         }
     }
 
@@ -174,7 +177,7 @@ impl<D: Directory> Journal<D> {
             self.state = State::Closed;
             // The draft's segments would keep a full disk full.
             if matches!(self.exists(), Ok(false)) {
-                segments::trim_spares(&mut self.directory, u64::MAX, 0);
+                segments::release_spares(&mut self.directory, u64::MAX);
             }
         }
         created
@@ -207,7 +210,8 @@ impl<D: Directory> Journal<D> {
         // File names that a killed process created may exist only in the page cache.
         self.directory.sync_names().map_err(Error::io(FILE))?;
         scan.torn.iter().try_for_each(|torn| self.erase(*torn))?;
-        self.manifest.is_closed = false;
+        segments::remove_next(&mut self.directory);
+        (self.manifest.is_closed, self.has_looked_ahead) = (false, false);
         self.state = State::Open;
         let unsure = scan
             .last
@@ -290,9 +294,11 @@ impl<D: Directory> Journal<D> {
     /// dropped and at each start, if there is room.
     pub fn release_space(&mut self) -> bool {
         // After a failure, the manifest on disk may still need segments that look like spares.
-        if self.check_open().is_ok() {
-            segments::trim_spares(&mut self.directory, self.manifest.first.generation, 0);
-        }
+        let first = match self.check_open().is_ok() {
+            true => self.manifest.first.generation,
+            false => 0,
+        };
+        segments::release_spares(&mut self.directory, first);
         segments::release_reserve(&mut self.directory)
     }
 
@@ -326,6 +332,7 @@ impl<D: Directory> Journal<D> {
                 Ok(_) | Err(_) => {}
             }
         }
+        segments::remove_next(&mut self.directory);
         self.manifest.is_closed = true;
         self.store_manifest()?;
         self.state = State::Closed;
@@ -386,13 +393,12 @@ impl<D: Directory> Journal<D> {
 
     /// Moves the end to a new segment with room for `bytes`.
     fn add_segment(&mut self, generation: u64, bytes: u64) -> Result<(), Error> {
-        let grown = self.bytes().max(SEGMENT_BYTES_MIN).saturating_mul(2);
-        let wanted = grown.min(self.options.segment_bytes);
-        let sizes = (BLOCK_BYTES + bytes, wanted.next_multiple_of(BLOCK_BYTES));
+        let sizes = (BLOCK_BYTES + bytes, self.segment_bytes_after(self.bytes()));
         let generations = (self.manifest.first.generation, generation);
         // After an error the segment may exist. The manifest does not know it, so it is not used.
         let len = segments::prepare(&mut self.directory, generations, sizes)?;
         self.segments.push(len);
+        self.has_looked_ahead = false;
         (self.end.generation, self.end.offset) = (generation, BLOCK_BYTES);
         self.name = segments::name(generation);
         self.store_manifest()
@@ -412,6 +418,7 @@ impl<D: Directory> Journal<D> {
         self.recorded_oldest = (effect == Effect::Extend).then_some(self.manifest.first.sequence);
         self.end.sequence += 1;
         self.end.offset += bytes;
+        self.look_ahead();
         Ok(position)
     }
 
@@ -475,21 +482,6 @@ impl<D: Directory> Journal<D> {
         self.store_manifest()?;
         self.tidy();
         Ok(())
-    }
-
-    fn tidy(&mut self) {
-        let first = self.manifest.first.generation;
-        segments::trim_spares(&mut self.directory, first, self.options.spare_bytes);
-        let reserve_bytes = self.options.reserve_bytes;
-        let mut restored = segments::restore_reserve(&mut self.directory, reserve_bytes);
-        if restored.as_ref().is_err_and(Error::is_full) {
-            // Appends would use up the spares, and leave no room for the next compaction.
-            segments::trim_spares(&mut self.directory, first, 0);
-            restored = segments::restore_reserve(&mut self.directory, reserve_bytes);
-        }
-        if let Err(error) = restored {
-            tracing::warn!("the journal has no reserve: {error}");
-        }
     }
 }
 

@@ -19,6 +19,7 @@
 //! Recovery cannot tell damage to the last batch before a crash from a torn write, and drops that
 //! batch. The [`journal`] and [`peer`] modules state their other limits.
 
+mod background;
 mod complaints;
 mod directory;
 mod error;

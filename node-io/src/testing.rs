@@ -24,6 +24,7 @@ use std::io::{Error, ErrorKind, Result};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::Directory;
+use crate::background::Zeroing;
 
 const BLOCK: usize = crate::journal::BLOCK_BYTES as usize;
 
@@ -63,6 +64,7 @@ struct State {
     fault: Option<(u64, Fault)>,
     is_off: bool,
     capacity: Option<u64>,
+    zeroing: Option<Zeroing>,
 }
 
 /// A simulated [`Directory`]. Clones are the same directory; [`fork`](Self::fork) makes a copy.
@@ -96,10 +98,18 @@ impl SimulatedDirectory {
         self.state().capacity = bytes;
     }
 
+    /// Takes the next step of [`zero_in_background`](Directory::zero_in_background), as the thread
+    /// of a [`Folder`](crate::Folder) would. Without this call, that work never begins.
+    pub fn step_background(&self) {
+        let zeroing = self.state().zeroing.take();
+        let rest = zeroing.and_then(|it| it.step(&mut self.clone()));
+        self.state().zeroing = rest;
+    }
+
     /// The process was killed: faults end, and what was not synced stays visible and not durable.
     pub fn restart(&self) {
         let mut state = self.state();
-        (state.fault, state.is_off) = (None, false);
+        (state.fault, state.is_off, state.zeroing) = (None, false, None);
     }
 
     /// The machine lost power. The seed decides for each unsynced block whether it is old, new,
@@ -306,5 +316,16 @@ impl Directory for SimulatedDirectory {
         let named: BTreeSet<usize> = names.copied().collect();
         state.files.retain(|id, _| named.contains(id));
         Ok(())
+    }
+
+    fn zero_in_background(&mut self, name: &str, len: u64) {
+        self.state().zeroing.get_or_insert(Zeroing::new(name, len));
+    }
+
+    fn end_background_work(&mut self) {
+        let zeroing = self.state().zeroing.take();
+        if let Some(zeroing) = zeroing {
+            zeroing.cancel(self);
+        }
     }
 }

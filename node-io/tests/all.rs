@@ -1,5 +1,6 @@
 //! All tests of node-io, as one program.
 
+mod background;
 mod files;
 mod folder;
 mod journal;

@@ -147,6 +147,32 @@ fn after_a_failed_operation_a_power_cut_loses_nothing_that_a_restart_has_shown()
 }
 
 #[test]
+fn a_fault_at_any_operation_around_the_next_segment_loses_nothing() {
+    let counters = Counters::default();
+    let large = Step::Append(vec![(0, 7 * BLOCK_BYTES as usize)]);
+    // The work has not begun, is half done, or is done, when each of these steps meets it.
+    for last in [small(), large, Step::ReleaseSpace, Step::Close] {
+        for done in 0..3 {
+            let mut world = World::new(small_options(), Vec::new(), &counters);
+            world.run(&vec![small(); 5]);
+            for step in [Step::Background(done), last.clone(), Step::Background(2)] {
+                for fault in [Fault::PowerCut, Fault::ErrorLosingNames] {
+                    interrupt(&world, &step, fault, |mut world, at| {
+                        survives(world.fork(), Step::Kill, at);
+                        world.apply(&Step::Background(2));
+                        world.apply(&small());
+                        survives(world, Step::PowerCut(at), at);
+                    });
+                }
+                world.run(&[step]);
+            }
+            survives(world, Step::PowerCut(0), 0);
+        }
+    }
+    counters.assert_reached(&["took the next segment", "oversized batch", "fault"]);
+}
+
+#[test]
 fn faults_in_close_succession_lose_nothing() {
     let counters = Counters::default();
     each_seed(600, |seed| {
@@ -160,6 +186,7 @@ fn faults_in_close_succession_lose_nothing() {
     counters.assert_reached(&EVERYDAY);
     counters.assert_reached(&BOTH_OUTCOMES);
     counters.assert_reached(&["full", "found torn", "call of a failed journal"]);
+    counters.assert_reached(&["took the next segment"]);
 }
 
 #[test]

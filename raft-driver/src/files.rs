@@ -370,7 +370,7 @@ impl<S: State, D: Directory> Disk<S> for Files<D> {
     fn discard(&mut self, of: &Snapshot) {
         // If the removal fails, the file is removed together with the next obsolete snapshot.
         self.reader = None;
-        let _ = self.directory().remove(&snapshots::file_of(of));
+        let _ = self.directory().remove_gradually(&snapshots::file_of(of));
         (self.link.shared().snapshot_changes).fetch_add(1, Ordering::SeqCst);
     }
 

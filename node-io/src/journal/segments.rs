@@ -2,14 +2,18 @@
 //!
 //! A segment is named after its generation. One that precedes the journal's first segment is a
 //! spare. The first block of a segment stays empty, because a write at offset zero empties a file.
+//!
+//! While there are no spares, the directory zeroes [`NEXT`] in the background. That name has no
+//! generation, so the recovery of every release ignores it. It lasts only while the journal is open.
 
 use std::cmp::Reverse;
 
-use super::BLOCK_BYTES;
+use super::{BLOCK_BYTES, SEGMENT_BYTES_MIN};
 use crate::{Directory, Error, file};
 
 const PREFIX: &str = "segment-";
 const NEW_SEGMENT: &str = "segment.tmp";
+const NEXT: &str = "segment.next";
 pub(super) const RESERVE: &str = "reserve";
 
 pub(super) fn name(generation: u64) -> String {
@@ -52,8 +56,33 @@ fn spares(directory: &mut dyn Directory, first: u64) -> Result<Vec<(String, u64)
     Ok(spares)
 }
 
+/// Has the next segment zeroed in the background, unless a spare of a useful length exists.
+pub(super) fn request_next(directory: &mut dyn Directory, first: u64, wanted: u64) {
+    let is_useful = |len: u64| len >= wanted / 4;
+    let spares = spares(directory, first).unwrap_or_default();
+    if spares.first().is_some_and(|(_, len)| is_useful(*len)) {
+        return;
+    }
+    match directory.len(NEXT) {
+        Ok(Some(len)) if is_useful(len) => return,
+        Ok(Some(_)) => drop(directory.remove_gradually(NEXT)),
+        Ok(None) | Err(_) => {}
+    }
+    directory.zero_in_background(NEXT, wanted);
+}
+
+/// Ends the directory's background work, and removes the next segment, complete or not.
+pub(super) fn remove_next(directory: &mut dyn Directory) {
+    directory.end_background_work();
+    for name in [NEXT, &file::temporary(NEXT)] {
+        if matches!(directory.len(name), Ok(Some(_))) {
+            let _ = directory.remove(name);
+        }
+    }
+}
+
 /// Makes a segment durable that has at least `needed` bytes, and returns its length. It recycles a
-/// spare, or else zeroes a file of `wanted` bytes, or fewer if the disk is nearly full.
+/// spare, or takes the next segment, or else zeroes a file of at most `wanted` bytes.
 pub(super) fn prepare(
     directory: &mut dyn Directory,
     (first, generation): (u64, u64),
@@ -62,14 +91,21 @@ pub(super) fn prepare(
     // An earlier attempt may have left one, whose name is perhaps not durable.
     remove(directory, generation)?;
     let name = name(generation);
-    if let Some((spare, len)) = spares(directory, first)?.first()
-        && *len >= needed
-        && len.is_multiple_of(BLOCK_BYTES)
-    {
-        file::publish(directory, spare, &name)?;
-        return Ok(*len);
+    // The next segment may be renamed at any moment, so its temporary name is looked up first.
+    let is_next_late = matches!(directory.len(&file::temporary(NEXT)), Ok(Some(_)));
+    let next = directory.len(NEXT).map_err(Error::io(NEXT))?;
+    let longest = spares(directory, first)?.into_iter().take(1);
+    let mut ready = longest.chain(next.map(|len| (NEXT.to_owned(), len)));
+    let fits = |(_, len): &(String, u64)| *len >= needed && len.is_multiple_of(BLOCK_BYTES);
+    if let Some((spare, len)) = ready.find(fits) {
+        file::publish(directory, &spare, &name)?;
+        return Ok(len);
     }
     let mut len = wanted.max(needed);
+    if is_next_late {
+        // This one has to last only for a few batches.
+        len = len.min(4 * needed.max(SEGMENT_BYTES_MIN / 2));
+    }
     loop {
         match zero(directory, NEW_SEGMENT, &name, len, BLOCK_BYTES) {
             Err(error) if error.is_full() && len > needed => {
@@ -90,13 +126,7 @@ fn zero(
     len: u64,
     step: u64,
 ) -> Result<(), Error> {
-    let zeros = vec![0; step as usize];
-    let mut write = |offset: u64| {
-        let part = &zeros[..step.min(len - offset) as usize];
-        let written = directory.write(temporary, offset, part);
-        written.map_err(Error::io(name))
-    };
-    let written = (0..len).step_by(step as usize).try_for_each(&mut write);
+    let written = file::write_zeros(directory, temporary, 0..len, step).map_err(Error::io(name));
     let published = written.and_then(|()| file::publish(directory, temporary, name));
     if published.is_err() {
         let _ = directory.remove(temporary);
@@ -110,8 +140,16 @@ pub(super) fn trim_spares(directory: &mut dyn Directory, first: u64, bytes_max: 
     for (name, len) in spares(directory, first).unwrap_or_default() {
         match left.checked_sub(len) {
             Some(rest) => left = rest,
-            None => drop(directory.remove(&name)),
+            None => drop(directory.remove_gradually(&name)),
         }
+    }
+}
+
+/// Frees the space of all spares and of the next segment at once.
+pub(super) fn release_spares(directory: &mut dyn Directory, first: u64) {
+    remove_next(directory);
+    for (name, _) in spares(directory, first).unwrap_or_default() {
+        let _ = directory.remove(&name);
     }
 }
 

@@ -89,7 +89,7 @@ pub(crate) fn remove_leftovers(directory: &mut dyn Directory) {
 fn remove(directory: &mut dyn Directory, is_obsolete: impl Fn(&str) -> bool) {
     for file in directory.names().unwrap_or_default() {
         if is_obsolete(&file) {
-            let _ = directory.remove(&file);
+            let _ = directory.remove_gradually(&file);
         }
     }
 }

@@ -120,6 +120,18 @@ impl Directory for Storage {
     fn sync_names(&mut self) -> io::Result<()> {
         self.directory.sync_names()
     }
+
+    fn remove_gradually(&mut self, name: &str) -> io::Result<()> {
+        self.directory.remove_gradually(name)
+    }
+
+    fn zero_in_background(&mut self, name: &str, len: u64) {
+        self.directory.zero_in_background(name, len);
+    }
+
+    fn end_background_work(&mut self) {
+        self.directory.end_background_work();
+    }
 }
 
 struct Stream(Reader, Storage);

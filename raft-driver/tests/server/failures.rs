@@ -177,14 +177,16 @@ fn a_journal_that_cannot_be_written_stops_the_node_and_loses_nothing() {
     let site = Site::switched().with(SETTINGS.snapshot_log_bytes_min(64 << 10));
     let mut cluster: Cluster = Cluster::on(site, 1);
     push(&cluster[1], 1..=3);
-    // Without snapshots no segment is recycled, and a new one is made under this name.
+    // Without snapshots no segment is recycled, and a new one is made under one of these names.
     cluster.probe(1).set(Hook::Write, Fault::Garble);
-    let obstacle = cluster.site.path("1/segment.tmp");
-    wait_for(|| fs::create_dir(&obstacle).ok());
+    let obstacles = ["1/segment.tmp", "1/segment.next.tmp"].map(|it| cluster.site.path(it));
+    for obstacle in &obstacles {
+        wait_for(|| fs::create_dir(obstacle).ok());
+    }
     pad_until(&cluster[1], |status| status.stop.is_some());
     assert!(matches!(stop_of(&cluster[1]), Stop::Storage(..)));
     assert_says(stop_of(&cluster[1]), cluster.site.path(1).to_str().unwrap());
-    fs::remove_dir(obstacle).unwrap();
+    obstacles.iter().try_for_each(fs::remove_dir).unwrap();
     cluster.restart(1);
     cluster.assert_holds(1..=3);
 }

@@ -317,6 +317,10 @@ impl World {
                 }
                 return true;
             }
+            Step::Background(steps) => {
+                (0..*steps).for_each(|_| self.directory.step_background());
+                return true;
+            }
             _ => Ok(()),
         };
         if self.has_failed {
@@ -348,6 +352,10 @@ impl World {
         names
     }
 
+    fn has_next(&mut self) -> bool {
+        matches!(self.directory.len("segment.next"), Ok(Some(_)))
+    }
+
     fn append(
         &mut self,
         journal: &mut Journal<SimulatedDirectory>,
@@ -355,6 +363,7 @@ impl World {
     ) -> Result<(), Error> {
         let (mut batch, records) = self.invent(shape);
         let (len, before) = (batch.len(), self.segments());
+        let had_next = self.has_next();
         let appended = journal.append(&mut batch);
         assert_eq!(batch.len(), if appended.is_ok() { 0 } else { len });
         let position = self.change([self.batches(), vec![records]].concat(), appended)?;
@@ -362,6 +371,9 @@ impl World {
         self.positions.push(position);
         self.undone.clear();
         self.exposed += 1;
+        if had_next && !self.has_next() {
+            self.counters.add("took the next segment");
+        }
         let after = self.segments();
         if after != before {
             let is_recycled = after.len() == before.len();

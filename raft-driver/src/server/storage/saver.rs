@@ -69,7 +69,7 @@ impl Saver {
                         && !kept.contains(&file)
                     {
                         // What cannot be removed now is removed next time.
-                        let _ = self.storage.remove(&file);
+                        let _ = self.storage.remove_gradually(&file);
                     }
                 }
             }

@@ -23,6 +23,8 @@ pub enum Step {
     Read(usize),
     /// Removes the reserve and the spare segments.
     ReleaseSpace,
+    /// Starts the journal, and lets the directory take this many steps of its background work.
+    Background(usize),
     /// Closes the journal.
     Close,
     /// The process is killed.
@@ -65,7 +67,7 @@ impl Step {
             19 => Self::Close,
             20 => Self::Kill,
             21 | 22 => Self::PowerCut(bytes.u16().into()),
-            _ => Self::Start,
+            _ => Self::Background(2),
         }
     }
 

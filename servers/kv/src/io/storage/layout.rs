@@ -95,6 +95,7 @@ fn is_rebuilt(name: &str) -> bool {
     let stem = name.strip_suffix(".tmp").unwrap_or(name);
     [IDENTITY, SETTINGS, "journal", "segment", "reserve"].contains(&stem)
         || name.starts_with("segment-")
+        || stem == "segment.next"
         || name == NOTE_DRAFT
 }
 

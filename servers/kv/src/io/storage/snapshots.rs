@@ -7,7 +7,7 @@
 //! such a file is read as it is until a newer snapshot replaces it. Sizes, offsets and checksums in
 //! the log and between nodes are always those of the bare map.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
 
 use anyhow::{Context, anyhow};
@@ -203,7 +203,7 @@ impl Snapshots {
         if reader.as_ref().is_some_and(|it| it.size() != snapshot.size) {
             return Err(Error::damaged(name, 0, "its length is wrong"));
         }
-        let file = File::open(folder.path().join(name)).map_err(Error::io(name))?;
+        let file = folder.open_file(name).map_err(Error::io(name))?;
         Ok(Source::new(*snapshot, name, file, reader))
     }
 
@@ -212,6 +212,10 @@ impl Snapshots {
     pub fn delete_older(&self, snapshot: &Snapshot, kept: &Snapshot) {
         let (last, kept) = (snapshot.last.index.value(), name(kept));
         self.delete(|name| name != kept && index_of(name).is_some_and(|index| index < last));
+        // Decisions on a nearly full disk need its true free space.
+        if self.free_bytes() / 2 <= snapshot.size {
+            self.folder().end_background_work();
+        }
     }
 
     /// Deletes all other snapshots, complete or not. This is only safe at the start.
@@ -224,7 +228,7 @@ impl Snapshots {
         let mut folder = self.folder();
         for name in folder.names().unwrap_or_default() {
             if is_old(&name) {
-                let _ = folder.remove(&name);
+                let _ = folder.remove_gradually(&name);
             }
         }
     }

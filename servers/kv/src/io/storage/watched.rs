@@ -62,4 +62,16 @@ impl<D: Directory> Directory for Watched<D> {
     fn sync_names(&mut self) -> Result<()> {
         self.directory.sync_names()
     }
+
+    fn remove_gradually(&mut self, name: &str) -> Result<()> {
+        self.directory.remove_gradually(name)
+    }
+
+    fn zero_in_background(&mut self, name: &str, len: u64) {
+        self.directory.zero_in_background(name, len);
+    }
+
+    fn end_background_work(&mut self) {
+        self.directory.end_background_work();
+    }
 }

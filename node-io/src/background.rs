@@ -1,0 +1,170 @@
+//! The thread of a [`Folder`] that zeroes and frees large files, so that no write waits for that.
+//!
+//! While a file system allocates or frees many blocks, the syncs of other files wait too. So both
+//! are done in steps, each with its own sync. The thread shares nothing but channels. It starts with
+//! its first job, and ends before the directory is unlocked.
+//!
+//! A removed file has lost its name already, and lives on through its descriptor. So a crash leaves
+//! nothing to clean up, and no hard link can be made while the file is shortened.
+
+use std::collections::VecDeque;
+use std::fs::{File, TryLockError};
+use std::io::Result;
+use std::panic::AssertUnwindSafe;
+use std::sync::OnceLock;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use crate::journal::BLOCK_BYTES;
+use crate::{Directory, Folder, file};
+
+const ZERO_STEP_BYTES: u64 = 1 << 20;
+const FREE_STEP_BYTES: u64 = 8 << 20;
+const FREE_PAUSE: Duration = Duration::from_millis(20);
+/// Each removed file takes a descriptor. Those beyond this number are freed at once.
+const REMOVED_MAX: usize = 64;
+
+/// A file of zeros that is being written under a temporary name.
+#[derive(Clone, Debug)]
+pub(crate) struct Zeroing {
+    name: String,
+    len: u64,
+    written: u64,
+}
+
+impl Zeroing {
+    pub(crate) fn new(name: &str, len: u64) -> Self {
+        let name = name.to_owned();
+        let written = 0;
+        Self { name, len, written }
+    }
+
+    /// Takes one step, and returns what is left to do. An error only ends the work: the caller
+    /// meets it again when it zeroes a file by itself.
+    pub(crate) fn step(mut self, directory: &mut dyn Directory) -> Option<Self> {
+        let temporary = file::temporary(&self.name);
+        // The caller may be about to use an existing file, so that is never replaced.
+        if self.written == 0 && !matches!(directory.len(&self.name), Ok(None)) {
+            return None;
+        }
+        let part = self.written..self.len.min(self.written + ZERO_STEP_BYTES);
+        self.written = part.end;
+        let stepped = match part.is_empty() {
+            true => directory.rename(&temporary, &self.name).map(|()| None),
+            false => file::write_zeros(directory, &temporary, part, BLOCK_BYTES)
+                .and_then(|()| directory.sync(&temporary))
+                .map(|()| Some(self)),
+        };
+        stepped.unwrap_or_else(|_| {
+            let _ = directory.remove(&temporary);
+            None
+        })
+    }
+
+    pub(crate) fn cancel(self, directory: &mut dyn Directory) {
+        if self.written > 0 {
+            let _ = directory.remove(&file::temporary(&self.name));
+        }
+    }
+}
+
+/// Whether an open file has no name left, not even a hard link in another directory.
+pub(crate) fn is_unlinked(file: &File) -> Result<bool> {
+    let _metadata = file.metadata()?;
+    #[cfg(unix)]
+    return Ok(std::os::unix::fs::MetadataExt::nlink(&_metadata) == 0);
+    #[cfg(not(unix))]
+    Ok(false)
+}
+
+/// Frees the end of a removed file, and says whether to come back to it.
+fn shorten(file: &File) -> Result<bool> {
+    if !is_unlinked(file)? {
+        return Ok(false);
+    }
+    match file.try_lock() {
+        Ok(()) => {}
+        // A reader from `Folder::open_file` is not done yet.
+        Err(TryLockError::WouldBlock) => return Ok(true),
+        Err(TryLockError::Error(error)) => return Err(error),
+    }
+    let left = file.metadata()?.len().saturating_sub(FREE_STEP_BYTES);
+    file.set_len(left)?;
+    // Without this, the file system would gather the steps and commit them together.
+    file.sync_data()?;
+    Ok(left > 0)
+}
+
+pub(crate) enum Job {
+    Zero(Zeroing),
+    Free(File),
+    /// Ends all earlier jobs, and then drops this sender.
+    End(SyncSender<()>),
+}
+
+/// The channel to the thread, once it was started.
+#[derive(Debug, Default)]
+pub(crate) struct Background(AssertUnwindSafe<OnceLock<(SyncSender<Job>, Option<JoinHandle<()>>)>>);
+
+impl Background {
+    /// Hands over a job without waiting. It is dropped if there is no thread, or too much to do.
+    pub(crate) fn submit(&self, job: Job, folder: impl FnOnce() -> Folder) {
+        let (jobs, _) = self.0.get_or_init(|| {
+            let ((jobs, queue), folder) = (sync_channel(REMOVED_MAX), folder());
+            let builder = thread::Builder::new().name("node-io-files".into());
+            (jobs, builder.spawn(move || work(folder, &queue)).ok())
+        });
+        let _ = jobs.try_send(job);
+    }
+
+    /// Cancels the zeroing, and frees all removed files that have no reader.
+    pub(crate) fn end_jobs(&self) {
+        if let Some((jobs, _)) = self.0.get() {
+            let (sender, ended) = sync_channel(0);
+            drop(jobs.send(Job::End(sender)));
+            let _ = ended.recv();
+        }
+    }
+
+    /// Ends the jobs and the thread.
+    pub(crate) fn stop(&mut self) {
+        self.end_jobs();
+        if let Some((jobs, Some(thread))) = self.0.take() {
+            drop(jobs);
+            let _ = thread.join();
+        }
+    }
+}
+
+fn work(mut folder: Folder, queue: &Receiver<Job>) {
+    let (mut zeroing, mut removed) = (None::<Zeroing>, VecDeque::new());
+    let mut free_at = Instant::now();
+    loop {
+        let pause = match (&zeroing, removed.is_empty()) {
+            (Some(_), _) => Duration::ZERO,
+            (None, false) => free_at.saturating_duration_since(Instant::now()),
+            (None, true) => Duration::MAX,
+        };
+        match queue.recv_timeout(pause) {
+            Ok(Job::Zero(new)) => zeroing = zeroing.or(Some(new)),
+            Ok(Job::Free(file)) => removed.extend((removed.len() < REMOVED_MAX).then_some(file)),
+            Ok(Job::End(_ended)) => {
+                if let Some(zeroing) = zeroing.take() {
+                    zeroing.cancel(&mut folder);
+                }
+                removed.clear();
+            }
+            Err(RecvTimeoutError::Timeout) => {
+                zeroing = zeroing.and_then(|it| it.step(&mut folder));
+                if Instant::now() >= free_at
+                    && let Some(file) = removed.pop_front()
+                {
+                    removed.extend(shorten(&file).unwrap_or(false).then_some(file));
+                    free_at = Instant::now() + FREE_PAUSE;
+                }
+            }
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+    }
+}
