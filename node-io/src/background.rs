@@ -70,12 +70,14 @@ impl Zeroing {
 }
 
 /// Whether an open file has no name left, not even a hard link in another directory.
+#[cfg(unix)]
 pub(crate) fn is_unlinked(file: &File) -> Result<bool> {
-    let _metadata = file.metadata()?;
-    #[cfg(unix)]
-    return Ok(std::os::unix::fs::MetadataExt::nlink(&_metadata) == 0);
-    #[cfg(not(unix))]
-    Ok(false)
+    Ok(std::os::unix::fs::MetadataExt::nlink(&file.metadata()?) == 0)
+}
+
+#[cfg(not(unix))]
+pub(crate) fn is_unlinked(file: &File) -> Result<bool> {
+    file.metadata().map(|_| false)
 }
 
 /// Frees the end of a removed file, and says whether to come back to it.
@@ -103,9 +105,11 @@ pub(crate) enum Job {
     End(SyncSender<()>),
 }
 
-/// The channel to the thread, once it was started.
+/// The channel to the thread, and the thread if the system could start it.
+type Worker = (SyncSender<Job>, Option<JoinHandle<()>>);
+
 #[derive(Debug, Default)]
-pub(crate) struct Background(AssertUnwindSafe<OnceLock<(SyncSender<Job>, Option<JoinHandle<()>>)>>);
+pub(crate) struct Background(AssertUnwindSafe<OnceLock<Worker>>);
 
 impl Background {
     /// Hands over a job without waiting. It is dropped if there is no thread, or too much to do.

@@ -383,7 +383,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let mut folder = Folder::open(root.path()).unwrap();
         folder.zero_in_background("next", 1 << 30);
-        while folder.len("next.tmp").unwrap().is_none() {
+        while folder.names().unwrap() == ["lock"] {
             std::thread::yield_now();
         }
         let change = |folder: &mut Folder| match folder.len("next.tmp")? {
