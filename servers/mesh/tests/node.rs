@@ -146,8 +146,10 @@ fn the_journal_shrinks_and_keeps_every_record() {
     (0..3).for_each(|_| node.tidy().unwrap());
     assert!(node.storage.bytes() < 3 << 20, "{}", node.storage.bytes());
     drop(node);
-    // The rest is the reserve, and segments that are kept for reuse.
+    // The rest is the reserve, and segments that are kept for reuse. Whether the next segment was
+    // zeroed by now depends on another thread.
     let files = fs::read_dir(directory.path().join("1")).unwrap();
+    let files = files.filter(|it| it.as_ref().unwrap().file_name() != "segment.next");
     let bytes: u64 = files.map(|it| it.unwrap().metadata().unwrap().len()).sum();
     assert!(bytes < 18 << 20, "{bytes}");
     let mut node = open(directory.path(), 1);
