@@ -23,7 +23,7 @@ use crate::io::storage::{Done, Storage};
 use crate::io::transport::Links;
 use crate::io::transport::handshake::Hello;
 use crate::replicate::common::Common;
-use crate::replicate::info::Facts;
+use crate::replicate::info::{Facts, RaftFacts};
 use crate::replicate::metrics::Metrics;
 use crate::state::answer::{Inquiry, Reply};
 use crate::state::command::{Raft, Write};
@@ -209,8 +209,13 @@ pub trait Replica: Debug {
     /// The group as clients see it.
     fn topology(&self) -> Topology;
 
-    /// Facts about this node.
-    fn facts(&self) -> Facts;
+    /// The node's part in the group.
+    fn raft_facts(&self) -> RaftFacts;
+
+    /// Facts about this node. It looks at each file of the data directory.
+    fn facts(&self) -> Facts {
+        self.common().facts(self.raft_facts())
+    }
 
     /// Why no clients should be sent to this node now, if so.
     fn obstacle(&self) -> Option<String>;

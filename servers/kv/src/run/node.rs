@@ -91,7 +91,7 @@ impl Node {
         let (id, group) = (engine.identity().node, engine.group());
         // From now on a leap of the wall clock is noticed.
         engine.time();
-        engine.common().health.begin(&engine.facts().raft);
+        engine.common().health.begin(&engine.raft_facts());
         engine.hub().skip_to(engine.applied());
         engine.hub().follow(engine.applied(), engine.store());
         Rc::new(Self {

@@ -46,7 +46,7 @@ pub(super) fn live_leader(engine: &dyn Replica) -> Option<u64> {
     let is_heard = |peer: &PeerFacts| peer.contact.is_some_and(|ago| ago <= SILENCE_MAX);
     if engine.leads() {
         // A Paxos leader stays one until it hears of another.
-        let facts = engine.facts().raft;
+        let facts = engine.raft_facts();
         let others = facts.peers.iter().filter(|peer| peer.is_voter);
         let heard = others.clone().filter(|peer| is_heard(peer)).count();
         return (2 * heard >= others.count()).then_some(facts.id);
@@ -54,7 +54,7 @@ pub(super) fn live_leader(engine: &dyn Replica) -> Option<u64> {
     let leader = engine.other_leader()?.value();
     // A learner never campaigns, so it remembers a leader that is long gone.
     let is_it = |peer: &PeerFacts| peer.id == leader && is_heard(peer);
-    (engine.obstacle().is_none() || engine.facts().raft.peers.iter().any(is_it)).then_some(leader)
+    (engine.obstacle().is_none() || engine.raft_facts().peers.iter().any(is_it)).then_some(leader)
 }
 
 impl Routing {

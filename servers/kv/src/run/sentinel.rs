@@ -19,7 +19,7 @@ pub(super) fn answer(
     engine: &dyn Replica,
     encoder: &mut Encoder<'_>,
 ) {
-    let (topology, facts) = (engine.topology(), engine.facts().raft);
+    let (topology, facts) = (engine.topology(), engine.raft_facts());
     let leader = live_leader(engine).and_then(|id| topology.find(id));
     let master = leader.or_else(|| topology.owner());
     let tell = |encoder: &mut Encoder<'_>, node: &Node, role: &str, more: &[(&str, String)]| {

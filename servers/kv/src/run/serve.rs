@@ -247,13 +247,13 @@ impl Service<'_> {
                 encoder.text(&engine.facts().text(*sections, &self.node.usage(engine)))
             }
             Command::Client(command) => return self.answer_client(command, encoder),
-            Command::Role => engine.facts().raft.tell_role(encoder),
+            Command::Role => engine.raft_facts().tell_role(encoder),
             Command::Sentinel(question) => {
                 sentinel::answer(question, &self.routing.sentinel_name, engine, encoder);
             }
             // In a transaction it does not wait.
             Command::Wait(..) => {
-                let facts = engine.facts().raft;
+                let facts = engine.raft_facts();
                 encoder.count(replicas_with(facts.commit, &facts));
             }
             Command::Time => {

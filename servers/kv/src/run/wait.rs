@@ -38,7 +38,7 @@ impl Wait {
     pub(super) fn new(replicas: usize, block: Block, engine: &dyn Replica) -> Self {
         Self {
             replicas,
-            index: engine.facts().raft.commit,
+            index: engine.raft_facts().commit,
             start: Instant::now(),
             timeout: match block {
                 Block::For(time) => time,
@@ -55,7 +55,7 @@ impl Wait {
 
     /// The count, once it is high enough, the time is over or the leadership is lost.
     pub(super) fn poll(&mut self, engine: &dyn Replica, context: &mut Context<'_>) -> Poll<usize> {
-        let count = replicas_with(self.index, &engine.facts().raft);
+        let count = replicas_with(self.index, &engine.raft_facts());
         loop {
             let waited = self.start.elapsed();
             if count >= self.replicas || waited >= self.timeout || !engine.leads() {

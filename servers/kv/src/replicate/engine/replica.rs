@@ -13,7 +13,7 @@ use crate::io::script::Horizon;
 use crate::io::slots::Topology;
 use crate::io::storage::{Done, Storage};
 use crate::replicate::common::Common;
-use crate::replicate::info::Facts;
+use crate::replicate::info::RaftFacts;
 use crate::replicate::replica::{Outlook, Replica, Taken};
 use crate::state::answer::{Inquiry, Reply};
 use crate::state::command::{Raft, Write};
@@ -113,8 +113,8 @@ impl Replica for Engine {
         self.topology()
     }
 
-    fn facts(&self) -> Facts {
-        self.facts()
+    fn raft_facts(&self) -> RaftFacts {
+        self.raft_facts()
     }
 
     fn obstacle(&self) -> Option<String> {

@@ -14,7 +14,7 @@ use crate::base::outbox::{Asker, Outbox};
 use crate::base::protocol::Protocol;
 use crate::base::version::Version;
 use crate::io::slots::{Node, Topology};
-use crate::replicate::info::{Facts, PeerFacts, RaftFacts};
+use crate::replicate::info::{PeerFacts, RaftFacts};
 use crate::replicate::replica::Replica as _;
 use crate::state::command::Raft;
 use crate::state::store::Store;
@@ -45,11 +45,6 @@ impl Engine {
             term: u64::from(self.raft.term().value()),
             nodes: nodes.collect(),
         }
-    }
-
-    /// Facts about this node.
-    pub fn facts(&self) -> Facts {
-        self.common.facts(self.raft_facts())
     }
 
     /// The node's part in the group.

@@ -14,7 +14,7 @@ use crate::io::script::Horizon;
 use crate::io::slots::Topology;
 use crate::io::storage::{Done, Storage};
 use crate::replicate::common::Common;
-use crate::replicate::info::Facts;
+use crate::replicate::info::RaftFacts;
 use crate::replicate::replica::{Outlook, Replica, Taken};
 use crate::state::answer::{Inquiry, Reply};
 use crate::state::command::{Raft, Write};
@@ -186,8 +186,8 @@ impl Replica for Engine {
         self.describe_group()
     }
 
-    fn facts(&self) -> Facts {
-        self.common.facts(self.part())
+    fn raft_facts(&self) -> RaftFacts {
+        self.part()
     }
 
     fn obstacle(&self) -> Option<String> {
