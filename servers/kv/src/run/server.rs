@@ -2,6 +2,7 @@
 
 use core::net::SocketAddr;
 use core::time::Duration;
+use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::rc::Rc;
@@ -130,13 +131,18 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let mut signals = Signals::new()?;
     let exits_with_stdin = options.exits_with_stdin;
     let (stop_accepting, stopped_accepting) = oneshot::channel::<()>();
-    let mut turning = pin!(turn(
+    // As a task it is woken by the others without a system call, unlike the runtime's main future.
+    let turning = spawn_local(turn(
         Rc::clone(&node),
         routing,
         reports,
         clients,
-        stopped_accepting
+        stopped_accepting,
     ));
+    let mut turning = pin!(async {
+        let ended = turning.await;
+        ended.unwrap_or_else(|panic| resume_unwind(panic.into_panic()))
+    });
     tokio::select! {
         ended = &mut turning => ended?,
         name = signals.next() => info!("{name}: ending"),
