@@ -12,7 +12,9 @@
 //! - `members`: membership changes; `newcomer`: joins that are refused.
 //! - `leadership`: leadership transfer.
 //! - `catch_up`, `format`: the log before the window, and snapshots, for members that lag.
+//! - `transmit`: what is sent to the peers in a turn.
 //! - `slow_links`: heartbeats while entries are in transit.
+//! - `thrift`: batches for the members that a lone client's writes do not wait for.
 //! - `amnesia`: members that have lost acknowledged entries.
 //! - `readiness`: whether clients should be sent here.
 //! - `events`, `status`: logging and status reports.
@@ -33,6 +35,8 @@ mod replica;
 mod requests;
 mod slow_links;
 pub(crate) mod status;
+mod thrift;
+mod transmit;
 
 use std::time::Instant as Clock;
 
@@ -41,7 +45,7 @@ use clocks::Instant;
 use node_io::Complaints;
 use quorum::NodeId;
 use raft_core::error::FrameError;
-use raft_core::{Body, Committed, EntryKind, LogIndex, Ready, Role, Term, Ticket, wire};
+use raft_core::{Body, Committed, EntryKind, LogIndex, Role, Term, Ticket, wire};
 use tracing::{debug, error, info, warn};
 
 use crate::io::storage::{CUT_SIZE, Done};
@@ -57,6 +61,7 @@ use machine::Machine;
 use members::Members;
 use readiness::{Readiness, Room};
 use reads::Reads;
+use thrift::Thrift;
 
 /// How long until reads that could not be asked about are tried again.
 const READ_RETRY_DELAY: core::time::Duration = core::time::Duration::from_millis(10);
@@ -80,6 +85,7 @@ pub struct Engine {
     reads: Reads,
     members: Members,
     leadership: Leadership,
+    thrift: Thrift,
     /// What to report when the write on its way has ended.
     ticket: Option<Ticket>,
     /// The role that the log of this process has told last.
@@ -109,6 +115,7 @@ impl Engine {
             reads: Reads::default(),
             members: Members::default(),
             leadership: Leadership::default(),
+            thrift: Thrift::default(),
             ticket: None,
             role_said: None,
             is_diverged: false,
@@ -218,7 +225,10 @@ impl Engine {
             .then(|| Clock::now() + READ_RETRY_DELAY);
         let (members, leadership) = (self.members.deadline(), self.leadership.deadline());
         let all = [raft, self.common.deadline(), reads, members, leadership];
-        all.into_iter().flatten().min()
+        all.into_iter()
+            .chain([self.thrift.deadline()])
+            .flatten()
+            .min()
     }
 
     /// Does all work that is due. Returns whether clients that found no room should try again.
@@ -362,37 +372,6 @@ impl Engine {
         }
         self.ticket = Some(write.into_ticket());
         self.common.append(record);
-    }
-
-    fn transmit(&mut self, now: Instant) -> anyhow::Result<()> {
-        self.overtake_backlogs();
-        let (raft, common) = (&mut self.raft, &mut self.common);
-        let is_staying = raft.is_leader() && raft.transferring_to().is_none();
-        // A leader that has removed itself has no later turn to say so.
-        let is_plain = is_staying && raft.configuration_index() <= self.applied;
-        let is_idle = is_plain && raft.commit() == raft.last().index && self.reads.is_empty();
-        if common
-            .pacing
-            .holds(is_idle.then(|| raft.commit().value()), Clock::now())
-        {
-            return Ok(());
-        }
-        common.links.ready(&mut common.ready);
-        while let Some(draft) = raft.poll_draft(now, Ready::Only(&common.ready), &mut self.frame)? {
-            if draft.wanted().is_some() {
-                // It names a cut, which has no bytes.
-                self.catch_up.want_snapshot(draft.to(), raft, common);
-            } else if let Some(link) = common.links.find(draft.to())
-                && let Some(frame) = draft.fill(0, &[])
-            {
-                link.push_frame(frame.bytes);
-                if link.is_full() {
-                    common.links.ready(&mut common.ready);
-                }
-            }
-        }
-        self.catch_up.serve(raft, common, &mut self.frame);
-        Ok(())
     }
 
     /// Applies what is committed, and answers.

@@ -1,0 +1,177 @@
+//! Sends a lone client's entries at once to a quick majority, and in batches to the other members.
+//!
+//! A member pays nearly as much for one entry as for ten: a message, a sync and their wake-ups. So
+//! while one entry is in flight at a time, the members that the last commit did not wait for are
+//! sent to only once in [`DELAY`]. That also bounds what a write loses if the majority stalls, and
+//! the next write then goes to all. To Raft this is a slower link, so safety does not depend on it.
+
+use std::time::{Duration, Instant as Clock};
+
+use quorum::NodeId;
+
+/// The longest that a member's messages are deferred. Slower commits would gain nothing from it.
+const DELAY: Duration = Duration::from_millis(2);
+/// This often one entry goes to all members at once, which shows the quickest.
+const RACE_INTERVAL: Duration = Duration::from_millis(100);
+/// A member that lacks more entries is catching up, and is never deferred.
+const LAG_MAX: u64 = 256;
+
+/// Which members a leader leaves out for now.
+#[derive(Debug, Default)]
+pub(super) struct Thrift {
+    commit: u64,
+    /// When the entry in flight was appended.
+    appended: Option<Clock>,
+    /// The members that the last commit did not wait for.
+    unneeded: Vec<NodeId>,
+    deferred_until: Option<Clock>,
+    next_race: Option<Clock>,
+}
+
+impl Thrift {
+    /// Follows a turn of the engine. `log` has the commit index and the last index of a leader that
+    /// has nothing but entries to send. Returns whether deferred messages must leave in this turn.
+    pub(super) fn follow(
+        &mut self,
+        log: Option<(u64, u64)>,
+        matched: impl Iterator<Item = (NodeId, u64)>,
+        now: Clock,
+    ) -> bool {
+        let Some((commit, last)) = log.filter(|(commit, last)| *last <= commit + 1) else {
+            self.unneeded.clear();
+            self.appended = None;
+            return self.deferred_until.take().is_some();
+        };
+        if core::mem::replace(&mut self.commit, commit) != commit {
+            self.unneeded.clear();
+            let was_quick = self.appended.take().is_some_and(|at| now < at + DELAY);
+            if self.next_race.is_none_or(|at| now >= at) {
+                self.next_race = Some(now + RACE_INTERVAL);
+            } else if was_quick {
+                let near = commit.saturating_sub(LAG_MAX)..commit;
+                let behind = matched.filter(|(_, index)| near.contains(index));
+                self.unneeded.extend(behind.map(|(node, _)| node));
+            }
+        }
+        if last > commit && self.appended.is_none() {
+            self.appended = Some(now);
+            if !self.unneeded.is_empty() {
+                self.deferred_until.get_or_insert(now + DELAY);
+            }
+        }
+        self.deferred_until.take_if(|until| now >= *until).is_some()
+    }
+
+    /// Whether this member is sent nothing in this turn.
+    pub(super) fn defers(&self, node: NodeId) -> bool {
+        self.deferred_until.is_some() && self.unneeded.contains(&node)
+    }
+
+    pub(super) fn deadline(&self) -> Option<Clock> {
+        self.deferred_until
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FOLLOWERS: [NodeId; 2] = [NodeId::new(2), NodeId::new(3)];
+
+    /// A leader whose own disk takes no time, in steps of 100 µs.
+    struct Leader {
+        thrift: Thrift,
+        now: Clock,
+        last: u64,
+        matched: [u64; 2],
+        /// For each follower, when the append in flight is answered, and its last entry.
+        in_flight: [Option<(Clock, u64)>; 2],
+        appends: [u64; 2],
+    }
+
+    impl Leader {
+        fn new() -> Self {
+            Self {
+                thrift: Thrift::default(),
+                now: Clock::now(),
+                last: 0,
+                matched: [0; 2],
+                in_flight: [None; 2],
+                appends: [0; 2],
+            }
+        }
+
+        /// Takes a turn after the followers' answers. Returns whether all is committed.
+        fn step(&mut self, micros: [u64; 2]) -> bool {
+            self.now += Duration::from_micros(100);
+            for (matched, append) in self.matched.iter_mut().zip(&mut self.in_flight) {
+                let answered = append.take_if(|(at, _)| self.now >= *at);
+                *matched = answered.map_or(*matched, |(_, index)| index);
+            }
+            let commit = self.matched[0].max(self.matched[1]);
+            let matched = FOLLOWERS.into_iter().zip(self.matched);
+            (self.thrift).follow(Some((commit, self.last)), matched, self.now);
+            for (at, node) in FOLLOWERS.into_iter().enumerate() {
+                let is_due = self.matched[at] < self.last && self.in_flight[at].is_none();
+                if is_due && !self.thrift.defers(node) {
+                    let answer = self.now + Duration::from_micros(micros[at]);
+                    self.in_flight[at] = Some((answer, self.last));
+                    self.appends[at] += 1;
+                }
+            }
+            commit == self.last
+        }
+
+        /// Writes one entry after the other to followers that take this long, and returns the
+        /// microseconds of each write.
+        fn write(&mut self, count: usize, micros: [u64; 2]) -> Vec<u64> {
+            let write = |_| {
+                self.last += 1;
+                100 * (0..100).find(|_| self.step(micros)).expect("no commit")
+            };
+            (0..count).map(write).collect()
+        }
+    }
+
+    #[test]
+    fn the_slower_follower_gets_batches_and_lacks_nothing_after_the_delay() {
+        let (mut leader, micros) = (Leader::new(), [200, 300]);
+        assert_eq!(leader.write(1000, micros), [200; 1000]);
+        assert!(leader.appends[1] < 200, "{:?}", leader.appends);
+        assert!((0..25).all(|_| leader.step(micros)));
+        assert_eq!(leader.matched, [1000; 2]);
+    }
+
+    #[test]
+    fn a_follower_that_stalls_delays_one_write_by_at_most_the_delay() {
+        for before in 1..30 {
+            let mut leader = Leader::new();
+            leader.write(before, [200, 300]);
+            let times = leader.write(100, [60_000_000, 300]);
+            assert!(times[0] <= 2_300 && times[1..] == [300; 99], "{times:?}");
+        }
+    }
+
+    #[test]
+    fn a_follower_that_has_become_the_quickest_is_found() {
+        let mut leader = Leader::new();
+        leader.write(10, [200, 300]);
+        let times = leader.write(300, [900, 300]);
+        assert_eq!(times[200..], [300; 100]);
+    }
+
+    #[test]
+    fn nothing_is_deferred_for_slow_commits_several_writes_or_reads() {
+        let mut leader = Leader::new();
+        leader.write(20, [2_500, 2_600]);
+        assert_eq!(leader.appends, [20; 2]);
+        for log in [Some((3, 5)), None] {
+            let mut leader = Leader::new();
+            leader.write(3, [200, 300]);
+            let thrift = &mut leader.thrift;
+            assert!(thrift.defers(FOLLOWERS[1]));
+            assert!(thrift.follow(log, core::iter::empty(), leader.now));
+            assert!(!thrift.defers(FOLLOWERS[1]));
+        }
+    }
+}

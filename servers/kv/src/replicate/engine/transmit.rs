@@ -1,0 +1,54 @@
+//! Queues the frames that are due for the peers.
+
+use std::time::Instant as Clock;
+
+use clocks::Instant;
+use raft_core::Ready;
+
+use super::Engine;
+use crate::replicate::common::Common;
+
+impl Engine {
+    pub(super) fn transmit(&mut self, now: Instant) -> anyhow::Result<()> {
+        self.overtake_backlogs();
+        if self.is_pacing() {
+            return Ok(());
+        }
+        let (raft, common) = (&mut self.raft, &mut self.common);
+        let find_ready = |common: &mut Common| {
+            common.links.ready(&mut common.ready);
+            common.ready.retain(|node| !self.thrift.defers(*node));
+        };
+        find_ready(common);
+        while let Some(draft) = raft.poll_draft(now, Ready::Only(&common.ready), &mut self.frame)? {
+            if draft.wanted().is_some() {
+                // It names a cut, which has no bytes.
+                self.catch_up.want_snapshot(draft.to(), raft, common);
+            } else if let Some(link) = common.links.find(draft.to())
+                && let Some(frame) = draft.fill(0, &[])
+            {
+                link.push_frame(frame.bytes);
+                if link.is_full() {
+                    find_ready(common);
+                }
+            }
+        }
+        self.catch_up.serve(raft, common, &mut self.frame);
+        Ok(())
+    }
+
+    /// Whether a leader has only a commit to tell, which waits for the next append.
+    fn is_pacing(&mut self) -> bool {
+        let (raft, common, now) = (&self.raft, &mut self.common, Clock::now());
+        let is_staying = raft.is_leader() && raft.transferring_to().is_none();
+        // A leader that has removed itself has no later turn to say so.
+        let is_plain = is_staying && raft.configuration_index() <= self.applied;
+        let (commit, last) = (raft.commit().value(), raft.last().index.value());
+        let log = (is_plain && self.reads.is_empty()).then_some((commit, last));
+        let peers = common.links.iter();
+        let matched = peers.filter_map(|(node, _)| Some((node, raft.matched(node)?.value())));
+        let is_due = self.thrift.follow(log, matched, now);
+        let is_idle = log.is_some() && commit == last && !is_due;
+        common.pacing.holds(is_idle.then_some(commit), now)
+    }
+}
