@@ -25,7 +25,7 @@ jobs:
           - name: test
             command: cargo test
           - name: integration
-            command: cargo xtask integration on-paxos
+            command: cargo xtask integration counts on-paxos
           - name: text
             command: cargo xtask fmt style deny workflows monitoring scripts book
           - name: lints

@@ -23,5 +23,6 @@ mod verify;
 mod versions;
 
 raft_only! {
+    mod counted;
     mod fixtures;
 }

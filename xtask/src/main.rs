@@ -11,6 +11,7 @@ mod clients;
 mod cluster;
 mod compat;
 mod corpus;
+mod counts;
 mod course;
 mod deny;
 mod deploy;
@@ -68,6 +69,11 @@ const COMMANDS: &[Command] = &[
         word: "corpus",
         what: "the committed inputs of a fuzz target: add TARGET FILE... | remove TARGET NAME... | unpack TARGET",
         run: corpus::main,
+    },
+    Command {
+        word: "counts",
+        what: "instructions and system calls of a write, compared with bench/README.md: [--write]",
+        run: counts::main,
     },
     Command {
         word: "lamps",

@@ -10,6 +10,7 @@ use crate::book;
 use crate::c_api;
 use crate::clients;
 use crate::compat;
+use crate::counts;
 use crate::course;
 use crate::deny;
 use crate::deploy;
@@ -66,6 +67,11 @@ pub(crate) const STEPS: &[Step] = &[
         word: "integration",
         what: "the long test programs of raft-driver, the simulator, kv and mesh",
         run: unit::integration,
+    },
+    Step {
+        word: "counts",
+        what: "a command of raft-driver and a SET of kv cost at most 5 % more than bench/README.md says",
+        run: counts::step,
     },
     Step {
         word: "on-paxos",

@@ -343,7 +343,16 @@ pub(crate) struct Scratch(PathBuf);
 
 impl Scratch {
     pub(crate) fn new(name: &str) -> Result<Self> {
-        let path = std::env::temp_dir().join(format!("{name}-{}", std::process::id()));
+        Self::within(&std::env::temp_dir(), name)
+    }
+
+    /// One whose syncs never wait for a disk. It needs Linux.
+    pub(crate) fn in_memory(name: &str) -> Result<Self> {
+        Self::within(Path::new("/dev/shm"), name)
+    }
+
+    fn within(parent: &Path, name: &str) -> Result<Self> {
+        let path = parent.join(format!("{name}-{}", std::process::id()));
         std::fs::create_dir_all(&path)?;
         Ok(Self(path))
     }
