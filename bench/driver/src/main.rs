@@ -13,6 +13,7 @@ mod map;
 mod node;
 mod proxy;
 mod rate;
+mod resp_server;
 
 use std::path::Path;
 
@@ -55,6 +56,9 @@ fn main() -> Result<()> {
             instructions::run_cell(name, in_flight.parse()?, commands.parse()?)
         }
         [child::FLAG, "node", driver, ref rest @ ..] => node::run(driver, rest),
+        [child::FLAG, "resp", directory, id, client, ref seeds @ ..] => {
+            resp_server::run(directory, id.parse()?, client, seeds)
+        }
         [child::FLAG, "decode", path] => large::decode(path.as_ref()),
         [child::FLAG, "client", address] => latency::run_client(address),
         [child::FLAG, "leader", directory] => {

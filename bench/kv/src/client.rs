@@ -12,7 +12,7 @@ use anyhow::{Result, bail, ensure};
 use resp::reply::{self, Reply};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use crate::cluster::{Cluster, System, TIMEOUT};
+use crate::cluster::{Cluster, Node, System, TIMEOUT};
 use crate::latency::ANSWER;
 use crate::{CONNECTIONS, VALUE_BYTES};
 
@@ -48,14 +48,19 @@ pub(crate) struct Client {
     template: Option<&'static str>,
     value: String,
     arrived: Vec<u8>,
+    sent_at: Instant,
 }
 
 impl Client {
     pub(crate) fn connect(cluster: &Cluster, value_bytes: usize) -> Result<Self> {
-        let mut stream = TcpStream::connect(&cluster.leader().client)?;
+        Self::connect_to(cluster.system, cluster.leader(), value_bytes)
+    }
+
+    pub(crate) fn connect_to(system: System, node: &Node, value_bytes: usize) -> Result<Self> {
+        let mut stream = TcpStream::connect(&node.client)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
-        let call = (cluster.system == System::Etcd).then_some(1);
+        let call = (system == System::Etcd).then_some(1);
         if call.is_some() {
             stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")?;
             stream.write_all(&frame(SETTINGS, 0, 0, &[]))?;
@@ -68,6 +73,7 @@ impl Client {
             template: None,
             value: "v".repeat(value_bytes),
             arrived: Vec::new(),
+            sent_at: Instant::now(),
         })
     }
 
@@ -98,6 +104,9 @@ impl Client {
             out.extend(frame(HEADERS, END_HEADERS, *call, headers));
             out.extend(frame(DATA, END_OR_ACK, *call, &put));
             *call += 2;
+        }
+        if count > 0 {
+            self.sent_at = Instant::now();
         }
         self.stream.write_all(&out)?;
         Ok(count)
@@ -192,6 +201,8 @@ pub(crate) struct Run {
     pub(crate) rate: f64,
     /// The longest time without any answer.
     pub(crate) pause: Duration,
+    /// The latency of each write, if a connection has one in flight.
+    pub(crate) micros: Vec<f64>,
 }
 
 /// Writes these keys over [`CONNECTIONS`] connections.
@@ -201,7 +212,12 @@ pub(crate) fn load(
     value_bytes: usize,
     keys: impl Iterator<Item = u64>,
 ) -> Result<Run> {
-    drive(|| Client::connect(cluster, value_bytes), in_flight, keys)
+    drive(
+        || Client::connect(cluster, value_bytes),
+        CONNECTIONS,
+        in_flight,
+        keys,
+    )
 }
 
 /// The same with a request from a template for each number.
@@ -214,39 +230,44 @@ pub(crate) fn call(
     let template = Some(template);
     let connect =
         || Client::connect(cluster, VALUE_BYTES).map(|client| Client { template, ..client });
-    drive(connect, in_flight, numbers)
+    drive(connect, CONNECTIONS, in_flight, numbers)
 }
 
-fn drive(
+/// The positions of the clients that have something to read, waiting at most this long for one.
+pub(crate) fn ready(clients: &[Client], wait: Duration) -> Result<Vec<usize>> {
+    let polled = clients
+        .iter()
+        .map(|it| PollFd::new(&it.stream, PollFlags::IN));
+    let mut polled = Vec::from_iter(polled);
+    poll(&mut polled, Some(&Timespec::try_from(wait)?))?;
+    let is_ready = |index: &usize| !polled[*index].revents().is_empty();
+    Ok((0..clients.len()).filter(is_ready).collect())
+}
+
+pub(crate) fn drive(
     connect: impl Fn() -> Result<Client>,
+    connections: usize,
     in_flight: usize,
     mut keys: impl Iterator<Item = u64>,
 ) -> Result<Run> {
-    let clients = (0..CONNECTIONS).map(|_| connect());
+    let clients = (0..connections).map(|_| connect());
     let mut clients = clients.collect::<Result<Vec<_>>>()?;
     let (start, mut pause, mut sent, mut done) = (Instant::now(), Duration::ZERO, 0, 0);
+    let mut micros = Vec::new();
     for client in &mut clients {
         sent += client.send(keys.by_ref().take(in_flight))?;
     }
     while done < sent {
-        let mut polled = Vec::from_iter(
-            clients
-                .iter()
-                .map(|it| PollFd::new(&it.stream, PollFlags::IN)),
-        );
         let since = Instant::now();
-        ensure!(
-            poll(&mut polled, Some(&Timespec::try_from(TIMEOUT)?))? > 0,
-            "the server does not answer"
-        );
+        let ready = ready(&clients, TIMEOUT)?;
+        ensure!(!ready.is_empty(), "the server does not answer");
         pause = pause.max(since.elapsed());
-        let ready = Vec::from_iter(polled.iter().map(|it| !it.revents().is_empty()));
-        for (client, _) in clients
-            .iter_mut()
-            .zip(ready)
-            .filter(|(_, is_ready)| *is_ready)
-        {
+        for index in ready {
+            let client = &mut clients[index];
             let count = client.receive()?;
+            if (in_flight, count) == (1, 1) {
+                micros.push(client.sent_at.elapsed().as_secs_f64() * 1e6);
+            }
             done += count;
             sent += client.send(keys.by_ref().take(count))?;
         }
@@ -254,5 +275,6 @@ fn drive(
     Ok(Run {
         rate: done as f64 / start.elapsed().as_secs_f64(),
         pause,
+        micros,
     })
 }

@@ -19,6 +19,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum System {
     Floor,
+    Driver,
     Kv,
     Etcd,
     Redis,
@@ -42,11 +43,28 @@ impl Node {
         })
     }
 
+    /// Sends it `SIGKILL`.
+    pub(crate) fn kill(&mut self) -> Result<()> {
+        Ok(self.process.kill()?)
+    }
+
     /// Kills it, and starts it again.
-    pub(crate) fn restart(&mut self) -> Result<()> {
+    pub(crate) fn restart(&mut self, system: System) -> Result<()> {
         self.process.crash();
         self.process = Process::spawn(&mut self.command)?;
-        self.wait_until(Node::is_ready)
+        self.wait_until(|node| match system {
+            System::Etcd => node.has("etcd_server_has_leader"),
+            System::Floor | System::Driver | System::Kv | System::Redis => node.is_ready(),
+        })
+    }
+
+    pub(crate) fn leads(&self, system: System) -> bool {
+        match system {
+            System::Floor | System::Redis => true,
+            System::Driver => self.has("leads"),
+            System::Kv => self.has("raft_role{role=\"leader\"}"),
+            System::Etcd => self.has("etcd_server_is_leader"),
+        }
     }
 
     fn wait_until(&mut self, is_met: impl Fn(&Self) -> bool) -> Result<()> {
@@ -134,12 +152,36 @@ impl Cluster {
     }
 
     pub(crate) fn leader(&self) -> &Node {
-        let leads = |node: &&Node| match self.system {
-            System::Floor | System::Redis => true,
-            System::Kv => node.has("raft_role{role=\"leader\"}"),
-            System::Etcd => node.has("etcd_server_is_leader"),
-        };
-        self.nodes.iter().find(leads).unwrap_or(&self.nodes[0])
+        let leader = self.nodes.iter().find(|node| node.leads(self.system));
+        leader.unwrap_or(&self.nodes[0])
+    }
+
+    /// Kills the processes, and leaves their data until the result is dropped.
+    pub(crate) fn stop(self) -> TempDir {
+        self.directory
+    }
+
+    /// `raft_driver::server` with a map, behind the Redis protocol.
+    pub(crate) fn driver(options: &Options, nodes: usize) -> Result<Self> {
+        let program = std::env::current_exe()?.with_file_name("driver-bench");
+        let (mut cluster, at) = (
+            Self::new(System::Driver, options)?,
+            free_addresses(2 * nodes)?,
+        );
+        let (clients, seeds) = at.split_at(nodes);
+        for (id, client) in (1..).map(|id| id.to_string()).zip(clients) {
+            let mut serve = Command::new(&program);
+            serve.args(["--child", "resp"]);
+            serve.arg(cluster.directory.path().join(&id));
+            serve.args([&id, client]).args(seeds);
+            let node = Node::start(serve, client, client);
+            let node = node.context("cannot run driver-bench: build it with this program")?;
+            cluster.nodes.push(node);
+        }
+        for node in &mut cluster.nodes {
+            node.wait_until(|node| node.metric("voters").is_ok_and(|it| it == nodes as f64))?;
+        }
+        Ok(cluster)
     }
 
     pub(crate) fn kv(options: &Options, nodes: usize) -> Result<Self> {

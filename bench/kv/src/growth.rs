@@ -8,7 +8,7 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 
 use crate::client::{KEY_BYTES, load, random_keys};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, System};
 use crate::{Options, PIPELINED, SMALL_KEYS};
 
 const VALUE_BYTES: usize = 100;
@@ -39,7 +39,7 @@ pub(crate) fn measure(options: &Options) -> Result<()> {
         );
     }
     let (node, start) = (&mut large.nodes[0], Instant::now());
-    node.restart()?;
+    node.restart(System::Kv)?;
     let seconds = start.elapsed().as_secs_f64();
     ensure!(
         node.metric("kv_keys")? >= keys as f64,

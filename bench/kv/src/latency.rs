@@ -33,9 +33,9 @@ pub(crate) fn compare(clusters: [&Cluster; 3]) -> Result<()> {
             }
         }
     }
-    let floor = percentile(&mut clients[0].1, 50);
+    let floor = percentile(&mut clients[0].1, 50.0);
     for (cluster, (_, micros)) in clusters.iter().zip(&mut clients) {
-        let [median, tail] = [50, 99].map(|percent| percentile(micros, percent));
+        let [median, tail] = [50.0, 99.0].map(|percent| percentile(micros, percent));
         println!(
             "one client's write, {:?}: median {median:.0} us, 99th percentile {tail:.0} us: {:.2} times the baseline",
             cluster.system,

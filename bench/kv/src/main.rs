@@ -1,10 +1,12 @@
 //! kv with its default settings: beside etcd, beside bare system calls, and with a large map.
 //!
-//! `servers/kv/docs/performance.md` says how each figure is measured. It needs Linux.
+//! `servers/kv/docs/performance.md` and the headlines in `bench/README.md` say how each figure is
+//! measured. It needs Linux.
 
 mod client;
 mod cluster;
 mod growth;
+mod headlines;
 mod latency;
 mod types;
 
@@ -18,9 +20,11 @@ use latency::{ANSWER, REQUEST_BYTES};
 
 const USAGE: &str = "usage: kv-bench DIRECTORY [--kv PROGRAM] [--etcd PROGRAM] [--protocol raft|paxos] \
     [--keys N] [--nodes N] [PART...]\n\
-    Measures on the disk of DIRECTORY. Parts, by default the first three: rate latency growth types scaling memory\n\
-    `growth` has 10000000 keys on 1 node unless told. kv is looked for beside this program.";
-const PARTS: [&str; 6] = ["rate", "latency", "growth", "types", "scaling", "memory"];
+    Measures on the disk of DIRECTORY. Parts, by default the first three: rate latency growth types scaling memory failover cost gaps\n\
+    `growth` and `gaps` have 10000000 keys on 1 node unless told. kv and driver-bench are looked for beside this program.";
+const PARTS: [&str; 9] = [
+    "rate", "latency", "growth", "types", "scaling", "memory", "failover", "cost", "gaps",
+];
 /// The keys of a small map.
 const SMALL_KEYS: u64 = 100_000;
 /// The length of values, except in the part `growth`.
@@ -76,7 +80,17 @@ fn run(directory: &str, mut rest: &[&str]) -> Result<()> {
     ensure!(rest.iter().all(|part| PARTS.contains(part)), USAGE);
     ensure!(options.directory.is_dir(), "{directory} is no directory");
     let parts = if rest.is_empty() { &PARTS[..3] } else { rest };
-    let [rate, latency, growth, types, scaling, memory] = PARTS.map(|part| parts.contains(&part));
+    let [
+        rate,
+        latency,
+        growth,
+        types,
+        scaling,
+        memory,
+        failover,
+        cost,
+        gaps,
+    ] = PARTS.map(|part| parts.contains(&part));
     if rate || latency {
         let (etcd, kv) = (Cluster::etcd(&options)?, Cluster::kv(&options, 3)?);
         if latency {
@@ -99,6 +113,15 @@ fn run(directory: &str, mut rest: &[&str]) -> Result<()> {
     if memory {
         types::compare_memory(&options)?;
     }
+    if failover {
+        headlines::compare_failover(&options)?;
+    }
+    if cost {
+        headlines::compare_costs(&options)?;
+    }
+    if gaps {
+        headlines::compare_gaps(&options)?;
+    }
     Ok(())
 }
 
@@ -112,7 +135,7 @@ fn compare_rates(clusters: [&Cluster; 2], in_flight: usize) -> Result<()> {
             rates.push(client::load(cluster, in_flight, VALUE_BYTES, keys)?.rate);
         }
     }
-    let [kv, etcd] = rates.map(|mut rates| percentile(&mut rates, 50));
+    let [kv, etcd] = rates.map(|mut rates| percentile(&mut rates, 50.0));
     println!(
         "writes per second, {CONNECTIONS} connections with {in_flight} in flight: kv {kv:.0}, etcd {etcd:.0}: {:.1} times",
         kv / etcd
@@ -120,7 +143,7 @@ fn compare_rates(clusters: [&Cluster; 2], in_flight: usize) -> Result<()> {
     Ok(())
 }
 
-fn percentile(samples: &mut [f64], percent: usize) -> f64 {
+fn percentile(samples: &mut [f64], percent: f64) -> f64 {
     samples.sort_by(f64::total_cmp);
-    samples[samples.len() * percent / 100]
+    samples[(samples.len() as f64 * percent / 100.0) as usize]
 }

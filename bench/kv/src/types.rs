@@ -43,12 +43,12 @@ pub(crate) fn compare_rates(options: &Options) -> Result<()> {
                 costs.push((cpu_time()? - before).as_micros() as f64 / count);
             }
         }
-        let rates = rates.map(|mut rates| percentile(&mut rates, 50));
+        let rates = rates.map(|mut rates| percentile(&mut rates, 50.0));
         for ((template, rate), costs) in WRITES.iter().zip(rates).zip(&mut costs) {
             let share = 100.0 * rate / rates[0];
             println!(
                 "{template}, {in_flight} in flight: {rate:.0} per second, {share:.0} % of SET; {:.1} µs of CPU time",
-                percentile(costs, 50)
+                percentile(costs, 50.0)
             );
         }
     }

@@ -5,37 +5,49 @@
 //! off, and `tracing` has no subscriber.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::fmt::Debug;
+use std::fmt::{self, Debug, Display};
 use std::hint::black_box;
-use std::io::Cursor;
+use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use anyhow::Result;
-use openraft::error::{InstallSnapshotError, RPCError, RaftError, RemoteError};
+use futures_util::{Stream, TryStreamExt as _};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse,
 };
-use openraft::storage::{LogFlushed, RaftLogStorage, RaftStateMachine};
+use openraft::storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine};
+use openraft::type_config::alias::{
+    EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf,
+};
 use openraft::{
-    Config, EmptyNode, Entry, EntryPayload, LogId, LogState, Raft, RaftLogReader, RaftNetwork,
-    RaftNetworkFactory, RaftSnapshotBuilder, Snapshot, SnapshotMeta, StorageError,
-    StoredMembership, Vote,
+    Config, EmptyNode, EntryPayload, LogState, Raft, RaftLogReader, RaftNetworkFactory,
+    RaftNetworkV2, RaftSnapshotBuilder, SnapshotMeta,
 };
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use super::{Payload, Tally, command};
 
-openraft::declare_raft_types!(Types: D = Payload, R = (), Node = EmptyNode);
+openraft::declare_raft_types!(Types: D = Command, R = (), Node = EmptyNode);
 
-type Stored<T> = Result<T, StorageError<u64>>;
-type Answered<T, E = RaftError<u64>> = Result<T, RPCError<u64, EmptyNode, E>>;
-type Members = StoredMembership<u64, EmptyNode>;
-type Bytes = Box<Cursor<Vec<u8>>>;
+type Stored<T> = io::Result<T>;
+type Answered<T> = Result<T, RPCError<Types>>;
+type Members = StoredMembershipOf<Types>;
+type Snapshot = SnapshotOf<Types, Vec<u8>>;
+type Node = Raft<Types, Machine>;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Command(Payload);
+
+impl Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Debug::fmt(self, f)
+    }
+}
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("no task has panicked")
@@ -49,9 +61,9 @@ fn encode<'a>(value: &impl Serialize, buffer: &'a mut Vec<u8>) -> &'a [u8] {
 
 #[derive(Default)]
 struct Log {
-    entries: VecDeque<Entry<Types>>,
-    purged: Option<LogId<u64>>,
-    vote: Option<Vote<u64>>,
+    entries: VecDeque<EntryOf<Types>>,
+    purged: Option<LogIdOf<Types>>,
+    vote: Option<VoteOf<Types>>,
     record: Vec<u8>,
 }
 
@@ -70,7 +82,7 @@ impl<const ENCODED: bool> RaftLogReader<Types> for Storage<ENCODED> {
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + Send>(
         &mut self,
         range: R,
-    ) -> Stored<Vec<Entry<Types>>> {
+    ) -> Stored<Vec<EntryOf<Types>>> {
         let start = match range.start_bound() {
             Bound::Included(index) => *index,
             Bound::Excluded(index) => index + 1,
@@ -84,6 +96,10 @@ impl<const ENCODED: bool> RaftLogReader<Types> for Storage<ENCODED> {
         let log = lock(&self.0);
         let entries = log.entries.range(log.position(start)..log.position(end));
         Ok(entries.cloned().collect())
+    }
+
+    async fn read_vote(&mut self) -> Stored<Option<VoteOf<Types>>> {
+        Ok(lock(&self.0).vote)
     }
 }
 
@@ -102,19 +118,15 @@ impl<const ENCODED: bool> RaftLogStorage<Types> for Storage<ENCODED> {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote<u64>) -> Stored<()> {
+    async fn save_vote(&mut self, vote: &VoteOf<Types>) -> Stored<()> {
         lock(&self.0).vote = Some(*vote);
         Ok(())
     }
 
-    async fn read_vote(&mut self) -> Stored<Option<Vote<u64>>> {
-        Ok(lock(&self.0).vote)
-    }
-
-    async fn append<I: IntoIterator<Item = Entry<Types>> + Send>(
+    async fn append<I: IntoIterator<Item = EntryOf<Types>> + Send>(
         &mut self,
         entries: I,
-        flushed: LogFlushed<Types>,
+        flushed: IOFlushed<Types>,
     ) -> Stored<()> {
         let mut log = lock(&self.0);
         for entry in entries {
@@ -123,18 +135,18 @@ impl<const ENCODED: bool> RaftLogStorage<Types> for Storage<ENCODED> {
             }
             log.entries.push_back(entry);
         }
-        flushed.log_io_completed(Ok(()));
+        flushed.io_completed(Ok(()));
         Ok(())
     }
 
-    async fn truncate(&mut self, first_removed: LogId<u64>) -> Stored<()> {
+    async fn truncate_after(&mut self, last_kept: Option<LogIdOf<Types>>) -> Stored<()> {
         let mut log = lock(&self.0);
-        let kept = log.position(first_removed.index);
+        let kept = log.position(last_kept.map_or(0, |id| id.index + 1));
         log.entries.truncate(kept);
         Ok(())
     }
 
-    async fn purge(&mut self, last_removed: LogId<u64>) -> Stored<()> {
+    async fn purge(&mut self, last_removed: LogIdOf<Types>) -> Stored<()> {
         let mut log = lock(&self.0);
         let removed = log.position(last_removed.index + 1);
         log.entries.drain(..removed);
@@ -145,7 +157,7 @@ impl<const ENCODED: bool> RaftLogStorage<Types> for Storage<ENCODED> {
 
 #[derive(Clone, Default)]
 struct Machine {
-    applied: Option<LogId<u64>>,
+    applied: Option<LogIdOf<Types>>,
     members: Members,
     tally: Tally,
     /// A copy for the final check, updated once for each batch.
@@ -153,69 +165,69 @@ struct Machine {
 }
 
 impl RaftSnapshotBuilder<Types> for Machine {
-    async fn build_snapshot(&mut self) -> Stored<Snapshot<Types>> {
+    type SnapshotData = Vec<u8>;
+
+    async fn build_snapshot(&mut self) -> Stored<Snapshot> {
         let bytes = postcard::to_stdvec(&self.tally).expect("three numbers");
         Ok(Snapshot {
             meta: SnapshotMeta {
                 last_log_id: self.applied,
                 last_membership: self.members.clone(),
-                snapshot_id: self.tally.commands.to_string(),
             },
-            snapshot: Box::new(Cursor::new(bytes)),
+            snapshot: bytes,
         })
     }
 }
 
 impl RaftStateMachine<Types> for Machine {
+    type SnapshotData = Vec<u8>;
     type SnapshotBuilder = Self;
 
-    async fn applied_state(&mut self) -> Stored<(Option<LogId<u64>>, Members)> {
+    async fn applied_state(&mut self) -> Stored<(Option<LogIdOf<Types>>, Members)> {
         Ok((self.applied, self.members.clone()))
     }
 
-    async fn apply<I: IntoIterator<Item = Entry<Types>> + Send>(
+    async fn apply<S: Stream<Item = Stored<EntryResponder<Types>>> + Unpin + Send>(
         &mut self,
-        entries: I,
-    ) -> Stored<Vec<()>> {
-        let answers = entries.into_iter().map(|entry| {
+        mut entries: S,
+    ) -> Stored<()> {
+        while let Some((entry, responder)) = entries.try_next().await? {
             self.applied = Some(entry.log_id);
             match entry.payload {
-                EntryPayload::Normal(command) => self.tally.add(command),
+                EntryPayload::Normal(Command(command)) => self.tally.add(command),
                 EntryPayload::Membership(it) => self.members = Members::new(self.applied, it),
                 EntryPayload::Blank => {}
             }
-        });
-        let answers = vec![(); answers.fold(0, |count, ()| count + 1)];
+            if let Some(responder) = responder {
+                responder.send(());
+            }
+        }
         *lock(&self.published) = self.tally;
-        Ok(answers)
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Stored<Bytes> {
+    async fn install_snapshot(&mut self, _: &SnapshotMetaOf<Types>, _: Vec<u8>) -> Stored<()> {
         unreachable!("no node falls behind")
     }
 
-    async fn install_snapshot(&mut self, _: &SnapshotMeta<u64, EmptyNode>, _: Bytes) -> Stored<()> {
-        unreachable!("no node falls behind")
-    }
-
-    async fn get_current_snapshot(&mut self) -> Stored<Option<Snapshot<Types>>> {
+    async fn get_current_snapshot(&mut self) -> Stored<Option<Snapshot>> {
         Ok(None)
     }
 }
 
 #[derive(Clone, Default)]
 struct Network<const ENCODED: bool> {
-    nodes: Arc<[OnceLock<Raft<Types>>; 3]>,
+    nodes: Arc<[OnceLock<Node>; 3]>,
     to: u64,
     frame: Vec<u8>,
 }
 
 impl<const ENCODED: bool> Network<ENCODED> {
-    fn node(&self, id: u64) -> &Raft<Types> {
+    fn node(&self, id: u64) -> &Node {
         self.nodes[id as usize].get().expect("all nodes run")
     }
 
@@ -235,31 +247,37 @@ impl<const ENCODED: bool> RaftNetworkFactory<Types> for Network<ENCODED> {
     }
 }
 
-impl<const ENCODED: bool> RaftNetwork<Types> for Network<ENCODED> {
+impl<const ENCODED: bool> RaftNetworkV2<Types> for Network<ENCODED> {
+    type SnapshotData = Vec<u8>;
+
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Answered<AppendEntriesResponse<u64>> {
+    ) -> Answered<AppendResult<Types>> {
         let request = self.carry(request);
         let response = self.node(self.to).append_entries(request).await;
-        Ok(self.carry(response.map_err(|error| RemoteError::new(self.to, error))?))
+        // A refusal has no encoding, and occurs only at the start.
+        let response = response.expect("all nodes run");
+        Ok(response.map(|matched| self.carry(matched)))
     }
 
     async fn vote(
         &mut self,
-        request: VoteRequest<u64>,
+        request: VoteRequest<Types>,
         _: RPCOption,
-    ) -> Answered<VoteResponse<u64>> {
+    ) -> Answered<VoteResponse<Types>> {
         let response = self.node(self.to).vote(request).await;
-        Ok(response.map_err(|error| RemoteError::new(self.to, error))?)
+        Ok(response.expect("all nodes run"))
     }
 
-    async fn install_snapshot(
+    async fn full_snapshot(
         &mut self,
-        _: InstallSnapshotRequest<Types>,
+        _: VoteOf<Types>,
+        _: Snapshot,
+        _: impl Future<Output = ReplicationClosed> + Send + 'static,
         _: RPCOption,
-    ) -> Answered<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>> {
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         unreachable!("no node falls behind")
     }
 }
@@ -298,7 +316,7 @@ async fn execute<const ENCODED: bool>(in_flight: usize, commands: usize) -> Resu
         let leader = network.node(0).clone();
         tokio::spawn(async move {
             for number in (first..commands).step_by(in_flight) {
-                leader.client_write(command(number)).await?;
+                leader.client_write(Command(command(number))).await?;
             }
             anyhow::Ok(())
         })

@@ -1,0 +1,152 @@
+//! What a user of `raft_driver::server`, kv and etcd feels: failover, tail latency, CPU time and
+//! pauses. All get the same client.
+
+use std::collections::VecDeque;
+use std::io::{Seek as _, Write as _};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+
+use crate::client::{Client, drive, load, random_keys, ready};
+use crate::cluster::{Cluster, Node, System, TIMEOUT};
+use crate::{CONNECTIONS, Options, PIPELINED, SMALL_KEYS, VALUE_BYTES, percentile};
+
+const KILLS: usize = 7;
+/// During a failover each survivor gets a new write this often, and the newest ones stay open.
+const ATTEMPT_INTERVAL: Duration = Duration::from_millis(5);
+const ATTEMPTS_MAX: usize = 200;
+const TURNS: usize = 10;
+const TURN: Duration = Duration::from_secs(1);
+
+fn start_all(options: &Options) -> Result<[Cluster; 3]> {
+    let (driver, kv) = (Cluster::driver(options, 3)?, Cluster::kv(options, 3)?);
+    Ok([driver, kv, Cluster::etcd(options)?])
+}
+
+/// Writes random keys for one turn, one at a time on each connection. Returns their microseconds.
+fn write_for_a_turn(cluster: &Cluster, connections: usize) -> Result<Vec<f64>> {
+    let leader = cluster.leader();
+    let connect = || Client::connect_to(cluster.system, leader, VALUE_BYTES);
+    let end = Instant::now() + TURN;
+    let keys = random_keys(SMALL_KEYS).take_while(|_| Instant::now() < end);
+    Ok(drive(connect, connections, 1, keys)?.micros)
+}
+
+pub(crate) fn compare_failover(options: &Options) -> Result<()> {
+    let mut clusters = start_all(options)?;
+    println!("| | failover ms, median | least | most |\n|---|--:|--:|--:|");
+    for cluster in &mut clusters {
+        let times = (0..KILLS).map(|_| fail_over(cluster));
+        let mut millis = times.collect::<Result<Vec<_>>>()?;
+        let median = percentile(&mut millis, 50.0);
+        let (name, least, most) = (cluster.system, millis[0], millis[KILLS - 1]);
+        println!("| {name:?} | {median:.0} | {least:.0} | {most:.0} |");
+    }
+    Ok(())
+}
+
+/// Kills the leader and restarts it. Returns the milliseconds until a survivor acknowledged a write.
+fn fail_over(cluster: &mut Cluster) -> Result<f64> {
+    write_for_a_turn(cluster, 1)?;
+    let (system, mut attempts) = (cluster.system, VecDeque::new());
+    let leader = cluster.nodes.iter().position(|node| node.leads(system));
+    let mut leader = cluster.nodes.remove(leader.context("no node leads")?);
+    let killed = Instant::now();
+    leader.kill()?;
+    let mut next_attempt = killed;
+    let took = 'outage: loop {
+        ensure!(killed.elapsed() < TIMEOUT, "no survivor takes writes");
+        if Instant::now() >= next_attempt {
+            next_attempt = Instant::now() + ATTEMPT_INTERVAL;
+            // A write that was forwarded to the dead leader may never be answered.
+            for node in &cluster.nodes {
+                let mut client = Client::connect_to(system, node, VALUE_BYTES)?;
+                client.send([0].into_iter())?;
+                attempts.push_front(client);
+            }
+            attempts.truncate(ATTEMPTS_MAX);
+        }
+        let wait = next_attempt.saturating_duration_since(Instant::now());
+        for index in ready(attempts.make_contiguous(), wait)?.into_iter().rev() {
+            match attempts[index].receive() {
+                Ok(0) => {}
+                Ok(_) => break 'outage killed.elapsed(),
+                Err(_) => drop(attempts.remove(index)),
+            }
+        }
+    };
+    drop(attempts);
+    leader.restart(system)?;
+    cluster.nodes.push(leader);
+    Ok(took.as_secs_f64() * 1e3)
+}
+
+pub(crate) fn compare_costs(options: &Options) -> Result<()> {
+    let clusters = start_all(options)?;
+    println!("| | connections | writes | median µs | p99.9 µs | CPU µs a write |");
+    println!("|---|--:|--:|--:|--:|--:|");
+    // The load comes first, so that the lone client finds journals that reuse their segments.
+    for connections in [CONNECTIONS, 1] {
+        let mut results: [(Vec<f64>, Duration); 3] = Default::default();
+        for _ in 0..TURNS {
+            for (cluster, (micros, used)) in clusters.iter().zip(&mut results) {
+                let cpu_time = || cluster.nodes.iter().map(Node::cpu_time).sum();
+                let before: Result<Duration> = cpu_time();
+                micros.extend(write_for_a_turn(cluster, connections)?);
+                // The followers finish their work.
+                sleep(Duration::from_millis(20));
+                *used += cpu_time()? - before?;
+            }
+        }
+        for (cluster, (mut micros, used)) in clusters.iter().zip(results) {
+            let [median, tail] = [50.0, 99.9].map(|percent| percentile(&mut micros, percent));
+            let (name, writes) = (cluster.system, micros.len());
+            let cpu = used.as_secs_f64() * 1e6 / writes as f64;
+            println!(
+                "| {name:?} | {connections} | {writes} | {median:.0} | {tail:.0} | {cpu:.0} |"
+            );
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn compare_gaps(options: &Options) -> Result<()> {
+    println!("| | seconds | longest gap ms | that of a bare sync loop |\n|---|--:|--:|--:|");
+    for start in [Cluster::driver, Cluster::kv] {
+        let (cluster, began) = (start(options, options.nodes)?, Instant::now());
+        let gap = load(&cluster, PIPELINED, VALUE_BYTES, 0..options.keys)?.pause;
+        let (name, took) = (cluster.system, began.elapsed());
+        let metric = if name == System::Kv {
+            "kv_keys"
+        } else {
+            "keys"
+        };
+        let keys = cluster.leader().metric(metric)?;
+        ensure!(keys == options.keys as f64, "{name:?} has {keys} keys");
+        // Deleting the data would hold up the syncs.
+        let _directory = cluster.stop();
+        let [gap, bare] = [gap, longest_sync(options, took)?].map(|it| it.as_millis());
+        println!("| {name:?} | {:.0} | {gap} | {bare} |", took.as_secs_f64());
+    }
+    Ok(())
+}
+
+/// Overwrites one block of a zeroed file after the other for this long, with a sync for each.
+fn longest_sync(options: &Options, time: Duration) -> Result<Duration> {
+    const BLOCKS: usize = 2048;
+    let mut file = tempfile::tempfile_in(&options.directory)?;
+    (0..BLOCKS).try_for_each(|_| file.write_all(&[0; 4096]))?;
+    file.sync_all()?;
+    let (end, mut longest) = (Instant::now() + time, Duration::ZERO);
+    for block in (0..BLOCKS).cycle().take_while(|_| Instant::now() < end) {
+        let began = Instant::now();
+        if block == 0 {
+            file.rewind()?;
+        }
+        file.write_all(&[1; 4096])?;
+        file.sync_data()?;
+        longest = longest.max(began.elapsed());
+    }
+    Ok(longest)
+}
