@@ -294,7 +294,8 @@ impl<W: DeserializeOwned> FromStr for Decision<W> {
 }
 
 const VERBS: &str = "deliver, repeat, lose, wake, idle, serve, serve-once, written, crash, start, ask, lie, cut, mend, clock, calm, \
-    start-late, wipe, back-up, restore, hang, resume, damage, duplicate, swap, foreign, clock-jump and overload";
+    start-late, wipe, back-up, restore, hang, resume, damage, duplicate, swap, foreign, clock-jump, overload, \
+    slow-member and slowdown";
 
 /// Splits a line into its first word and the rest.
 pub(crate) fn first_word(line: &str) -> (&str, &str) {

@@ -5,8 +5,76 @@
 
 use clocks::Duration;
 
+use crate::decision::Members;
 use crate::law::Fault;
 use crate::random::Random;
+
+/// The factor of [`Hazard::Slowdown`](crate::Hazard::Slowdown).
+pub(crate) const SLOWDOWN: u64 = 20;
+
+/// The nodes whose links or disks are slow, and by what factor.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Slowness {
+    links: Members,
+    disks: Members,
+    factor: u64,
+}
+
+impl Slowness {
+    pub(crate) fn everything() -> Self {
+        let (links, disks, factor) = (Members(u64::MAX), Members(u64::MAX), SLOWDOWN);
+        Slowness {
+            links,
+            disks,
+            factor,
+        }
+    }
+
+    pub(crate) fn links_of(node: usize, factor: u64) -> Self {
+        let (links, disks) = (Members::one(node), Members::default());
+        Slowness {
+            links,
+            disks,
+            factor,
+        }
+    }
+
+    pub(crate) fn disk_of(node: usize, factor: u64) -> Self {
+        let (links, disks) = (Members::default(), Members::one(node));
+        Slowness {
+            links,
+            disks,
+            factor,
+        }
+    }
+
+    /// Draws how long a packet travels.
+    pub(crate) fn delay(
+        self,
+        ends: [usize; 2],
+        profile: &FaultProfile,
+        chance: &mut Random,
+    ) -> u64 {
+        match ends.iter().any(|end| self.links.contains(*end)) {
+            true => self.draw(profile, chance),
+            false => 1 + chance.below(profile.delay_max),
+        }
+    }
+
+    /// Draws how long a write takes.
+    pub(crate) fn write(self, node: usize, profile: &FaultProfile, chance: &mut Random) -> u64 {
+        match self.disks.contains(node) {
+            true => self.draw(profile, chance),
+            false => 1 + chance.below(profile.write_max),
+        }
+    }
+
+    /// A multiple of the longest healthy time. None is much shorter, or retries would be lucky.
+    fn draw(self, profile: &FaultProfile, chance: &mut Random) -> u64 {
+        let longest = self.factor * profile.patience / 8;
+        longest - chance.below(longest / 4)
+    }
+}
 
 /// Times are in microseconds, shares in thousandths.
 #[derive(Clone, Debug)]
@@ -114,10 +182,10 @@ impl FaultProfile {
         }
     }
 
-    /// No fault at all, for long enough to compare the clients.
-    pub(crate) fn overload(&mut self) {
+    /// No fault at all, for this many timeouts: long enough to count the clients' answers.
+    pub(crate) fn overload(&mut self, timeouts: u64) {
         self.stop_faults();
-        self.storm = 100 * self.patience;
+        self.storm = timeouts * self.patience;
         self.fault_interval = 2 * self.storm;
     }
 

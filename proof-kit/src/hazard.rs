@@ -9,7 +9,7 @@
 
 use core::fmt;
 
-use crate::law::{Breach, FAIR, Judge};
+use crate::law::{Breach, FAIR, Judge, THROUGHPUT};
 use crate::process::Process;
 use crate::prove::{Seeds, failure};
 use crate::storm::{self, History, Options, Schedule};
@@ -46,10 +46,18 @@ pub enum Hazard {
     /// [`Judge::answered`], every client must get an answer, and none more than twice as many as
     /// another. [`Process::plan_for`] should draw more clients than the cluster has room for.
     Overload,
+    /// Under the load of an [overload](Hazard::Overload), which is what
+    /// [`Group::struck`](crate::Group::struck) reports, the links or the disk of a node that does
+    /// not lead become 5 or 20 times slower. The clients must get at least a third of the answers
+    /// that they get otherwise, in the same simulated time. They avoid that node in both cases.
+    SlowMember,
+    /// All links and disks become twenty times slower, so that a packet or a write takes about two
+    /// timeouts. They stay so when the other faults stop, and the cluster must recover like that.
+    Slowdown,
 }
 
 impl Hazard {
-    /// Every hazard.
+    /// The hazards that [`check`] verifies. [`every`](Hazard::every) also has the two of speed.
     pub const ALL: &'static [Hazard] = &[
         Hazard::WipedDisk,
         Hazard::RolledBackDisk,
@@ -60,6 +68,12 @@ impl Hazard {
         Hazard::ClockJump,
         Hazard::Overload,
     ];
+
+    /// Every hazard, including those that later releases add.
+    pub fn every() -> impl Iterator<Item = Hazard> {
+        let of_speed = [Hazard::SlowMember, Hazard::Slowdown];
+        Hazard::ALL.iter().copied().chain(of_speed)
+    }
 
     /// Its name in reports, and after `world` in a trace.
     pub const fn name(self) -> &'static str {
@@ -72,13 +86,14 @@ impl Hazard {
             Hazard::ForeignCluster => "foreign-cluster",
             Hazard::ClockJump => "clock-jump",
             Hazard::Overload => "overload",
+            Hazard::SlowMember => "slow-member",
+            Hazard::Slowdown => "slowdown",
         }
     }
 
     /// The hazard with this name.
     pub(crate) fn named(name: &str) -> Option<Hazard> {
-        let mut all = Hazard::ALL.iter().copied();
-        all.find(|hazard| hazard.name().eq_ignore_ascii_case(name))
+        Hazard::every().find(|hazard| hazard.name().eq_ignore_ascii_case(name))
     }
 }
 
@@ -132,6 +147,9 @@ impl fmt::Display for Verdict {
             None if self.struck == 0 && self.hazard == Hazard::Overload => {
                 f.write_str(" (not checked: `Judge::answered` lists no clients)")
             }
+            None if self.struck == 0 && self.hazard == Hazard::SlowMember => {
+                f.write_str(" (not checked: `Judge::answered` shows too few answers to compare)")
+            }
             None if self.struck == 0 => f.write_str(" (not checked: it had nothing to strike)"),
             None => write!(f, " (struck {} runs, {} halted)", self.struck, self.halted),
         }
@@ -147,7 +165,7 @@ pub fn run<P: Process, J: Judge<P>>(
     storm::run_with::<P, J>(Schedule::Hazard(hazard), seed, options)
 }
 
-/// Verifies the declared response to every hazard, with the seeds `1..=seeds`.
+/// Verifies the declared response to each of [`Hazard::ALL`], with the seeds `1..=seeds`.
 ///
 /// # Errors
 ///
@@ -159,8 +177,9 @@ pub fn check<P: Process, J: Judge<P>>(seeds: u64) -> Result<Vec<Verdict>, String
         .collect()
 }
 
-/// Verifies the declared response to one hazard. By default it takes 1,000 seeds. An overload run
-/// is long and barely random, so it takes one seed in 50.
+/// Verifies the declared response to one hazard. By default it takes 1,000 seeds. A run under load
+/// is long and barely random, so an overload takes one seed in 50, and a slow member twice as many.
+/// A slowdown takes one in five.
 ///
 /// # Errors
 ///
@@ -176,7 +195,9 @@ pub fn check_one<P: Process, J: Judge<P>>(
     let count = seeds.seeds.unwrap_or(1_000);
     let count = match hazard {
         Hazard::Overload => count.div_ceil(50),
+        Hazard::SlowMember => 2 * count.div_ceil(50),
         _ if is_duty => count.max(DUTY_SEEDS),
+        Hazard::Slowdown => count.div_ceil(5),
         _ => count,
     };
     let mut verdict = Verdict {
@@ -196,8 +217,8 @@ pub fn check_one<P: Process, J: Judge<P>>(
                 verdict.violation = Some((seed, breach));
                 return Ok(verdict);
             }
-            // The counts of an unfair run mean nothing once lines are removed from its trace.
-            Some(breach) if breach.law == FAIR.name => {
+            // The counts of a run mean nothing once lines are removed from its trace.
+            Some(breach) if [FAIR.name, THROUGHPUT.name].contains(&breach.law) => {
                 return Err(failed(&format!("seed {seed}: {breach}")));
             }
             Some(breach) => return Err(failure::<P, J>(Schedule::Hazard(hazard), seed, breach)),

@@ -40,11 +40,16 @@ pub enum Injection {
     ClockJump(u32),
     /// `overload`: clients ask as fast as they can until `calm`, when fairness is checked.
     Overload,
+    /// `slow-member`: the overload measures throughput, and not fairness. The delays of the node
+    /// are in the times of the trace.
+    SlowMember,
+    /// `slowdown`: packets and writes take twenty times as long, also after `calm`.
+    Slowdown,
 }
 
 impl Injection {
     /// The injections that take no argument, with their verbs.
-    pub(crate) const PLAIN: [(&'static str, Injection); 9] = [
+    pub(crate) const PLAIN: [(&'static str, Injection); 11] = [
         ("start-late", Injection::StartLate),
         ("wipe", Injection::Wipe),
         ("back-up", Injection::BackUp),
@@ -54,6 +59,8 @@ impl Injection {
         ("duplicate", Injection::Duplicate),
         ("swap", Injection::Swap),
         ("overload", Injection::Overload),
+        ("slow-member", Injection::SlowMember),
+        ("slowdown", Injection::Slowdown),
     ];
 
     /// The decision that does this to `node`.

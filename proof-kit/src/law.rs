@@ -52,6 +52,12 @@ pub const FAIR: Law = law(
     "under overload every client is answered, none more than twice as often as another",
     Fault::None,
 );
+/// The others do not wait for [a slow member](crate::Hazard::SlowMember).
+pub const THROUGHPUT: Law = law(
+    "throughput",
+    "with one slow member the clients get at least a third as many answers",
+    Fault::None,
+);
 /// No node or checker panics.
 pub const NO_PANIC: Law = own_law("no-panic", "nothing panics, whatever arrives", Fault::None);
 
@@ -160,7 +166,8 @@ pub trait Judge<P: Process>: Clone + Default {
         true
     }
 
-    /// How many answers each client has had, for [`FAIR`]. Empty if the protocol has no clients.
+    /// How many answers each client has had, for [`FAIR`] and [`THROUGHPUT`]. Empty if the protocol
+    /// has no clients.
     fn answered(&self, group: &Group<'_, P>) -> Vec<u64> {
         let _ = group;
         Vec::new()

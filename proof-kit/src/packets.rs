@@ -58,8 +58,10 @@ impl Packets {
         }
     }
 
-    pub(crate) fn receiver(&self, slot: u32) -> usize {
-        self.slots[slot as usize].to
+    /// A packet's sender and receiver.
+    pub(crate) fn ends(&self, slot: u32) -> [usize; 2] {
+        let packet = &self.slots[slot as usize];
+        [packet.from, packet.to]
     }
 
     pub(crate) fn remove(&mut self, slot: u32) -> bool {

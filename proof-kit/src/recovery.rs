@@ -3,6 +3,8 @@
 use crate::clock::Moment;
 use crate::decision::{Decision, Which};
 use crate::disk::Fate;
+use crate::fault_profile::SLOWDOWN;
+use crate::hazard::Hazard;
 use crate::law::{ENDS, Judge};
 use crate::process::Process;
 use crate::random::{Random, Stream};
@@ -23,6 +25,10 @@ impl<P: Process, J: Judge<P>> World<P, J> {
         self.perform(Decision::Calm);
         let mut chance = Random::new(self.seed, Stream::Workload);
         let part = P::patience(&self.plan).as_micros().div_ceil(PARTS).max(1);
+        let part = match self.group().struck() {
+            Some((Hazard::Slowdown, _)) => SLOWDOWN * part,
+            _ => part,
+        };
         for _ in 0..RECOVERY_TIMEOUTS * PARTS {
             if self.court.breach.is_some() || self.is_well() {
                 return;

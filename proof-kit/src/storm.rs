@@ -4,11 +4,12 @@ mod faults;
 mod hazards;
 mod limits;
 mod restarts;
+mod slow;
 
 use crate::clock::Moment;
 use crate::decision::{Decision, Which};
 use crate::disk::Fate;
-use crate::fault_profile::FaultProfile;
+use crate::fault_profile::{FaultProfile, Slowness};
 use crate::hazard::Hazard;
 use crate::law::{Breach, Court, Fault, Judge};
 use crate::panics;
@@ -90,6 +91,7 @@ pub struct Storm<P: Process, J> {
     seed: u64,
     schedule: Schedule,
     profile: FaultProfile,
+    slowness: Slowness,
     pub(crate) chance: Random,
     queue: Queue,
     /// When each member is woken next.
@@ -209,7 +211,10 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         match schedule {
             Schedule::Standard => {}
             Schedule::Restarts => profile.add_restarts(&mut chance),
-            Schedule::Hazard(Hazard::Overload) => profile.overload(),
+            Schedule::Hazard(Hazard::Overload) => profile.overload(100),
+            Schedule::Hazard(Hazard::SlowMember) => {
+                profile.overload(slow::WARM_UP + slow::MEASURED)
+            }
             Schedule::Hazard(_) => profile.add_hazard(&mut chance),
         }
         let mut world = World::new(members, plan, seed, options.fault);
@@ -232,6 +237,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             recovery_start: 0,
             is_stuck: false,
             profile,
+            slowness: Slowness::default(),
         };
         storm.after(storm.profile.fault_interval, FAULT, 0);
         storm.after(1, WANT, 0);
@@ -335,7 +341,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         let which = due & ((1 << KIND) - 1);
         let me = which as usize;
         let until = match due >> KIND {
-            ARRIVE => self.paused_until[self.world.packets.receiver(which)],
+            ARRIVE => self.paused_until[self.world.packets.ends(which)[1]],
             WRITTEN | SERVE => self.paused_until[me],
             WAKE if self.wakes[me] == self.world.now => {
                 let until = self.paused_until[me].max(self.timers_from[me]);
@@ -367,7 +373,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// Schedules the consequences of the latest event: deliveries, write completions and timers.
     fn schedule_effects(&mut self) {
         while let Some(place) = self.world.packets.fresh.pop() {
-            let mut delay = 1 + self.chance.below(self.profile.delay_max);
+            let ends = self.world.packets.ends(place);
+            let mut delay = self.slowness.delay(ends, &self.profile, &mut self.chance);
             if self.chance.chance(self.profile.late) {
                 self.meet("late packets");
                 delay += self.chance.below(self.profile.late_max);
@@ -390,7 +397,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         let writes = if host.is_hung { 0 } else { host.writing.len() };
         while self.writes[me] < writes {
             self.writes[me] += 1;
-            let takes = 1 + self.chance.below(self.profile.write_max);
+            let takes = self.slowness.write(me, &self.profile, &mut self.chance);
             if self.chance.chance(self.profile.breaks) {
                 let before = self.chance.below(takes);
                 self.after(before, CRASH, me as u32);
@@ -460,13 +467,15 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
         wish.is_some_and(|ask| self.perform(ask))
     }
 
-    /// The next client request. A paused node takes none.
+    /// The next client request. A paused node takes none, and clients avoid a slow member.
     fn wish(&mut self) -> Option<Decision<P::Wish>> {
         let group = self.world.group();
         let (me, wish) = self.world.judge.wish(&group, &mut self.chance)?;
         let paused_until = self.paused_until.get(me);
         let is_paused = paused_until.is_some_and(|until| self.world.now < *until);
-        (!is_paused).then_some(Decision::Ask(me, wish))
+        let is_avoided =
+            self.world.has_slow_member && self.victim == Some(me) && !self.world.is_calm;
+        (!is_paused && !is_avoided).then_some(Decision::Ask(me, wish))
     }
 
     /// Begins the recovery phase: heals all links and restarts all nodes.

@@ -25,7 +25,7 @@ use crate::clock::Moment;
 use crate::decision::{Decision, first_word};
 use crate::hazard::Hazard;
 use crate::host::{Driver, HostConfig};
-use crate::law::{Breach, FAIR, Fault, Judge, laws};
+use crate::law::{Breach, FAIR, Fault, Judge, THROUGHPUT, laws};
 use crate::panics;
 use crate::process::Process;
 use crate::random::{Random, Stream};
@@ -230,7 +230,7 @@ impl<W: Clone> Story<W> {
         let known = || {
             laws::<P, J>()
                 .into_iter()
-                .chain([FAIR])
+                .chain([FAIR, THROUGHPUT])
                 .map(|law| (law.name, law.name))
         };
         let expect = self.expect.as_ref();

@@ -52,6 +52,7 @@ pub struct World<P: Process, J> {
     pub(crate) packets: Packets,
     pub(crate) cut: Vec<Members>,
     pub(crate) is_calm: bool,
+    pub(crate) has_slow_member: bool,
     /// The invariant checker.
     pub judge: J,
     /// The violation and the coverage counters.
@@ -119,6 +120,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             packets: Packets::default(),
             cut: vec![Members::default(); members],
             is_calm: false,
+            has_slow_member: false,
             judge: J::default(),
             court: Court::default(),
             out: Out::default(),
@@ -324,7 +326,7 @@ impl<P: Process, J: Judge<P>> World<P, J> {
     }
 
     fn calm(&mut self) -> bool {
-        if !self.is_calm {
+        if !self.is_calm && !self.has_slow_member {
             self.check_fairness();
         }
         if self.host_config.fault != Fault::StaysCut && !self.is_calm {

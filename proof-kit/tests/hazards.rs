@@ -16,6 +16,10 @@ const SKIPS_CHECKSUMS: u8 = 5;
 const IGNORES_CLUSTER_ID: u8 = 6;
 const KEEPS_HIGHEST_TIME: u8 = 7;
 const SERVES_LOWEST_CLIENT: u8 = 8;
+/// Not a bug: the gateway asks both servers, and takes the first answer.
+const ASKS_BOTH: u8 = 9;
+const AWAITS_THE_SLOWEST: u8 = 10;
+const DROPS_LATE_ANSWERS: u8 = 11;
 
 thread_local! {
     /// The planted bug. As a const parameter, it would compile the whole kit once for each bug.
@@ -28,8 +32,17 @@ const CLIENTS: usize = 24;
 
 #[derive(Serialize, Deserialize, Debug)]
 enum Message {
-    Want { cluster: u8, client: u8 },
-    Id { cluster: u8, client: u8, id: u32 },
+    Want {
+        cluster: u8,
+        client: u8,
+        attempt: u32,
+    },
+    Id {
+        cluster: u8,
+        client: u8,
+        id: u32,
+        attempt: u32,
+    },
 }
 
 #[derive(Clone)]
@@ -45,6 +58,10 @@ struct Ids {
     /// The gateway's server, and when it tries the other one.
     server: usize,
     retry: Instant,
+    /// For each client, a bit for each server that has answered it.
+    answered_by: [u8; CLIENTS],
+    /// The number of retries so far, which requests carry and answers echo.
+    attempt: u32,
     time: Latest,
 }
 
@@ -56,16 +73,39 @@ impl Ids {
     }
 
     fn ask(&self, client: u8, out: &mut Out<(u8, u32)>) {
-        let cluster = self.cluster;
-        out.say(self.server, &Message::Want { cluster, client });
+        let (cluster, attempt) = (self.cluster, self.attempt);
+        let want = Message::Want {
+            cluster,
+            client,
+            attempt,
+        };
+        out.say(self.server, &want);
+        if [ASKS_BOTH, AWAITS_THE_SLOWEST].contains(&BUG.get()) {
+            out.say(self.server ^ 1, &want);
+        }
     }
 
     fn receive(&mut self, message: Message, out: &mut Out<(u8, u32)>) {
         let (Message::Want { cluster, .. } | Message::Id { cluster, .. }) = message;
         match message {
             _ if cluster != self.cluster && BUG.get() != IGNORES_CLUSTER_ID => {}
-            Message::Want { client, .. } => _ = self.enqueue(client),
+            Message::Want {
+                client, attempt, ..
+            } => {
+                self.attempt = attempt;
+                self.enqueue(client);
+            }
+            Message::Id { attempt, .. }
+                if attempt != self.attempt && BUG.get() == DROPS_LATE_ANSWERS => {}
             Message::Id { client, id, .. } => {
+                let servers = &mut self.answered_by[usize::from(client)];
+                *servers |= 1 << (id % 2);
+                if BUG.get() == AWAITS_THE_SLOWEST && *servers != 0b11 {
+                    return;
+                }
+                if !self.waiting.contains(&client) && BUG.get() >= ASKS_BOTH {
+                    return;
+                }
                 self.waiting.retain(|waiting| *waiting != client);
                 out.tell((client, id));
             }
@@ -98,6 +138,10 @@ impl Process for Ids {
         })
     }
 
+    fn is_exposed(_: &u8, hazard: Hazard, node: usize) -> bool {
+        hazard != Hazard::SlowMember || node != GATEWAY
+    }
+
     fn has_halted(&self) -> bool {
         self.is_damaged
     }
@@ -112,6 +156,8 @@ impl Process for Ids {
             storing: None,
             server: 0,
             retry: seat.now,
+            answered_by: [0; CLIENTS],
+            attempt: 0,
             time: Latest::new(seat.now),
         }
     }
@@ -123,12 +169,16 @@ impl Process for Ids {
             self.retry = now;
         }
         match input {
-            Input::Wish(client) if self.enqueue(*client) => self.ask(*client, out),
+            Input::Wish(client) if self.enqueue(*client) => {
+                self.answered_by[usize::from(*client)] = 0;
+                self.ask(*client, out);
+            }
             Input::Packet(_, packet) => read(packet)
                 .into_iter()
                 .for_each(|it| self.receive(it, out)),
             Input::Time if self.me == GATEWAY && now >= self.retry => {
                 self.retry = now.saturating_add(Duration::from_millis(200));
+                self.attempt += 1;
                 self.server ^= usize::from(BUG.get() != NEVER_FAILS_OVER);
                 self.waiting
                     .iter()
@@ -143,6 +193,7 @@ impl Process for Ids {
                             cluster,
                             client,
                             id,
+                            attempt: self.attempt,
                         },
                     );
                 }
@@ -166,6 +217,7 @@ impl Process for Ids {
 
     fn print(&self, print: &mut Print<'_>) {
         print.value(&(&self.waiting, self.count, self.storing, self.server));
+        print.value(&(self.answered_by, self.attempt));
         print.time(self.retry);
     }
 
@@ -296,6 +348,29 @@ fn a_timer_left_in_the_wrong_future_is_found() {
 fn a_starved_client_is_found() {
     let report = refutation(SERVES_LOWEST_CLIENT, Hazard::Overload);
     assert!(report.contains("fair: client"), "{report}");
+}
+
+#[test]
+fn waiting_for_a_slow_member_is_found() {
+    let report = refutation(AWAITS_THE_SLOWEST, Hazard::SlowMember);
+    assert!(report.contains("throughput: "), "{report}");
+}
+
+#[test]
+fn a_timeout_that_never_backs_off_is_found() {
+    assert_refuted(DROPS_LATE_ANSWERS, Hazard::Slowdown, "ends", "slowdown 0");
+}
+
+#[test]
+fn a_service_without_those_bugs_survives_both_hazards_of_speed() {
+    BUG.set(ASKS_BOTH);
+    for hazard in [Hazard::SlowMember, Hazard::Slowdown] {
+        let verdict = hazard::check_one::<Ids, Unique>(hazard, &Seeds::first(100));
+        assert_eq!(
+            verdict.unwrap_or_else(|it| panic!("{it}")).summary(),
+            "survives"
+        );
+    }
 }
 
 #[test]

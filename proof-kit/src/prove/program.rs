@@ -29,7 +29,7 @@ enum Check {
     Restarts(Seeds),
     /// Verifies what the protocol declares about lost disks, duplicate ids, overload and the like.
     Hazards {
-        /// Only this hazard.
+        /// Only this hazard. `slow-member` and `slowdown` run only when they are named.
         #[arg(long, value_parser = hazard)]
         hazard: Option<Hazard>,
         #[command(flatten)]
@@ -40,7 +40,7 @@ enum Check {
 }
 
 fn hazard(name: &str) -> Result<Hazard, String> {
-    let names: Vec<&str> = Hazard::ALL.iter().map(|hazard| hazard.name()).collect();
+    let names: Vec<&str> = Hazard::every().map(Hazard::name).collect();
     Hazard::named(name).ok_or_else(|| format!("the hazards are {}", names.join(", ")))
 }
 
@@ -108,8 +108,10 @@ impl Check {
 
 fn hazards<P: Process, J: Judge<P>>(only: Option<Hazard>, seeds: &Seeds) -> Result<String, String> {
     let (mut report, mut checked) = (String::new(), 0);
-    for &hazard in Hazard::ALL {
-        if only.map_or(P::response(hazard).is_some(), |only| only == hazard) {
+    for hazard in Hazard::every() {
+        // A `response` that ends in `_ => Survives` may be older than the hazards of speed.
+        let is_usual = Hazard::ALL.contains(&hazard) && P::response(hazard).is_some();
+        if only.map_or(is_usual, |only| only == hazard) {
             let verdict = hazard::check_one::<P, J>(hazard, seeds);
             let verdict = verdict.map_err(|error| report.clone() + &error)?;
             report += &format!("{verdict}\n");

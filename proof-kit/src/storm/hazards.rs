@@ -1,5 +1,6 @@
 //! When and where a [`Hazard`] strikes in a simulation run.
 
+use super::slow::WARM_UP;
 use super::{HAZARD, Options, Schedule, Storm};
 use crate::decision::Decision;
 use crate::hazard::Hazard;
@@ -19,7 +20,7 @@ const JUMPS: [u32; 2] = [86_400, 365 * 86_400];
 impl<P: Process, J: Judge<P>> Storm<P, J> {
     /// Schedules the first step of the run's hazard.
     pub(super) fn plan_hazard(&mut self, hazard: Hazard) {
-        if hazard == Hazard::Overload {
+        if matches!(hazard, Hazard::Overload | Hazard::SlowMember) {
             self.perform(Injection::Overload.at(0));
         }
         self.plan_next_step();
@@ -27,7 +28,7 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
 
     fn plan_next_step(&mut self) {
         let wait = match self.schedule {
-            Schedule::Hazard(Hazard::Overload) => self.profile.patience / 8,
+            Schedule::Hazard(Hazard::Overload | Hazard::SlowMember) => self.profile.patience / 8,
             _ => 1 + self.chance.below(self.profile.storm * 2 / 3),
         };
         self.after(wait, HAZARD, 0);
@@ -42,6 +43,10 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
             return false;
         }
         self.plan_next_step();
+        let is_warm = self.world.now.as_micros() >= WARM_UP * self.profile.patience;
+        if hazard == Hazard::SlowMember && is_warm && !self.world.has_slow_member {
+            return self.compare_with_slow_member();
+        }
         let Some(me) = self.choose_victim(hazard) else {
             return false;
         };
@@ -64,7 +69,8 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
                 let seconds = self.chance.pick(&JUMPS);
                 self.perform(Injection::ClockJump(seconds).at(me))
             }
-            Hazard::Overload => self.burst(),
+            Hazard::Overload | Hazard::SlowMember => self.burst(),
+            Hazard::Slowdown => self.slow_down(),
         }
     }
 
@@ -81,6 +87,10 @@ impl<P: Process, J: Judge<P>> Storm<P, J> {
     }
 
     fn choose_victim(&mut self, hazard: Hazard) -> Option<usize> {
+        // These strike the cluster as a whole, until a member is chosen to be slow.
+        if matches!(hazard, Hazard::SlowMember | Hazard::Slowdown) {
+            return Some(0);
+        }
         if self.victim.is_none() {
             let exposed = 0..self.world.hosts.len();
             let exposed: Vec<usize> = exposed

@@ -58,6 +58,8 @@ impl<P: Process, J: Judge<P>> World<P, J> {
             Injection::Foreign(..) if !is_down => Hazard::ForeignCluster,
             Injection::ClockJump(_) if !is_down => Hazard::ClockJump,
             Injection::Overload if !self.is_calm => Hazard::Overload,
+            Injection::SlowMember => return !replace(&mut self.has_slow_member, true),
+            Injection::Slowdown if host.hazard.is_none() => Hazard::Slowdown,
             _ => return false,
         };
         // A duplicate whose disk is wiped is still a duplicate.

@@ -1,0 +1,77 @@
+//! The two hazards of speed: one slow member, and a slowdown of everything.
+
+use super::Storm;
+use crate::fault_profile::Slowness;
+use crate::hazard::{Hazard, STRUCK};
+use crate::injection::Injection;
+use crate::law::{Judge, THROUGHPUT};
+use crate::process::Process;
+
+/// Timeouts in which the cluster forms and settles under its load, before a member becomes slow.
+pub(super) const WARM_UP: u64 = 30;
+/// Timeouts for which each throughput is measured.
+pub(super) const MEASURED: u64 = 30;
+/// Fewer answers than this are too few to compare.
+const ANSWERS_MIN: u64 = 20;
+
+impl<P: Process, J: Judge<P>> Storm<P, J> {
+    /// Makes all links and disks slow, for the rest of the run and its recovery phase.
+    pub(super) fn slow_down(&mut self) -> bool {
+        self.slowness = Slowness::everything();
+        self.perform(Injection::Slowdown.at(0))
+    }
+
+    /// Continues the run three times: as it is, with slow links to one member, and with a slow disk
+    /// on it. The last of them goes on to the recovery phase.
+    pub(super) fn compare_with_slow_member(&mut self) -> bool {
+        let is_candidate = |me: &usize| {
+            let follows = |node: &P| !node.is_leader();
+            P::is_exposed(&self.world.plan, Hazard::SlowMember, *me)
+                && self.world.hosts[*me].process.as_ref().is_some_and(follows)
+        };
+        let candidates: Vec<usize> = (0..self.world.hosts.len()).filter(is_candidate).collect();
+        let victim = candidates.get(self.chance.index(candidates.len())).copied();
+        self.perform(Injection::SlowMember.at(victim.unwrap_or(0)));
+        let Some(me) = victim else {
+            return false;
+        };
+        self.victim = victim;
+        // A member that answers within the timeout is never taken for dead, so both matter.
+        let factor = if self.seed.is_multiple_of(2) { 5 } else { 20 };
+        let start = self.clone();
+        let healthy = self.count_answers();
+        for (part, slowness) in [
+            ("links", Slowness::links_of(me, factor)),
+            ("disk", Slowness::disk_of(me, factor)),
+        ] {
+            if healthy < ANSWERS_MIN || self.world.court.breach.is_some() {
+                break;
+            }
+            *self = Storm {
+                slowness,
+                ..start.clone()
+            };
+            let slow = self.count_answers();
+            self.meet(STRUCK);
+            self.world.court.must(THROUGHPUT.name, 3 * slow >= healthy, || {
+                format!(
+                    "{slow} answers in place of {healthy}, with the {part} of node {me} {factor} \
+                     times slower"
+                )
+            });
+        }
+        self.slowness = Slowness::default();
+        true
+    }
+
+    /// Runs until the recovery phase, and returns how many answers the clients got meanwhile.
+    fn count_answers(&mut self) -> u64 {
+        let total =
+            |run: &Self| -> u64 { run.world.judge.answered(&run.world.group()).iter().sum() };
+        let before = total(self);
+        while !self.is_over() && !self.world.is_calm {
+            self.step();
+        }
+        total(self).saturating_sub(before)
+    }
+}
