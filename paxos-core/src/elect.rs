@@ -24,6 +24,8 @@
 //! Each round takes one heartbeat and one reply per pair of members. The state is about 100 bytes,
 //! plus 4 per member.
 //!
+//! A round lasts about one timeout, and up to 32 while replies take longer than that.
+//!
 //! There can be several leaders at a time; ballots keep that safe. A partitioned leader finds out
 //! only at the end of a round.
 //!
@@ -44,6 +46,7 @@
 //! which keeps a member that cannot hear the leader from deposing it.
 
 mod elector;
+mod length;
 mod node;
 mod round;
 

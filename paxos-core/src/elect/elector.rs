@@ -40,6 +40,7 @@ pub(crate) struct Elector<const N: usize> {
     reply_due: MemberSet,
     /// The round of each member's latest request, which the reply echoes.
     request_round: [u32; N],
+    /// The end of the round, or of its current tick if it [has several](super::length).
     round_end: Instant,
     jitter: Jitter,
 }
@@ -144,6 +145,8 @@ impl<const N: usize> Elector<N> {
                 if round == self.round.number {
                     self.round
                         .record_reply(from, self.leader, leader, is_content);
+                } else {
+                    self.round.length.has_late_reply = true;
                 }
             }
         }
@@ -158,9 +161,17 @@ impl<const N: usize> Elector<N> {
         now: Instant,
         can_lead: bool,
     ) {
-        if self.round_end <= now {
+        if now < self.round_end {
+            return;
+        }
+        let heard = self.round.replied.union(MemberSet::single(config.me));
+        let has_quorum =
+            config.rule.read().is_quorum(heard) && config.rule.write().is_quorum(heard);
+        if self.round.length.tick(has_quorum) {
             self.end_round(config, can_lead);
             self.begin_round(config, now);
+        } else {
+            self.begin_tick(config, now);
         }
     }
 
@@ -284,11 +295,15 @@ impl<const N: usize> Elector<N> {
         ballot.is_some()
     }
 
-    /// Starts a round. Its length is jittered, so that two members do not keep campaigning
-    /// simultaneously.
     fn begin_round<P: System, A: System>(&mut self, config: &Config<P, A>, now: Instant) {
-        self.round = Round::new(self.round.number.wrapping_add(1), self.highest_seen);
-        self.heartbeat_due = config.others();
+        self.round = self.round.next(self.highest_seen);
+        self.begin_tick(config, now);
+    }
+
+    /// Asks the members that have not replied, and waits for a timeout. That is jittered, so that
+    /// two members do not keep campaigning simultaneously.
+    fn begin_tick<P: System, A: System>(&mut self, config: &Config<P, A>, now: Instant) {
+        self.heartbeat_due = config.others().difference(self.round.replied);
         let timeout = config.patience;
         let longest = timeout.saturating_add(Duration::from_micros(timeout.as_micros() / 4));
         self.round_end = now.saturating_add(self.jitter.between(timeout, longest));

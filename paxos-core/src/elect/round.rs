@@ -4,6 +4,7 @@
 
 use quorum::{Member, MemberSet};
 
+use super::length::Length;
 use crate::Ballot;
 
 /// A summary of the replies to one round of heartbeats.
@@ -11,6 +12,7 @@ use crate::Ballot;
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) struct Round {
     pub(super) number: u32,
+    pub(super) length: Length,
     /// The highest ballot known at the start of the round. Its owner has had time to reply.
     pub(super) highest_at_start: Option<Ballot>,
     /// The members that have replied.
@@ -26,9 +28,10 @@ pub(super) struct Round {
 }
 
 impl Round {
-    pub(super) fn new(number: u32, highest_at_start: Option<Ballot>) -> Self {
+    pub(super) fn next(&self, highest_at_start: Option<Ballot>) -> Self {
         Self {
-            number,
+            number: self.number.wrapping_add(1),
+            length: self.length,
             highest_at_start,
             ..Self::default()
         }
