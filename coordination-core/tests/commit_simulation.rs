@@ -191,8 +191,19 @@ impl<const COORDINATORS: usize> Process for Peer<COORDINATORS> {
         }
     }
 
+    /// Paxos Commit can do without a coordinator, but needs every participant.
+    fn is_exposed(_: &Protocol, hazard: Hazard, node: usize) -> bool {
+        hazard != Hazard::SlowMember || COORDINATORS == 1 || node < COORDINATORS
+    }
+
     fn response(hazard: Hazard) -> Option<Response> {
         Some(match hazard {
+            Hazard::SlowMember if COORDINATORS == 1 => Response::CallersDuty(
+                "A transaction waits for all its participants, so keep a slow one out of those that can do without it.",
+            ),
+            Hazard::Slowdown => Response::CallersDuty(
+                "Choose a timeout above the time that a vote takes, or every transaction aborts.",
+            ),
             Hazard::WipedDisk | Hazard::RolledBackDisk => Response::CallersDuty(
                 "Do not start a node with a lost or restored store while its transactions are open.",
             ),
@@ -203,7 +214,9 @@ impl<const COORDINATORS: usize> Process for Peer<COORDINATORS> {
             Hazard::ForeignCluster => {
                 Response::CallersDuty("Let the transport refuse messages of other clusters.")
             }
-            Hazard::HungDisk | Hazard::ClockJump | Hazard::Overload => Response::Survives,
+            Hazard::HungDisk | Hazard::ClockJump | Hazard::Overload | Hazard::SlowMember => {
+                Response::Survives
+            }
             _ => return None,
         })
     }

@@ -149,7 +149,11 @@ impl Process for Peer {
             Hazard::ForeignCluster => {
                 Response::CallersDuty("Keep other clusters off the transport.")
             }
-            Hazard::HungDisk | Hazard::ClockJump | Hazard::Overload => Response::Survives,
+            Hazard::HungDisk
+            | Hazard::ClockJump
+            | Hazard::Overload
+            | Hazard::SlowMember
+            | Hazard::Slowdown => Response::Survives,
             _ => return None,
         })
     }

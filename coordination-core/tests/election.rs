@@ -78,6 +78,9 @@ impl Process for Peer {
 
     fn response(hazard: Hazard) -> Option<Response> {
         Some(match hazard {
+            Hazard::Slowdown => Response::CallersDuty(
+                "Choose a timeout above the longest round trip: both algorithms assume such a bound.",
+            ),
             Hazard::WipedDisk | Hazard::RolledBackDisk => {
                 Response::CallersDuty("Restore with a token above all earlier ones.")
             }
@@ -88,7 +91,9 @@ impl Process for Peer {
             Hazard::ForeignCluster => {
                 Response::CallersDuty("Keep other clusters off the transport.")
             }
-            Hazard::HungDisk | Hazard::ClockJump | Hazard::Overload => Response::Survives,
+            Hazard::HungDisk | Hazard::ClockJump | Hazard::Overload | Hazard::SlowMember => {
+                Response::Survives
+            }
             _ => return None,
         })
     }

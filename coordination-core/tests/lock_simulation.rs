@@ -225,6 +225,12 @@ impl Process for Peer {
 
     fn response(hazard: Hazard) -> Option<Response> {
         Some(match hazard {
+            Hazard::SlowMember => Response::CallersDuty(
+                "All wait for a lock's holder, so keep a slow client away from a contended lock.",
+            ),
+            Hazard::Slowdown => Response::CallersDuty(
+                "Ask for a lease that is longer than a round trip with its writes.",
+            ),
             Hazard::WipedDisk | Hazard::RolledBackDisk => Response::CallersDuty(
                 "Call `Table::skip_past`, and show a restored fence a new token.",
             ),

@@ -288,6 +288,7 @@ impl Process for Peer {
             Hazard::DuplicateId => "Run one process for each member index.",
             Hazard::ForeignCluster => "Keep the messages of other chains away.",
             Hazard::Overload => "Queue the commands that `propose` refuses, in order of arrival.",
+            Hazard::SlowMember | Hazard::Slowdown => return None,
             _ => return Some(Response::Survives),
         }))
     }

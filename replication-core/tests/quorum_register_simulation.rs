@@ -170,6 +170,7 @@ impl<const IS_SLOPPY: bool> Process for Peer<IS_SLOPPY> {
             let is_suitable = match hazard {
                 // A write that needs every member cannot end while a disk hangs.
                 Hazard::HungDisk => plan.sizes.write < members,
+                Hazard::SlowMember => plan.sizes.read.max(plan.sizes.write) < plan.owners,
                 // An owner that is a quorum by itself is faster than any remote client.
                 Hazard::Overload => plan.sizes.read.min(plan.sizes.write) > 1,
                 _ => true,
@@ -190,6 +191,7 @@ impl<const IS_SLOPPY: bool> Process for Peer<IS_SLOPPY> {
             }
             Hazard::DuplicateId => "Run one process for each member index.",
             Hazard::ForeignCluster => "Keep the messages of other registers away.",
+            Hazard::SlowMember | Hazard::Slowdown => return None,
             _ => return Some(Response::Survives),
         }))
     }

@@ -200,7 +200,7 @@ impl<const STRICT: bool> Process for Peer<STRICT> {
     /// Under overload, calls wait for the rate limit until their deadlines are near.
     fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Duration) {
         match hazard {
-            Hazard::Overload => (2, ms(chance.between(40, 55))),
+            Hazard::Overload | Hazard::SlowMember => (2, ms(chance.between(40, 55))),
             _ => Self::plan(chance),
         }
     }
@@ -210,6 +210,7 @@ impl<const STRICT: bool> Process for Peer<STRICT> {
             Hazard::ClockJump if STRICT => Response::CallersDuty(
                 "Allow for one more burst and one early probe after each jump, which looks like a pause.",
             ),
+            Hazard::SlowMember | Hazard::Slowdown => return None,
             _ => Response::Survives,
         })
     }

@@ -453,7 +453,6 @@ fn the_model_checker_finds_each_planted_bug() {
 fn every_move_ends_under_faults_and_the_hazards_are_as_declared() {
     run::<Shard, Invariants>(&Word::Storms(Seeds::first(100)), &[])
         .unwrap_or_else(|found| panic!("{found}"));
-    let verdicts = hazard::check::<Shard, Invariants>(50).unwrap_or_else(|found| panic!("{found}"));
-    verdicts.iter().for_each(|verdict| println!("{verdict}"));
+    let verdicts = harness::fault_table::verdicts::<Shard, Invariants>(50);
     harness::fault_table::check(&hazard::rows("`hashring`: `Handoff`", &verdicts));
 }

@@ -233,6 +233,7 @@ impl Process for Peer {
             }
             Hazard::DuplicateId => "Give each replica its own place.",
             Hazard::ForeignCluster => "Keep the states and frames of other groups away.",
+            Hazard::SlowMember | Hazard::Slowdown => return None,
             _ => return Some(Response::Survives),
         }))
     }

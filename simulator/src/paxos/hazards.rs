@@ -49,7 +49,11 @@ pub(super) const fn response(hazard: Hazard) -> Option<Response> {
         Hazard::DamagedRecord => "Checksum each record, and do not start from a damaged one.",
         Hazard::DuplicateId => "Run one process for each member.",
         Hazard::ForeignCluster => "Keep the messages of other groups out of the transport.",
-        Hazard::HungDisk | Hazard::ClockJump | Hazard::Overload => return Some(Response::Survives),
+        Hazard::HungDisk
+        | Hazard::ClockJump
+        | Hazard::Overload
+        | Hazard::SlowMember
+        | Hazard::Slowdown => return Some(Response::Survives),
         _ => return None,
     }))
 }
@@ -58,8 +62,8 @@ pub(super) const fn response(hazard: Hazard) -> Option<Response> {
 fn check<P: Process, J: Judge<P>>(seeds: &Seeds) -> Result<Vec<Verdict>, String> {
     restarts::check::<P, J>(seeds)?;
     determinism::check::<P, J>(&Seeds::first(2))?;
-    let check = |hazard: &Hazard| hazard::check_one::<P, J>(*hazard, seeds);
-    Hazard::ALL.iter().map(check).collect()
+    let check = |hazard| hazard::check_one::<P, J>(hazard, seeds);
+    Hazard::every().map(check).collect()
 }
 
 impl Plan {
@@ -70,6 +74,9 @@ impl Plan {
             // The other members have to be a quorum.
             Hazard::HungDisk => {
                 (self.group, self.may_regroup) = (group::Group::draw_majority(chance), false);
+            }
+            Hazard::SlowMember => {
+                (self.group, self.orders) = (group::Group::draw_majority(chance), 0)
             }
             // A jump breaks the declared drift. Leases are still granted, and must end again.
             Hazard::ClockJump => self.has_lease_reads = false,

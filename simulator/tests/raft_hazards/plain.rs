@@ -247,7 +247,11 @@ impl Process for Plain {
                 "Retry refused proposals in order of arrival, or short commands crowd out long \
                  ones. `raft_driver::server` and `Member` do so, forwarded ones included.",
             ),
-            Hazard::HungDisk | Hazard::ForeignCluster | Hazard::ClockJump => Response::Survives,
+            Hazard::HungDisk
+            | Hazard::ForeignCluster
+            | Hazard::ClockJump
+            | Hazard::SlowMember
+            | Hazard::Slowdown => Response::Survives,
             _ => return None,
         })
     }

@@ -38,18 +38,22 @@ pub fn verify<P: Process, J: Judge<P>>(name: &str, count: u64) {
 /// If it does not respond as it declares.
 pub fn verdicts<P: Process, J: Judge<P>>(count: u64) -> Vec<Verdict> {
     let seeds = seeds(count);
-    let verdict = |hazard: &Hazard| {
-        let seeds = match P::response(*hazard) {
+    let verdict = |hazard: Hazard| {
+        let seeds = match P::response(hazard) {
             // One violation shows that the requirement is needed, and these seeds are known to have
             // one.
             Some(Response::CallersDuty(_)) => Seeds::first(count),
             _ => seeds,
         };
-        let verdict = passed(hazard::check_one::<P, J>(*hazard, &seeds));
+        let verdict = passed(hazard::check_one::<P, J>(hazard, &seeds));
         println!("{verdict}");
         verdict
     };
-    Hazard::ALL.iter().map(verdict).collect()
+    // The page shows it if a state machine declares nothing for the hazards of speed.
+    let is_pending =
+        P::response(Hazard::SlowMember).is_none() && P::response(Hazard::Slowdown).is_none();
+    let hazards = Hazard::every().filter(|hazard| !is_pending || Hazard::ALL.contains(hazard));
+    hazards.map(verdict).collect()
 }
 
 fn passed<T>(result: Result<T, String>) -> T {
@@ -62,6 +66,10 @@ fn passed<T>(result: Result<T, String>) -> T {
 ///
 /// If the page has other rows for that state machine.
 pub fn check(rows: &[String]) {
+    let mut rows = rows.to_vec();
+    let missing = Hazard::every().count() - rows[0].matches(" | ").count();
+    rows[0] += &" open |".repeat(missing);
+    let rows = rows.as_slice();
     let lock = File::open(PAGE).expect("the page exists");
     lock.lock().expect("the page can be locked");
     let page = fs::read_to_string(PAGE).expect("the page can be read");

@@ -105,7 +105,11 @@ impl Process for Node {
                 Response::CallersDuty("Check each wall time with a `hybrid::Watch`.")
             }
             Hazard::DamagedRecord => Response::CallersDuty(CHECKSUM),
-            Hazard::HungDisk | Hazard::ForeignCluster | Hazard::Overload => Response::Survives,
+            Hazard::HungDisk
+            | Hazard::ForeignCluster
+            | Hazard::Overload
+            | Hazard::SlowMember
+            | Hazard::Slowdown => Response::Survives,
             _ => return None,
         })
     }

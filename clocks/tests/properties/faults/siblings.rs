@@ -117,7 +117,11 @@ impl Process for Replica {
             Hazard::DuplicateId => Response::CallersDuty(ONE_PROCESS),
             Hazard::ForeignCluster => Response::CallersDuty(OWN_CLUSTER),
             Hazard::DamagedRecord => Response::CallersDuty(CHECKSUM),
-            Hazard::HungDisk | Hazard::ClockJump | Hazard::Overload => Response::Survives,
+            Hazard::HungDisk
+            | Hazard::ClockJump
+            | Hazard::Overload
+            | Hazard::SlowMember
+            | Hazard::Slowdown => Response::Survives,
             _ => return None,
         })
     }

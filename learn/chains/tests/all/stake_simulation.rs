@@ -171,6 +171,9 @@ impl Process for Validator {
             Hazard::DamagedRecord => {
                 Response::CallersDuty("Checksum each record, and do not start from a damaged one.")
             }
+            Hazard::Slowdown => {
+                Response::CallersDuty("Make an epoch longer than its blocks and votes travel.")
+            }
             Hazard::DuplicateId => Response::CallersDuty("Run one `Voter` for each key."),
             _ => Response::Survives,
         })

@@ -240,7 +240,8 @@ impl Process for Driver {
 
     fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Plan) {
         let (members, mut plan) = Self::plan(chance);
-        (plan.retirements, plan.is_overloaded) = (0, hazard == Hazard::Overload);
+        (plan.retirements, plan.is_overloaded) =
+            (0, matches!(hazard, Hazard::Overload | Hazard::SlowMember));
         (members, plan)
     }
 
@@ -260,6 +261,7 @@ impl Process for Driver {
             Hazard::Overload => {
                 "Queue the commands that a full window refuses, in order of arrival."
             }
+            Hazard::SlowMember | Hazard::Slowdown => return None,
             _ => return Some(Response::Survives),
         }))
     }
