@@ -70,7 +70,6 @@ impl Process for Peer {
             Hazard::DuplicateId => "Run one process for each member index.",
             Hazard::ForeignCluster => "Keep the messages of other groups away.",
             Hazard::HungDisk => "Exclude a member that stays in `Broadcast::lagging`.",
-            Hazard::SlowMember | Hazard::Slowdown => return None,
             _ => return Some(Response::Survives),
         }))
     }

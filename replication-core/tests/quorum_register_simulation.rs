@@ -191,7 +191,6 @@ impl<const IS_SLOPPY: bool> Process for Peer<IS_SLOPPY> {
             }
             Hazard::DuplicateId => "Run one process for each member index.",
             Hazard::ForeignCluster => "Keep the messages of other registers away.",
-            Hazard::SlowMember | Hazard::Slowdown => return None,
             _ => return Some(Response::Survives),
         }))
     }

@@ -75,7 +75,6 @@ impl<L: Limits, const STEADY: bool> Process for Service<L, STEADY> {
             Hazard::ClockJump if !STEADY => {
                 Response::CallersDuty("Take the time from a `SteadyClock`.")
             }
-            Hazard::SlowMember | Hazard::Slowdown => return None,
             _ => Response::Survives,
         })
     }

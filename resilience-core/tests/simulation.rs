@@ -210,7 +210,9 @@ impl<const STRICT: bool> Process for Peer<STRICT> {
             Hazard::ClockJump if STRICT => Response::CallersDuty(
                 "Allow for one more burst and one early probe after each jump, which looks like a pause.",
             ),
-            Hazard::SlowMember | Hazard::Slowdown => return None,
+            Hazard::Slowdown => {
+                Response::CallersDuty("Give attempts and calls more time than a round trip takes.")
+            }
             _ => Response::Survives,
         })
     }

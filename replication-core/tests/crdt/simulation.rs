@@ -233,7 +233,9 @@ impl Process for Peer {
             }
             Hazard::DuplicateId => "Give each replica its own place.",
             Hazard::ForeignCluster => "Keep the states and frames of other groups away.",
-            Hazard::SlowMember | Hazard::Slowdown => return None,
+            Hazard::SlowMember => {
+                "A session waits for its peer, so do not let it hold up sessions with other peers."
+            }
             _ => return Some(Response::Survives),
         }))
     }

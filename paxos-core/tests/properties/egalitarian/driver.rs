@@ -261,7 +261,6 @@ impl Process for Driver {
             Hazard::Overload => {
                 "Queue the commands that a full window refuses, in order of arrival."
             }
-            Hazard::SlowMember | Hazard::Slowdown => return None,
             _ => return Some(Response::Survives),
         }))
     }
