@@ -129,7 +129,7 @@ pub use keys::{Digest, Keys, Party, Signature, Statement, Tag, Verifier};
 pub use message::{Message, Status};
 pub use proof::{Checkpoint, Evidence, Prepared, Quorum, ViewChange, Vote};
 pub use replica::{
-    Admit, Committed, Errand, Recovery, Replica, RestoreError, Ticket, Verified, Write,
+    Admit, Committed, Errand, Recovery, Replay, Replica, RestoreError, Ticket, Verified, Write,
 };
 pub use request::Request;
 pub use service::{Replicated, Service};

@@ -27,7 +27,7 @@ pub use admit::{Admit, Verified};
 pub use checkpoint::Committed;
 pub use durable::{Ticket, Write};
 pub use handle::Errand;
-pub use record::{Recovery, RestoreError};
+pub use record::{Recovery, Replay, RestoreError};
 
 use core::fmt;
 
@@ -59,7 +59,7 @@ use crate::{
 ///
 /// | purpose | methods |
 /// |---|---|
-/// | construction | [`found`](Replica::found), [`Recovery`] |
+/// | construction | [`found`](Replica::found), [`Recovery`], [`vacant`](Replica::vacant) |
 /// | inputs | [`handle_frame`](Replica::handle_frame), [`handle_timeout`](Replica::handle_timeout), [`handle_persisted`](Replica::handle_persisted) |
 /// | outputs | [`poll_persist`](Replica::poll_persist), [`poll_committed`](Replica::poll_committed), [`poll_transmit`](Replica::poll_transmit), [`poll_timeout`](Replica::poll_timeout) |
 /// | operations | [`suspect`](Replica::suspect), [`set_batching`](Replica::set_batching) |
@@ -169,12 +169,18 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     /// See [`ConfigError`].
     #[doc(alias = "bootstrap")]
     pub fn found(config: Config, keys: K, seed: u64, now: Instant) -> Result<Self, ConfigError> {
-        let mut replica = Self::blank(config, keys, seed)?;
+        config.check(F)?;
+        let mut replica = Self::vacant(config, keys, seed);
         replica.begin(now);
         Ok(replica)
     }
 
-    fn blank(config: Config, keys: K, seed: u64) -> Result<Self, ConfigError> {
+    /// An uninitialised replica, for firmware with little stack. Put it where it will stay, and
+    /// make no other call until its [`replay`](Replica::replay) has finished. The seed must differ
+    /// at each start.
+    #[doc(alias = "uninit")]
+    #[inline(always)]
+    pub fn vacant(config: Config, keys: K, seed: u64) -> Self {
         const {
             assert!(F >= 1 && F <= 4, "F is 1 to 4");
             assert!(
@@ -184,8 +190,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             assert!(C >= 1 && C <= 1 << 15, "C is 1 to 32,768");
             assert!(B <= 60_000, "a command has at most 60,000 bytes");
         }
-        config.check(F)?;
-        Ok(Replica {
+        Replica {
             config,
             keys,
             peers: config.group.all().without(Set::one(config.me)),
@@ -215,7 +220,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             evidence: [None; F],
             unsent: Unsent::NOTHING,
             storage: Storage::new(seed),
-        })
+        }
     }
 
     /// Schedules a full record, and asks the others for their status.

@@ -235,7 +235,10 @@ fn a_frame_can_be_verified_apart_and_handled_later() {
 fn wrong_settings_and_wrong_disks_are_refused_with_their_reason() {
     let config = Config::new(group(), 1);
     let start = |config, medium, len| {
-        Node::start(config, Toy::member(1), medium, vec![0; len], 2, at(0)).err()
+        let (mut slot, keys, buffer) = (None, Toy::member(1), vec![0; len]);
+        let failure = Node::start_in(&mut slot, config, keys, medium, buffer, 2, at(0)).err();
+        assert_eq!(slot.is_some(), failure.is_none());
+        failure
     };
     let len = Node::BUFFER_BYTES;
     let refused = |config| start(config, Medium::default(), len);

@@ -56,7 +56,7 @@
 //!
 //! | Type | Purpose |
 //! |---|---|
-//! | [`Node`] | A replica with its service and storage. [`Node::start`] resumes from the disk. |
+//! | [`Node`] | A replica with its service and storage. [`Node::start_in`] resumes from the disk. |
 //! | [`Output`] | Frames to send, executed requests and refused frames. |
 //! | [`Event`] | View changes, lag, a damaged snapshot and a diverged checkpoint. |
 //! | [`Failure`] | Why a node did not start, or has stopped. Start it again from its disk. |
@@ -75,7 +75,8 @@
 //!
 //! - The limits of [`pbft_core`] apply: a fixed group of at most 13 replicas, and a small state.
 //! - A node needs a buffer of [`Node::BUFFER_BYTES`].
-//! - [`Node::start`] returns the node by value, and needs more stack than any other call.
+//! - [`Node::start`] returns the node by value, and needs more stack than any other call. On a
+//!   microcontroller, use [`Node::start_in`].
 
 mod event;
 mod node;

@@ -4,11 +4,13 @@
 //! It uses the storage trait of `raft-driver`, so that crate's file and flash backends work here
 //! too. A node starts no thread and reads no clock.
 
+mod start;
+
 use core::fmt;
 
 use pbft_core::{
-    Batching, Checkpoint, Committed, Config, ConfigError, Errand, Instant, Keys, Party, Recovery,
-    Refusal, Replica, Replicated, Request, RestoreError, Sequence, Service, Ticket,
+    Batching, Checkpoint, Committed, ConfigError, Errand, Instant, Keys, Party, Refusal, Replica,
+    Replicated, Request, RestoreError, Sequence, Service, Ticket,
 };
 use raft_driver::{Disk, Part, Snapshot, Stored};
 
@@ -110,53 +112,6 @@ where
     };
 
     const FRAME_BYTES: usize = Replica::<K, F, W, C, B>::FRAME_BYTES;
-
-    /// Resumes from the disk, or starts a new node if it is empty. The seed must differ at each
-    /// start.
-    ///
-    /// If the journal is intact and the snapshot is missing or damaged, the node starts with the
-    /// default state, reports [`Event::SnapshotDamaged`], and fetches the snapshot from the others.
-    ///
-    /// # Errors
-    ///
-    /// See [`Failure`].
-    pub fn start(
-        config: Config,
-        keys: K,
-        mut disk: D,
-        mut buffer: M,
-        seed: u64,
-        now: Instant,
-    ) -> Result<Self, Failure<D::Error>> {
-        if buffer.as_mut().len() < Self::BUFFER_BYTES {
-            return Err(Failure::Buffer);
-        }
-        let mut recovery = Recovery::new(config, keys, seed).map_err(Failure::Config)?;
-        disk.open(&mut |record| recovery.read(record))
-            .map_err(Failure::Disk)?;
-        let loaded = recovery
-            .stable()
-            .map(|it| load(&mut disk, &it, buffer.as_mut()));
-        let mut state = match loaded {
-            Some(Ok(state)) => state,
-            None | Some(Err(Failure::Restore(_))) => Saved::default(),
-            Some(Err(Failure::Disk(error))) if disk.is_damage(&error) => Saved::default(),
-            Some(Err(failure)) => return Err(failure),
-        };
-        let replica = recovery
-            .finish_or_fetch(now, &mut state.0)
-            .map_err(Failure::Restore)?;
-        Ok(Node {
-            reporter: Reporter::new(replica.lag()),
-            replica,
-            state,
-            disk,
-            buffer,
-            record: None,
-            job: None,
-            has_stopped: false,
-        })
-    }
 
     /// Handles a frame from any sender. Several frames before one [`serve`](Node::serve) share one
     /// write.

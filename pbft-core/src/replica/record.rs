@@ -24,10 +24,20 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct Recovery<K, const F: usize, const W: usize, const C: usize, const B: usize> {
     replica: Replica<K, F, W, C, B>,
-    has_head: bool,
-    /// The first error, which fails the whole recovery.
-    error: Option<RestoreError>,
+    progress: Progress,
 }
+
+/// A [`Recovery`] that fills a [vacant](Replica::vacant) replica in place, and so needs no stack
+/// for copies of it.
+#[derive(Debug)]
+#[must_use = "read the records, and finish"]
+pub struct Replay<'a, K, const F: usize, const W: usize, const C: usize, const B: usize> {
+    replica: &'a mut Replica<K, F, W, C, B>,
+    progress: Progress,
+}
+
+/// Whether a full record has been read, or the first error, which fails the whole recovery.
+type Progress = Result<bool, RestoreError>;
 
 /// Why a replica cannot be restored from storage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -66,10 +76,10 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     ///
     /// See [`ConfigError`].
     pub fn new(config: Config, keys: K, seed: u64) -> Result<Self, ConfigError> {
+        config.check(F)?;
         Ok(Recovery {
-            replica: Replica::blank(config, keys, seed)?,
-            has_head: false,
-            error: None,
+            replica: Replica::vacant(config, keys, seed),
+            progress: Ok(false),
         })
     }
 
@@ -77,14 +87,12 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     ///
     /// Records have no checksum. The caller must add one, and must not start from a damaged record.
     pub fn read(&mut self, record: &[u8]) {
-        if self.error.is_none() {
-            self.error = self.read_record(&mut Reader(record)).err();
-        }
+        self.progress = self.replica.read_record(self.progress, record);
     }
 
     /// The snapshot to load. With `None` the state is the default one.
     pub fn stable(&self) -> Option<Checkpoint> {
-        self.replica.stable().filter(|_| self.error.is_none())
+        self.replica.stable().filter(|_| self.progress.is_ok())
     }
 
     /// Returns the restored replica, given the state loaded from its snapshot.
@@ -97,8 +105,8 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         now: Instant,
         state: &Replicated<S, C, B>,
     ) -> Result<Replica<K, F, W, C, B>, RestoreError> {
-        self.error.map_or(Ok(()), Err)?;
-        if !self.is_stable_state(state) {
+        self.progress?;
+        if !self.replica.is_stable_state(state) {
             return Err(RestoreError::Snapshot);
         }
         self.replica.resume(now, state);
@@ -119,8 +127,38 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         now: Instant,
         state: &mut Replicated<S, C, B>,
     ) -> Result<Replica<K, F, W, C, B>, RestoreError> {
-        self.error.map_or(Ok(()), Err)?;
-        let is_damaged = !self.is_stable_state(state);
+        let (replica, progress) = (&mut self.replica, self.progress);
+        Replay { replica, progress }.finish_or_fetch(now, state)?;
+        Ok(self.replica)
+    }
+}
+
+impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
+    Replay<'_, K, F, W, C, B>
+{
+    /// As [`Recovery::read`].
+    pub fn read(&mut self, record: &[u8]) {
+        self.progress = self.replica.read_record(self.progress, record);
+    }
+
+    /// As [`Recovery::stable`].
+    #[must_use]
+    pub fn stable(&self) -> Option<Checkpoint> {
+        self.replica.stable().filter(|_| self.progress.is_ok())
+    }
+
+    /// Starts the replica, as [`Recovery::finish_or_fetch`] does.
+    ///
+    /// # Errors
+    ///
+    /// The same. Do not use the replica after an error.
+    pub fn finish_or_fetch<S: Service>(
+        self,
+        now: Instant,
+        state: &mut Replicated<S, C, B>,
+    ) -> Result<(), RestoreError> {
+        self.progress?;
+        let is_damaged = !self.replica.is_stable_state(state);
         if is_damaged {
             if self.replica.peers.is_empty() {
                 return Err(RestoreError::Snapshot);
@@ -131,38 +169,51 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
         if is_damaged {
             self.replica.fetch_stable();
         }
-        Ok(self.replica)
-    }
-
-    fn is_stable_state<S: Service>(&self, state: &Replicated<S, C, B>) -> bool {
-        let is_state = |it: Checkpoint| it == state.checkpoint(it.sequence, &self.replica.keys);
-        self.replica.stable().is_none_or(is_state)
-    }
-
-    fn read_record(&mut self, from: &mut Reader<'_>) -> Result<(), RestoreError> {
-        if from.flag().ok_or(RestoreError::Damaged)? {
-            let owner = from.array().ok_or(RestoreError::Damaged)?;
-            if *owner != self.replica.owner() {
-                return Err(RestoreError::Foreign);
-            }
-            self.replica.read_head(from).ok_or(RestoreError::Damaged)?;
-            self.has_head = true;
-        }
-        while !from.0.is_empty() {
-            self.replica.read_slot(from).ok_or(RestoreError::Damaged)?;
-        }
-        self.has_head.then_some(()).ok_or(RestoreError::Damaged)
+        Ok(())
     }
 }
 
 impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
     Replica<K, F, W, C, B>
 {
+    /// Starts the recovery of a [vacant](Replica::vacant) replica. Never call it on one that has
+    /// read a record or has run: what that one holds would be mixed with the records.
+    ///
+    /// # Errors
+    ///
+    /// See [`ConfigError`]. Do not use the replica after an error.
+    pub fn replay(&mut self) -> Result<Replay<'_, K, F, W, C, B>, ConfigError> {
+        self.config.check(F)?;
+        let (replica, progress) = (self, Ok(false));
+        Ok(Replay { replica, progress })
+    }
+
+    fn is_stable_state<S: Service>(&self, state: &Replicated<S, C, B>) -> bool {
+        let is_state = |it: Checkpoint| it == state.checkpoint(it.sequence, &self.keys);
+        self.stable().is_none_or(is_state)
+    }
+
+    fn read_record(&mut self, progress: Progress, record: &[u8]) -> Progress {
+        let (mut has_head, from) = (progress?, &mut Reader(record));
+        if from.flag().ok_or(RestoreError::Damaged)? {
+            let owner = from.array().ok_or(RestoreError::Damaged)?;
+            if *owner != self.owner() {
+                return Err(RestoreError::Foreign);
+            }
+            self.read_head(from).ok_or(RestoreError::Damaged)?;
+            has_head = true;
+        }
+        while !from.0.is_empty() {
+            self.read_slot(from).ok_or(RestoreError::Damaged)?;
+        }
+        has_head.then_some(true).ok_or(RestoreError::Damaged)
+    }
+
     /// The journal's identity: the group, the member and the capacities.
     fn owner(&self) -> [u8; 20] {
         let mut bytes = [0; 20];
         let mut out = Writer::new(&mut bytes);
-        // The fields add up to the length of the array, and `blank` has checked the capacities.
+        // The fields add up to the length of the array, and `vacant` has checked the capacities.
         out.put(self.config.group.name());
         out.put(&[self.config.me, u8::try_from(W).unwrap_or(0)]);
         out.u16(u16::try_from(C).unwrap_or(0));
@@ -301,7 +352,16 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize> de
             f,
             "Recovery {{ replica: {}, error: {}, .. }}",
             self.replica,
-            self.error
+            self.progress.err()
         );
+    }
+}
+
+#[cfg(feature = "defmt")]
+impl<K, const F: usize, const W: usize, const C: usize, const B: usize> defmt::Format
+    for Replay<'_, K, F, W, C, B>
+{
+    fn format(&self, f: defmt::Formatter<'_>) {
+        defmt::write!(f, "Replay {{ error: {}, .. }}", self.progress.err());
     }
 }

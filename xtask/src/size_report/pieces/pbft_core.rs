@@ -6,6 +6,7 @@ use super::{Piece, piece};
 
 const PACKAGE: &str = "pbft-core";
 const REPLICA: &str = "Replica<Keyed, 1, 8, 4, 16>";
+const DRIVER: &str = "Node<Sum, Chip, Keyed, [u8; 3034], 1, 8, 4, 16>";
 
 const ITEMS: &str = "\
 use pbft_core::*;
@@ -76,6 +77,11 @@ const MEMBER: &[&str] = &[
 
 const REST: &[&str] = &[
     "found",
+    "vacant",
+    "replay",
+    "Replay::<Keyed, 1, 8, 4, 16>::read",
+    "Replay::<Keyed, 1, 8, 4, 16>::stable",
+    "Replay::<Keyed, 1, 8, 4, 16>::finish_or_fetch::<Sum>",
     "admit",
     "verify",
     "handle_verified",
@@ -138,7 +144,7 @@ const CLIENT: &[&str] = &[
 ];
 
 const NODE: &[&str] = &[
-    "start",
+    "start_in",
     "(|node, now, frame| node.handle_frame(now, frame, &mut send).is_ok()) as fn(&mut State, Instant, &[u8]) -> bool",
     "(|node, now| node.serve(now, &mut send).is_ok()) as fn(&mut State, Instant) -> bool",
     "poll_timeout",
@@ -158,10 +164,6 @@ pub(super) const PIECES: &[Piece] = &[
         .with(ITEMS)
         .noted(" and its certificates"),
     piece(PACKAGE, "Client<Keyed, 16>", CLIENT).with(ITEMS),
-    piece(
-        "pbft-driver",
-        "Node<Sum, Chip, Keyed, [u8; 3034], 1, 8, 4, 16>",
-        NODE,
-    )
-    .with(ITEMS),
+    piece("pbft-driver", DRIVER, NODE).with(ITEMS),
+    piece("pbft-driver", DRIVER, &["start"]).with(ITEMS).rest(),
 ];

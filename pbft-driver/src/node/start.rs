@@ -1,0 +1,108 @@
+//! Starting a node from its disk, in the caller's memory or by value.
+
+use pbft_core::{Config, Instant, Keys, Replica, Service};
+use raft_driver::Disk;
+
+use super::{Failure, Node};
+use crate::event::Reporter;
+use crate::snapshot::{Saved, load};
+
+impl<S, D, K, M, const F: usize, const W: usize, const C: usize, const B: usize>
+    Node<S, D, K, M, F, W, C, B>
+where
+    S: Service,
+    D: Disk<Saved<S, C, B>>,
+    K: Keys,
+    M: AsMut<[u8]>,
+{
+    /// Resumes from the disk, or starts a new node if it is empty. The seed must differ at each
+    /// start.
+    ///
+    /// If the journal is intact and the snapshot is missing or damaged, the node starts with the
+    /// default state, reports [`SnapshotDamaged`](crate::Event::SnapshotDamaged), and fetches the
+    /// snapshot from the others.
+    ///
+    /// # Errors
+    ///
+    /// See [`Failure`].
+    pub fn start(
+        config: Config,
+        keys: K,
+        disk: D,
+        buffer: M,
+        seed: u64,
+        now: Instant,
+    ) -> Result<Self, Failure<D::Error>> {
+        let mut node = Self::vacant(config, keys, disk, buffer, seed);
+        node.open(now)?;
+        Ok(node)
+    }
+
+    /// As [`start`](Node::start), but it builds the node in `slot`, which takes much less stack.
+    /// On a microcontroller, keep the slot in a static.
+    ///
+    /// # Errors
+    ///
+    /// See [`Failure`]. The slot is then empty.
+    pub fn start_in(
+        slot: &mut Option<Self>,
+        config: Config,
+        keys: K,
+        disk: D,
+        buffer: M,
+        seed: u64,
+        now: Instant,
+    ) -> Result<&mut Self, Failure<D::Error>> {
+        let opened = Self::vacant_in(slot, config, keys, disk, buffer, seed).open(now);
+        opened.inspect_err(|_| *slot = None)?;
+        slot.as_mut().ok_or(Failure::Stopped)
+    }
+
+    /// Not inlined, so that a copy of the node takes stack space only during this call, if at all.
+    #[inline(never)]
+    fn vacant_in(
+        slot: &mut Option<Self>,
+        config: Config,
+        keys: K,
+        disk: D,
+        buffer: M,
+        seed: u64,
+    ) -> &mut Self {
+        slot.insert(Self::vacant(config, keys, disk, buffer, seed))
+    }
+
+    #[inline(always)]
+    fn vacant(config: Config, keys: K, disk: D, buffer: M, seed: u64) -> Self {
+        Node {
+            state: Saved::default(),
+            reporter: Reporter::new(None),
+            replica: Replica::vacant(config, keys, seed),
+            disk,
+            buffer,
+            record: None,
+            job: None,
+            has_stopped: false,
+        }
+    }
+
+    #[inline(never)]
+    fn open(&mut self, now: Instant) -> Result<(), Failure<D::Error>> {
+        let (disk, buffer) = (&mut self.disk, self.buffer.as_mut());
+        if buffer.len() < Self::BUFFER_BYTES {
+            return Err(Failure::Buffer);
+        }
+        let mut replay = self.replica.replay().map_err(Failure::Config)?;
+        disk.open(&mut |record| replay.read(record))
+            .map_err(Failure::Disk)?;
+        match replay.stable().map(|it| load(disk, &it, buffer)) {
+            Some(Ok(state)) => self.state = state,
+            None | Some(Err(Failure::Restore(_))) => {}
+            Some(Err(Failure::Disk(error))) if disk.is_damage(&error) => {}
+            Some(Err(failure)) => return Err(failure),
+        }
+        let finished = replay.finish_or_fetch(now, &mut self.state.0);
+        finished.map_err(Failure::Restore)?;
+        self.reporter = Reporter::new(self.replica.lag());
+        Ok(())
+    }
+}
