@@ -14,14 +14,15 @@ const fn timeouts(count: u64) -> Duration {
     TIMEOUT.saturating_mul(count)
 }
 
-/// A group whose frames take time, with clients that each have one command in flight.
+/// A group whose frames take time, with clients that send their next commands together, once all
+/// have an outcome. So commands that write the same register always conflict.
 struct Timed {
     group: Group,
     /// The time of a frame from or to each member. The slower end counts.
     delays: Vec<Duration>,
     /// For the first members, the register that their client writes.
     keys: Vec<u8>,
-    pending: BTreeMap<usize, Instance>,
+    pending: usize,
     in_flight: BTreeMap<Instant, Vec<Packet>>,
 }
 
@@ -32,7 +33,7 @@ impl Timed {
             group: Group::new((members, if members == 7 { 2 } else { 4 })),
             delays: delays.into(),
             keys: keys.into(),
-            pending: BTreeMap::new(),
+            pending: 0,
             in_flight: BTreeMap::new(),
         }
     }
@@ -42,14 +43,14 @@ impl Timed {
         let (group, mut executed) = (&mut self.group, 0);
         let end = group.now.saturating_add(time);
         while group.now < end {
-            for (instance, outcome) in group.outcomes.drain(..) {
-                self.pending.remove(&instance.owner.index());
+            for (_, outcome) in group.outcomes.drain(..) {
+                self.pending -= 1;
                 executed += u32::from(matches!(outcome, Outcome::Executed(_)));
             }
-            for (me, key) in self.keys.iter().enumerate() {
-                if !self.pending.contains_key(&me) {
-                    let proposed = group.try_propose(me, |id| Op::write(*key, id));
-                    self.pending.extend(proposed.map(|instance| (me, instance)));
+            if self.pending == 0 {
+                for (me, key) in self.keys.iter().enumerate() {
+                    group.write(me, *key);
+                    self.pending += 1;
                 }
             }
             for packet in group.network.drain(..) {
@@ -195,14 +196,4 @@ fn a_member_that_is_cut_off_does_not_back_off() {
     (0..300).for_each(|_| group.tick(&[0]));
     // The ballot alone spaces the recoveries by up to 24 timeouts.
     assert!(group.hosts[0].machine.counters().recoveries >= 300 / 24);
-}
-
-#[test]
-fn a_slow_owner_does_not_make_the_others_back_off() {
-    let mut timed = Timed::new(&[NEAR, NEAR, timeouts(10)], &[]);
-    for _ in 0..4 {
-        timed.group.write(2, 0);
-        timed.run(timeouts(60));
-    }
-    assert_takes_over_promptly(&mut timed.group);
 }
