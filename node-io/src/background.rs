@@ -4,8 +4,8 @@
 //! are done in steps, each with its own sync. The thread shares nothing but channels. It starts with
 //! its first job, and ends before the directory is unlocked.
 //!
-//! A removed file has lost its name already, and lives on through its descriptor. So a crash leaves
-//! nothing to clean up, and no hard link can be made while the file is shortened.
+//! A removed file has lost its name durably before it is shortened, and lives on through its
+//! descriptor. So a crash leaves nothing to clean up, and no hard link can be made meanwhile.
 
 use std::collections::VecDeque;
 use std::fs::{File, TryLockError};
@@ -24,6 +24,8 @@ const FREE_STEP_BYTES: u64 = 8 << 20;
 const FREE_PAUSE: Duration = Duration::from_millis(20);
 /// Each removed file takes a descriptor. Those beyond this number are freed at once.
 const REMOVED_MAX: usize = 64;
+/// Removed files may take this much beyond twice the longest. A slow disk would gather ever more.
+const BACKLOG_BYTES: u64 = 128 << 20;
 
 /// A file of zeros that is being written under a temporary name.
 #[derive(Clone, Debug)]
@@ -98,6 +100,33 @@ fn shorten(file: &File) -> Result<bool> {
     Ok(left > 0)
 }
 
+/// The removed files, which take turns. Closing one frees all of it at once.
+#[derive(Default)]
+struct Removed {
+    files: VecDeque<File>,
+    are_durable: bool,
+}
+
+impl Removed {
+    fn push(&mut self, file: File) {
+        let len = |file: &File| file.metadata().map_or(0, |it| it.len());
+        let lens: Vec<u64> = self.files.iter().chain([&file]).map(len).collect();
+        let longest = lens.iter().copied().max().unwrap_or(0);
+        if lens.len() <= REMOVED_MAX && lens.iter().sum::<u64>() <= 2 * longest + BACKLOG_BYTES {
+            self.files.push_back(file);
+            self.are_durable = false;
+        }
+    }
+
+    fn step(&mut self, directory: &mut dyn Directory) {
+        // Otherwise a power cut could bring back the name of a file that is now too short.
+        self.are_durable = self.are_durable || directory.sync_names().is_ok();
+        let next = self.files.pop_front();
+        let unfinished = next.filter(|file| self.are_durable && shorten(file).unwrap_or(false));
+        self.files.extend(unfinished);
+    }
+}
+
 pub(crate) enum Job {
     Zero(Zeroing),
     Free(File),
@@ -142,33 +171,65 @@ impl Background {
 }
 
 fn work(mut folder: Folder, queue: &Receiver<Job>) {
-    let (mut zeroing, mut removed) = (None::<Zeroing>, VecDeque::new());
+    let (mut zeroing, mut removed) = (None::<Zeroing>, Removed::default());
     let mut free_at = Instant::now();
     loop {
-        let pause = match (&zeroing, removed.is_empty()) {
+        let pause = match (&zeroing, removed.files.is_empty()) {
             (Some(_), _) => Duration::ZERO,
             (None, false) => free_at.saturating_duration_since(Instant::now()),
             (None, true) => Duration::MAX,
         };
         match queue.recv_timeout(pause) {
             Ok(Job::Zero(new)) => zeroing = zeroing.or(Some(new)),
-            Ok(Job::Free(file)) => removed.extend((removed.len() < REMOVED_MAX).then_some(file)),
+            Ok(Job::Free(file)) => removed.push(file),
             Ok(Job::End(_ended)) => {
                 if let Some(zeroing) = zeroing.take() {
                     zeroing.cancel(&mut folder);
                 }
-                removed.clear();
+                removed.files.clear();
             }
             Err(RecvTimeoutError::Timeout) => {
                 zeroing = zeroing.and_then(|it| it.step(&mut folder));
-                if Instant::now() >= free_at
-                    && let Some(file) = removed.pop_front()
-                {
-                    removed.extend(shorten(&file).unwrap_or(false).then_some(file));
+                if Instant::now() >= free_at && !removed.files.is_empty() {
+                    removed.step(&mut folder);
                     free_at = Instant::now() + FREE_PAUSE;
                 }
             }
             Err(RecvTimeoutError::Disconnected) => return,
         }
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    /// A file without a name, and without blocks.
+    fn sparse(len: u64) -> File {
+        let file = tempfile::tempfile().unwrap();
+        file.set_len(len).unwrap();
+        file
+    }
+
+    #[test]
+    fn a_file_was_shortened_before_its_removal_was_durable() {
+        let (root, mut removed) = (tempfile::tempdir().unwrap(), Removed::default());
+        // The names of a missing directory cannot be synced.
+        for (path, left) in [(".", 0), ("missing", 5)] {
+            let file = sparse(5);
+            removed.push(file.try_clone().unwrap());
+            removed.step(&mut Folder::unlocked(root.path().join(path)));
+            assert_eq!(file.metadata().unwrap().len(), left);
+            assert!(removed.files.is_empty());
+        }
+    }
+
+    #[test]
+    fn old_snapshots_gathered_when_they_came_faster_than_they_were_freed() {
+        let mut removed = Removed::default();
+        (0..5).for_each(|_| removed.push(sparse(2 * BACKLOG_BYTES)));
+        assert_eq!(removed.files.len(), 2);
+        removed.push(sparse(FREE_STEP_BYTES));
+        assert_eq!(removed.files.len(), 3, "a segment still has room");
     }
 }
