@@ -6,7 +6,7 @@
 use clocks::Duration;
 use quorum::NodeId;
 
-use crate::entry::Header;
+use crate::entry::{EntryKind, Header};
 use crate::{
     Config, Draft, ENTRY_HEADER_BYTES, Entry, Fetch, GroupId, Identity, Incarnation, LogIndex,
     Outgoing, Piece, ReadTicket, Ready, Receipt, Snapshot, Term, Ticket,
@@ -98,6 +98,26 @@ pub const fn draft(frame: Outgoing<'_>) -> Draft<'_> {
 /// Whether the transport can send to `node` now.
 pub fn is_ready(ready: Ready<'_>, node: NodeId) -> bool {
     ready.has(node)
+}
+
+/// The encoded header of a command with at most [`PAYLOAD_BYTES_MAX`](crate::PAYLOAD_BYTES_MAX).
+#[inline]
+pub fn command_header(term: Term, payload_len: usize) -> [u8; ENTRY_HEADER_BYTES] {
+    let header = Header {
+        term,
+        kind: EntryKind::Command,
+        payload_len,
+    };
+    header.encode()
+}
+
+/// If these encoded entries begin with a command: its term, its payload, and the other entries.
+#[inline]
+pub fn split_command(entries: &[u8]) -> Option<(Term, &[u8], &[u8])> {
+    let (header, rest) = entries.split_first_chunk()?;
+    let (term, len) = crate::entry::command_in(*header)?;
+    let (payload, rest) = rest.split_at_checked(len)?;
+    Some((term, payload, rest))
 }
 
 /// The encoded header that precedes an entry's payload in [`Entries`](crate::Entries).

@@ -85,6 +85,7 @@ impl Header {
 
     /// Encodes the header. The caller has checked that `payload_len` is at most
     /// [`PAYLOAD_BYTES_MAX`].
+    #[cfg_attr(target_pointer_width = "64", inline)]
     pub(crate) fn encode(self) -> [u8; ENTRY_HEADER_BYTES] {
         let kind_and_len =
             (low_half(self.payload_len as u64) & LENGTH_MASK) | (self.kind.code() << 28);
@@ -173,12 +174,23 @@ impl<'a> Entries<'a> {
 
 /// The term and encoded size of a command or no-op. `None` for other kinds of entry, which the
 /// replication fast path does not handle.
+#[cfg_attr(target_pointer_width = "64", inline)]
 pub(crate) fn fast_entry_header(head: [u8; ENTRY_HEADER_BYTES]) -> Option<(Term, u32)> {
     let header_bits = u64::from_le_bytes(head);
     let kind_and_len = low_half(header_bits >> 32);
     let size = (kind_and_len & LENGTH_MASK) + low_half(ENTRY_HEADER_BYTES as u64);
     (kind_and_len >> 28 <= EntryKind::NoOp.code())
         .then_some((Term::new(low_half(header_bits)), size))
+}
+
+/// The term and the payload's length, if this is the header of a command.
+#[inline]
+pub(crate) fn command_in(head: [u8; ENTRY_HEADER_BYTES]) -> Option<(Term, usize)> {
+    let [term @ .., _, _, _, _] = head;
+    let [_, _, _, _, kind_and_len @ ..] = head;
+    let kind_and_len = u32::from_le_bytes(kind_and_len);
+    (kind_and_len >> 28 == EntryKind::Command.code())
+        .then_some((Term::new(u32::from_le_bytes(term)), kind_and_len as usize))
 }
 
 /// Splits off the first entry. Returns its header, its encoded bytes and the rest.

@@ -43,6 +43,7 @@ mod read;
 pub(crate) mod recover;
 pub(crate) mod restore;
 mod rounds;
+mod runs;
 mod slow_link;
 mod snapshot;
 mod state;

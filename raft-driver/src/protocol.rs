@@ -306,6 +306,18 @@ pub trait Protocol {
     /// election, but must not count for a lease or a read.
     fn handle_contacts(&mut self, _contacts: &[(NodeId, Instant)]) {}
 
+    /// At the leader: appends encoded commands of its term, all or none, and returns the id of the
+    /// first. It may refuse any run, whose commands are then [proposed](Self::propose) singly.
+    fn propose_run(&mut self, _run: &[u8]) -> Option<EntryId> {
+        None
+    }
+    /// Any number of the encoded entries that [`poll_committed`](Self::poll_committed) passes next.
+    fn committed_run(&self) -> &[u8] {
+        &[]
+    }
+    /// Counts the entries of that run up to `last` as delivered.
+    fn skip_committed(&mut self, _last: LogIndex) {}
+
     /// The id of the last delivered entry.
     fn last_delivered(&self) -> EntryId {
         (self.entry(self.delivered())).map_or(self.base(), |entry| entry.id)

@@ -30,7 +30,8 @@
 //!
 //! One sans-IO machine holds the protocol. It gives out jobs for everything that blocks or grows
 //! with the state: journal writes, `apply`, and saving, receiving and sending snapshots. An event
-//! loop runs short jobs itself and long ones on other threads.
+//! loop runs short jobs itself and long ones on other threads. Commands that wait together are
+//! proposed, stored, sent and delivered as one run of bytes, and each keeps an entry of its own.
 //!
 //! The log on disk is longer than the window in memory. A snapshot is due when the log since the
 //! last one is as large as that snapshot, so the cost of a command does not grow with the state.
@@ -39,6 +40,7 @@
 mod alarm;
 pub(crate) mod applier;
 pub(crate) mod builder;
+mod bundle;
 pub(crate) mod call;
 pub(crate) mod codec;
 pub(crate) mod commands;

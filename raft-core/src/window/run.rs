@@ -1,12 +1,19 @@
 //! Bulk access to a *run* of contiguous entries, for the replication fast path. The buffer `memory`
 //! starts with a table of four-byte entry offsets, followed by the ring of entries, see [`super`].
 
-use super::Window;
+use super::{RESERVED_CONFIGURATIONS, RESERVED_ENTRIES, Window};
 use crate::entry::fast_entry_header;
 use crate::slices::copy;
 use crate::types::{EntryId, LogIndex, Term, low_half};
 
 impl Window {
+    /// Whether `count` proposals of `size` bytes together would all be accepted.
+    pub(crate) fn has_room_for_run(&self, size: usize, count: usize) -> bool {
+        let free_offsets = self.offset_count.saturating_sub(self.len()) as usize;
+        free_offsets.saturating_sub(count) >= RESERVED_ENTRIES + RESERVED_CONFIGURATIONS
+            && self.has_room_for_proposal(size)
+    }
+
     /// Appends concatenated encoded entries with a single copy, all or none.
     ///
     /// Returns `None` unless they fit contiguously, are all commands or no-ops, and have

@@ -61,6 +61,9 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
         fn found_in([&mut] self, config: Config, seed: u64, now: Instant) -> Result<(), RestoreError>;
         fn join_in([&mut] self, config: Config, group: GroupId, seed: u64, now: Instant) -> Result<(), RestoreError>;
         fn propose([&mut] self, payload: &[u8]) -> Result<EntryId, ProposeError>;
+        fn propose_run([&mut] self, run: &[u8]) -> Option<EntryId>;
+        fn committed_run([&] self) -> &[u8];
+        fn skip_committed([&mut] self, last: LogIndex);
         fn read([&mut] self, now: Instant) -> Result<ReadTicket, ReadError>;
         fn change([&mut] self, now: Instant, changes: &[Change]) -> Result<EntryId, ChangeError>;
         fn transfer([&mut] self, now: Instant, to: NodeId) -> Result<(), TransferError>;

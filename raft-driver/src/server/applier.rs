@@ -2,11 +2,13 @@
 
 use std::any::Any;
 use std::io::{self, Write};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use raft_core::adapter::{command_header, split_command};
 use raft_core::{Entry, EntryId, EntryKind, GroupId, LogIndex};
 
 use super::call::Reply;
@@ -118,8 +120,8 @@ pub(crate) enum Deferred {
 }
 
 pub(super) enum Item {
-    /// With the length of its payload.
-    Command(EntryId, usize, Option<Reply>),
+    /// Encoded entries with consecutive indexes, and their length in bytes.
+    Commands(RangeInclusive<LogIndex>, usize),
     Look(Look, Reply),
     Freeze(Content),
     Bind(GroupId),
@@ -131,7 +133,10 @@ pub(super) enum Item {
 #[derive(Default)]
 pub(super) struct Batch {
     pub(super) items: Vec<Item>,
-    pub(super) payloads: Vec<u8>,
+    /// The encoded entries of all items.
+    entries: Vec<u8>,
+    /// The calls that wait for some of them, by index.
+    pub(super) replies: Vec<(u64, Reply)>,
     /// An item takes time in proportion to the state.
     pub(super) is_long: bool,
 }
@@ -140,39 +145,65 @@ impl Batch {
     pub(super) fn push(&mut self, item: Item) {
         self.is_long |= !matches!(
             item,
-            Item::Command(..) | Item::Look(Look::Read(_) | Look::Watch(_), _)
+            Item::Commands(..) | Item::Look(Look::Read(_) | Look::Watch(_), _)
         );
         self.items.push(item);
     }
 
     pub(super) fn push_command(&mut self, entry: &Entry<'_>, reply: Option<Reply>) {
-        self.payloads.extend_from_slice(entry.payload);
-        (self.items).push(Item::Command(entry.id, entry.payload.len(), reply));
+        let (index, header) = (
+            entry.id.index,
+            command_header(entry.id.term, entry.payload.len()),
+        );
+        self.push_entries(index, index, [&header, entry.payload]);
+        (self.replies).extend(reply.map(|reply| (index.value(), reply)));
+    }
+
+    /// Adds the commands from `first` to `last`, whose encoding is in two parts.
+    pub(super) fn push_entries(&mut self, first: LogIndex, last: LogIndex, parts: [&[u8]; 2]) {
+        let [head, tail] = parts;
+        self.entries.extend_from_slice(head);
+        self.entries.extend_from_slice(tail);
+        let added = head.len() + tail.len();
+        match self.items.last_mut() {
+            Some(Item::Commands(indexes, len)) if indexes.end().next() == first => {
+                (*indexes, *len) = (*indexes.start()..=last, *len + added);
+            }
+            _ => self.items.push(Item::Commands(first..=last, added)),
+        }
     }
 
     /// Applies a batch that has only commands, without a job.
     pub(super) fn replay(&self, app: &mut dyn App) -> Result<(), Stop> {
-        let mut entries = Entries {
-            items: &self.items,
-            payloads: &self.payloads,
-            time_max: None,
-        };
-        while entries.split_first().is_some() {
-            app.apply(&mut entries)?;
+        let mut encoded = self.entries.as_slice();
+        for item in &self.items {
+            if let Item::Commands(indexes, len) = item {
+                let mut entries = Entries {
+                    index: *indexes.start(),
+                    encoded: encoded.split_off(..*len).unwrap_or_default(),
+                    replies: &[],
+                    time_max: None,
+                };
+                while entries.bytes_left() > 0 {
+                    app.apply(&mut entries)?;
+                }
+            }
         }
         Ok(())
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.payloads.len() + self.items.len() * size_of::<Item>()
+        self.entries.len() + size_of_val(&*self.replies) + size_of_val(&*self.items)
     }
 }
 
-/// The entries at the front of a batch, up to its next other item.
+/// Commands with consecutive indexes, and the calls that wait for them.
 #[derive(Clone, Copy)]
 pub(crate) struct Entries<'a> {
-    items: &'a [Item],
-    payloads: &'a [u8],
+    index: LogIndex,
+    encoded: &'a [u8],
+    /// It may go on beyond these commands.
+    replies: &'a [(u64, Reply)],
     /// How long a run may take more commands.
     pub(super) time_max: Option<Duration>,
 }
@@ -181,23 +212,24 @@ impl<'a> Entries<'a> {
     /// The first entry, its caller, and the rest.
     #[inline]
     pub(crate) fn split_first(&self) -> Option<(Entry<'a>, Option<&'a Reply>, Self)> {
-        let (&Item::Command(id, len, ref reply), items) = self.items.split_first()? else {
-            return None;
+        let (term, payload, encoded) = split_command(self.encoded)?;
+        let (reply, replies) = match self.replies {
+            [(index, reply), rest @ ..] if *index == self.index.value() => (Some(reply), rest),
+            all => (None, all),
         };
-        let (payload, payloads) = self.payloads.split_at_checked(len).unwrap_or_default();
-        let (kind, rest) = (
-            EntryKind::Command,
-            Entries {
-                items,
-                payloads,
-                ..*self
-            },
-        );
-        Some((Entry { id, kind, payload }, reply.as_ref(), rest))
+        let rest = Entries {
+            index: self.index.next(),
+            encoded,
+            replies,
+            ..*self
+        };
+        let (id, kind) = (EntryId::new(self.index, term), EntryKind::Command);
+        Some((Entry { id, kind, payload }, reply, rest))
     }
 
+    #[inline]
     pub(super) const fn bytes_left(&self) -> usize {
-        self.payloads.len()
+        self.encoded.len()
     }
 }
 
@@ -230,31 +262,24 @@ fn show(app: &dyn App, watches: &mut Vec<(Watch, Reply)>) {
 
 impl Applier {
     pub(super) fn run(&mut self) -> Result<(), Stop> {
-        let mut payloads = self.batch.payloads.as_slice();
-        let mut items = self.batch.items.drain(..);
-        loop {
-            if let all @ [Item::Command(..), ..] = items.as_slice() {
-                let mut entries = Entries {
-                    items: all,
-                    payloads,
-                    time_max: self.run_time_max,
-                };
-                self.app.apply(&mut entries)?;
-                let count = all.len() - entries.items.len();
-                payloads = payloads
-                    .get(payloads.len() - entries.bytes_left()..)
-                    .unwrap_or_default();
-                if let Some(Item::Command(id, ..)) = items.nth(count.saturating_sub(1)) {
-                    self.progress.store(id.index.value(), Ordering::Relaxed);
-                }
-                show(&*self.app, &mut self.watches);
-                continue;
-            }
-            let Some(item) = items.next() else {
-                break;
-            };
+        let (mut encoded, mut replies) = (&*self.batch.entries, &*self.batch.replies);
+        for item in self.batch.items.drain(..) {
             match item {
-                Item::Command(..) => {}
+                Item::Commands(indexes, len) => {
+                    let mut entries = Entries {
+                        index: *indexes.start(),
+                        encoded: encoded.split_off(..len).unwrap_or_default(),
+                        replies,
+                        time_max: self.run_time_max,
+                    };
+                    while entries.bytes_left() > 0 {
+                        self.app.apply(&mut entries)?;
+                        let last = entries.index.value() - 1;
+                        self.progress.store(last, Ordering::Relaxed);
+                        show(&*self.app, &mut self.watches);
+                    }
+                    replies = entries.replies;
+                }
                 Item::Look(_, reply) if reply.is_done() => {}
                 Item::Look(Look::Read(read), _) => read(self.app.state()),
                 Item::Look(Look::Watch(mut look), reply) => {
@@ -281,7 +306,8 @@ impl Applier {
             }
         }
         self.size_bytes = self.app.size_bytes();
-        self.batch.payloads.clear();
+        self.batch.entries.clear();
+        self.batch.replies.clear();
         self.batch.is_long = false;
         Ok(())
     }

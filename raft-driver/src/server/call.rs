@@ -11,7 +11,7 @@ use std::{fmt, mem};
 
 use super::Error;
 use super::prelude::*;
-use super::sync::{Mutex, lock};
+use super::sync::{AtomicU64, Mutex, lock};
 
 /// A call in flight: `.await` it on any executor, or [`wait`](Self::wait) for it.
 ///
@@ -28,13 +28,18 @@ impl<T> Call<T> {
     ///
     /// As the method that made the call.
     pub fn wait(self) -> Result<T, Error> {
+        if self.is_finished()
+            && let Receiver::Ready(result) = mem::take(&mut lock(&self.0.inner).receiver)
+        {
+            return result;
+        }
         block_on(self)
     }
 
     /// Whether it has ended, so that waiting for it returns at once.
     #[must_use]
     pub fn is_finished(&self) -> bool {
-        lock(&self.0.0).phase == Phase::Done
+        self.0.phase() == Phase::Done
     }
 }
 
@@ -42,7 +47,7 @@ impl<T> Future for Call<T> {
     type Output = Result<T, Error>;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let mut inner = lock(&self.0.0);
+        let mut inner = lock(&self.0.inner);
         match mem::replace(&mut inner.receiver, Receiver::None) {
             Receiver::Ready(result) => return Poll::Ready(result),
             Receiver::Task(waker) if waker.will_wake(context.waker()) => {
@@ -56,7 +61,7 @@ impl<T> Future for Call<T> {
 
 impl<T> fmt::Debug for Call<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let phase = lock(&self.0.0).phase;
+        let phase = self.0.phase();
         f.debug_tuple("Call").field(&phase).finish()
     }
 }
@@ -102,6 +107,7 @@ pub(crate) struct Charge {
 }
 
 impl Drop for Charge {
+    #[inline]
     fn drop(&mut self) {
         self.used.fetch_sub(self.bytes, Ordering::Relaxed);
     }
@@ -109,7 +115,9 @@ impl Drop for Charge {
 
 type Callback<T> = Box<dyn FnOnce(Result<T, Error>) + Send>;
 
+#[derive(Default)]
 enum Receiver<T> {
+    #[default]
     None,
     Task(Waker),
     Callback(Callback<T>),
@@ -117,26 +125,46 @@ enum Receiver<T> {
 }
 
 struct Inner<T> {
-    phase: Phase,
     receiver: Receiver<T>,
     charge: Option<Charge>,
 }
 
-pub(crate) struct Slot<T>(Mutex<Inner<T>>);
+pub(crate) struct Slot<T> {
+    /// A [`Phase`]. It becomes `Done` only under the lock, which is held until the result is stored.
+    phase: AtomicU64,
+    inner: Mutex<Inner<T>>,
+}
+
+impl Phase {
+    #[inline]
+    const fn from_number(number: u64) -> Self {
+        match number {
+            0 => Phase::Queued,
+            1 => Phase::Sent,
+            2 => Phase::Recorded,
+            _ => Phase::Done,
+        }
+    }
+}
 
 impl<T> Slot<T> {
+    #[inline]
     pub(crate) fn new(charge: Option<Charge>) -> Arc<Self> {
-        Arc::new(Slot(Mutex::new(Inner {
-            phase: Phase::Queued,
-            receiver: Receiver::None,
-            charge,
-        })))
+        let receiver = Receiver::None;
+        Arc::new(Slot {
+            phase: AtomicU64::new(Phase::Queued as u64),
+            inner: Mutex::new(Inner { receiver, charge }),
+        })
+    }
+
+    fn phase(&self) -> Phase {
+        Phase::from_number(self.phase.load(Ordering::Acquire))
     }
 
     /// A slot that passes its result to a callback, on the thread that completes it.
     pub(crate) fn with_callback(charge: Option<Charge>, callback: Callback<T>) -> Arc<Self> {
         let slot = Self::new(charge);
-        lock(&slot.0).receiver = Receiver::Callback(callback);
+        lock(&slot.inner).receiver = Receiver::Callback(callback);
         slot
     }
 
@@ -150,8 +178,8 @@ impl<T> Slot<T> {
     }
 
     fn finish_with(&self, result: impl FnOnce(Phase) -> Result<T, Error>) {
-        let mut inner = lock(&self.0);
-        let phase = mem::replace(&mut inner.phase, Phase::Done);
+        let mut inner = lock(&self.inner);
+        let phase = Phase::from_number(self.phase.swap(Phase::Done as u64, Ordering::AcqRel));
         if phase == Phase::Done {
             return;
         }
@@ -188,16 +216,15 @@ pub(crate) type Reply = Arc<dyn Pending>;
 
 impl<T: Send + 'static> Pending for Slot<T> {
     fn enter(&self, phase: Phase) -> bool {
-        let mut inner = lock(&self.0);
-        let is_open = inner.phase != Phase::Done;
-        if is_open {
-            inner.phase = phase;
-        }
-        is_open
+        let enter = |now| (now != Phase::Done as u64).then_some(phase as u64);
+        (self
+            .phase
+            .fetch_update(Ordering::AcqRel, Ordering::Acquire, enter))
+        .is_ok()
     }
 
     fn is_done(&self) -> bool {
-        lock(&self.0).phase == Phase::Done
+        self.phase() == Phase::Done
     }
 
     fn fail(&self, error: Error) {

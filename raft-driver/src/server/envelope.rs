@@ -69,6 +69,7 @@ pub(super) enum Readers {
     Current,
 }
 
+#[inline]
 fn number(rest: &mut &[u8]) -> Option<u64> {
     let (bytes, after) = rest.split_first_chunk()?;
     *rest = after;
@@ -76,9 +77,12 @@ fn number(rest: &mut &[u8]) -> Option<u64> {
 }
 
 impl<'a> Envelope<'a> {
+    #[inline]
     pub(super) fn read(payload: &'a [u8]) -> Option<Self> {
-        let (&[kind, version], mut rest) = payload.split_first_chunk()?;
-        let (tag, wall, monotonic) = (number(&mut rest)?, number(&mut rest)?, number(&mut rest)?);
+        let (header, mut rest) = payload.split_first_chunk::<HEADER_BYTES>()?;
+        let (&[kind, version], mut fields) = header.split_first_chunk()?;
+        let mut field = || number(&mut fields);
+        let (tag, wall, monotonic) = (field()?, field()?, field()?);
         let body = match kind {
             COMMAND => Body::Command {
                 key: None,
@@ -91,18 +95,7 @@ impl<'a> Envelope<'a> {
                 let key = Some((key, retention));
                 Body::Command { key, bytes }
             }
-            CHANGE | NOTE => {
-                let group = GroupId::new(number(&mut rest)?);
-                let (verdict, rest) = rest.split_first()?;
-                match postcard::take_from_bytes(rest).ok()? {
-                    (change, []) => Body::Change {
-                        group,
-                        is_refused: *verdict != 0,
-                        change,
-                    },
-                    (_, note) => Body::Note(postcard::from_bytes(note).ok()?),
-                }
-            }
+            CHANGE | NOTE => internal(rest)?,
             _ => return None,
         };
         Some(Envelope {
@@ -115,35 +108,60 @@ impl<'a> Envelope<'a> {
     }
 }
 
-fn header(kind: u8, version: u8) -> Vec<u8> {
-    let mut payload = Vec::with_capacity(128);
-    payload.extend_from_slice(&[0; HEADER_BYTES]);
-    put(&mut payload, 0, &[kind, version]);
-    payload
+/// The encoded command, if this is one without a key that has these wall and monotonic clocks.
+#[inline]
+pub(super) fn command_at(payload: &[u8], clocks: (u64, u64)) -> Option<&[u8]> {
+    let (header, bytes) = payload.split_first_chunk::<HEADER_BYTES>()?;
+    let mut fields = header.get(CLOCKS..)?;
+    let own = (number(&mut fields)?, number(&mut fields)?);
+    (header.first() == Some(&COMMAND) && own == clocks).then_some(bytes)
 }
 
+/// The body of a change or a note.
+fn internal(mut rest: &[u8]) -> Option<Body<'static>> {
+    let group = GroupId::new(number(&mut rest)?);
+    let (verdict, rest) = rest.split_first()?;
+    Some(match postcard::take_from_bytes(rest).ok()? {
+        (change, []) => Body::Change {
+            group,
+            is_refused: *verdict != 0,
+            change,
+        },
+        (_, note) => Body::Note(postcard::from_bytes(note).ok()?),
+    })
+}
+
+#[inline]
+fn header(kind: u8, version: u8) -> [u8; HEADER_BYTES] {
+    let mut header = [0; HEADER_BYTES];
+    put(&mut header, 0, &[kind, version]);
+    header
+}
+
+#[inline]
 fn put(payload: &mut [u8], offset: usize, bytes: &[u8]) {
     if let Some(place) = payload.get_mut(offset..offset + bytes.len()) {
         place.copy_from_slice(bytes);
     }
 }
 
-/// What precedes an encoded command.
-pub(super) fn command(version: u8) -> Vec<u8> {
-    header(COMMAND, version)
+/// Appends what precedes an encoded command.
+#[inline]
+pub(super) fn command(version: u8, out: &mut Vec<u8>) {
+    out.extend_from_slice(&header(COMMAND, version));
 }
 
 /// The same with a key, if that has 1 to 255 bytes.
-pub(super) fn keyed(version: u8, key: &[u8], retention: Duration) -> Option<Vec<u8>> {
-    let mut payload = header(KEYED, version);
-    payload.extend(clocks::Duration::from(retention).as_micros().to_le_bytes());
-    payload.push(u8::try_from(key.len()).ok().filter(|len| *len > 0)?);
-    payload.extend_from_slice(key);
-    Some(payload)
+pub(super) fn keyed(version: u8, key: &[u8], retention: Duration, out: &mut Vec<u8>) -> Option<()> {
+    out.extend_from_slice(&header(KEYED, version));
+    out.extend(clocks::Duration::from(retention).as_micros().to_le_bytes());
+    out.push(u8::try_from(key.len()).ok().filter(|len| *len > 0)?);
+    out.extend_from_slice(key);
+    Some(())
 }
 
 pub(super) fn change(change: &Change) -> Vec<u8> {
-    let mut payload = header(CHANGE, 0);
+    let mut payload = header(CHANGE, 0).to_vec();
     payload.extend([0; 9]);
     // A change has no part that postcard cannot write.
     postcard::to_extend(change, payload).unwrap_or_default()
@@ -178,6 +196,7 @@ pub(super) fn note_in(payload: &[u8]) -> Option<Note> {
 }
 
 /// Whether it is a change or a note, and no command of the user.
+#[inline]
 pub(super) fn is_internal(payload: &[u8]) -> bool {
     matches!(payload.first(), Some(&(CHANGE | NOTE)))
 }
@@ -190,6 +209,7 @@ pub(super) fn set_tag(payload: &mut [u8], tag: u64) {
     put(payload, TAG, &tag.to_le_bytes());
 }
 
+#[inline]
 pub(super) fn set_clocks(payload: &mut [u8], wall: u64, monotonic: u64) {
     put(payload, CLOCKS, &wall.to_le_bytes());
     put(payload, CLOCKS + 8, &monotonic.to_le_bytes());

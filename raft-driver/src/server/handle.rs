@@ -9,6 +9,7 @@ use std::time::Duration;
 use std::{any, fmt, panic};
 
 use super::applier::{Deferred, Look};
+use super::bundle::Draft;
 use super::call::{Pending as _, Slot};
 use super::prelude::*;
 use super::roster::{Change, Listing};
@@ -85,13 +86,13 @@ impl<S: StateMachine> Handle<S> {
     /// effect at most once, and [`Error::may_have_applied`] says whether it is safe to send it again.
     #[doc(alias("propose", "client_write", "write"))]
     pub fn execute(&self, command: &S::Command) -> Call<S::Answer> {
-        self.submit(envelope::command(S::VERSION), command)
+        self.submit(Self::draft(), command)
     }
 
     /// Like [`execute`](Self::execute), and also returns the command's position, for
     /// [`read_after`](Self::read_after) at any member.
     pub fn execute_indexed(&self, command: &S::Command) -> Call<(S::Answer, Position)> {
-        self.submit(envelope::command(S::VERSION), command)
+        self.submit(Self::draft(), command)
     }
 
     /// Like [`execute`](Self::execute), but exactly once for each `key`, at whichever members and
@@ -103,8 +104,9 @@ impl<S: StateMachine> Handle<S> {
     /// of answers are kept. A state on disk also loses those since its last checkpoint when it restarts.
     #[doc(alias("idempotent", "session", "exactly_once"))]
     pub fn execute_once(&self, key: impl AsRef<[u8]>, command: &S::Command) -> Call<S::Answer> {
-        match envelope::keyed(S::VERSION, key.as_ref(), self.key_retention) {
-            Some(payload) => self.submit(payload, command),
+        let mut draft = Draft::new();
+        match envelope::keyed(S::VERSION, key.as_ref(), self.key_retention, draft.bytes()) {
+            Some(()) => self.submit(draft, command),
             None => failed(Error::Invalid(
                 "an idempotency key has 1 to 255 bytes".into(),
             )),
@@ -223,14 +225,14 @@ impl<S: StateMachine> Handle<S> {
     /// `path`, atomically. The deadline holds only until the state is frozen.
     #[doc(alias = "export")]
     pub fn backup(&self, path: impl Into<PathBuf>) -> Call<()> {
-        self.call(0, |_| Request::Read(Look::Backup(path.into())))
+        self.call(|_| Request::Read(Look::Backup(path.into())))
     }
 
     /// Saves a snapshot at this node now, with all that it has applied, so that a restart does not
     /// read earlier commands. A state on disk is only synced. The call has no deadline.
     #[doc(alias("compact", "trigger_snapshot"))]
     pub fn snapshot(&self) -> Call<()> {
-        self.call(0, |_| Request::Snapshot)
+        self.call(|_| Request::Snapshot)
     }
 
     /// Compares the states of all members at one index, while commands go on. It finds an `apply`
@@ -242,7 +244,7 @@ impl<S: StateMachine> Handle<S> {
     /// until this node's state is frozen. See also [`Settings::verify_interval`].
     #[doc(alias("hashkv", "corruption", "consistency_check"))]
     pub fn verify(&self) -> Call<Verification> {
-        self.call(0, |_| Request::Verify)
+        self.call(|_| Request::Verify)
     }
 
     /// The node's current status.
@@ -277,10 +279,18 @@ impl<S: StateMachine> Handle<S> {
         self.node.shared.stopped()
     }
 
-    fn submit<T: Send + 'static>(&self, mut payload: Vec<u8>, command: &S::Command) -> Call<T> {
-        let (start, bytes_max) = (payload.len(), self.command_bytes_max);
-        let encoded = codec::encode(command, &mut payload);
-        let bytes = payload.get(start..).unwrap_or_default();
+    #[inline]
+    fn draft() -> Draft {
+        let mut draft = Draft::new();
+        envelope::command(S::VERSION, draft.bytes());
+        draft
+    }
+
+    #[inline]
+    fn submit<T: Send + 'static>(&self, mut draft: Draft, command: &S::Command) -> Call<T> {
+        let (start, bytes_max) = (draft.bytes().len(), self.command_bytes_max);
+        let encoded = codec::encode(command, draft.bytes());
+        let bytes = draft.bytes().get(start..).unwrap_or_default();
         if bytes.len() > bytes_max {
             return failed(Error::TooLarge { bytes_max });
         }
@@ -295,7 +305,13 @@ impl<S: StateMachine> Handle<S> {
             let why = format!("serde cannot write this {name} and read it back: {error}");
             return failed(Error::Invalid(why));
         }
-        self.call(payload.len(), |_| Request::Command(payload))
+        let Some(charge) = shared.charge(draft.payload_len()) else {
+            return failed(Error::Busy);
+        };
+        let slot = Slot::new(Some(charge));
+        let call = slot.call();
+        shared.post_command(draft, slot, self.timeout);
+        call
     }
 
     fn look<R: Send + 'static>(
@@ -303,7 +319,7 @@ impl<S: StateMachine> Handle<S> {
         request: impl FnOnce(Look) -> Request,
         look: impl FnOnce(&S) -> R + Send + 'static,
     ) -> Call<R> {
-        self.call(0, |slot| {
+        self.call(|slot| {
             let slot = Arc::clone(slot);
             request(Look::Read(Box::new(move |state| {
                 slot.finish(guarded(state, look));
@@ -322,16 +338,12 @@ impl<S: StateMachine> Handle<S> {
     }
 
     fn change(&self, change: &Change) -> Call<()> {
-        self.call(0, |_| Request::Command(envelope::change(change)))
+        self.call(|_| Request::Command(envelope::change(change)))
     }
 
-    fn call<T: Send + 'static>(
-        &self,
-        bytes: usize,
-        request: impl FnOnce(&Arc<Slot<T>>) -> Request,
-    ) -> Call<T> {
+    fn call<T: Send + 'static>(&self, request: impl FnOnce(&Arc<Slot<T>>) -> Request) -> Call<T> {
         let shared: &Shared = &self.node.shared;
-        let Some(charge) = shared.charge(bytes) else {
+        let Some(charge) = shared.charge(0) else {
             return failed(Error::Busy);
         };
         let slot = Slot::new(Some(charge));

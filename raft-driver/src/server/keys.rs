@@ -45,7 +45,14 @@ fn len(answer: Option<Arc<[u8]>>) -> usize {
 }
 
 impl Keys {
+    #[inline]
     pub(super) fn expire(&mut self, now: u64) {
+        if !self.records.is_empty() {
+            self.drop_expired(now);
+        }
+    }
+
+    fn drop_expired(&mut self, now: u64) {
         while let Some(record) = self.records.pop_front_if(|record| record.until < now) {
             self.numbers.remove(&record.key);
             self.first += 1;

@@ -5,6 +5,8 @@
 
 #![allow(dead_code, unreachable_pub, clippy::duplicate_mod)]
 
+#[path = "bundle.rs"]
+mod bundle;
 #[path = "call.rs"]
 mod call;
 #[path = "shared.rs"]
@@ -33,7 +35,7 @@ use quorum::NodeId;
 use super::prelude::*;
 use super::{Error, Event, Status, Stop, applier, job, prelude};
 use call::{Call, Pending as _, Phase, Slot};
-use shared::{Mail, Request, Shared};
+use shared::{Mail, Shared};
 use standby::SharedLoop;
 
 /// Like the network's waker: it ends the current or the next wait.
@@ -85,12 +87,15 @@ fn shared() -> Arc<Shared> {
 fn post(shared: &Shared) -> Call<()> {
     let slot = Slot::new(None);
     let call = slot.call();
-    shared.post(Mail::Call(
-        Request::Command(Vec::new()),
-        slot,
-        Duration::MAX,
-    ));
+    shared.post_command(bundle::Draft::new(), slot, Duration::MAX);
     call
+}
+
+fn calls(mail: &mut Vec<Mail>) -> impl Iterator<Item = call::Reply> {
+    mail.drain(..).flat_map(|mail| match mail {
+        Mail::Commands(bundle, _) => bundle.calls,
+        Mail::Call(..) | Mail::Done(_) | Mail::Shutdown => Vec::new(),
+    })
 }
 
 #[test]
@@ -109,7 +114,7 @@ fn the_loop_never_sleeps_through_mail() {
                 signal.wait();
             }
             shared.collect(&mut mail);
-            count += mail.drain(..).count();
+            count += calls(&mut mail).count();
         }
         callers.into_iter().for_each(|it| it.join().unwrap());
     });
@@ -124,11 +129,7 @@ fn a_call_that_races_with_the_stop_is_collected_or_refused() {
         let mut mail = Vec::new();
         shared.close(&Stop::Removed);
         shared.collect(&mut mail);
-        for mail in mail {
-            if let Mail::Call(_, reply, _) = mail {
-                reply.give_up(Error::Stopped(Stop::Removed));
-            }
-        }
+        calls(&mut mail).for_each(|reply| reply.give_up(Error::Stopped(Stop::Removed)));
         assert_eq!(caller.join().unwrap(), Err(Error::Stopped(Stop::Removed)));
     });
 }

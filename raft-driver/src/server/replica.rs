@@ -25,11 +25,13 @@ mod proposals;
 mod quota;
 mod reads;
 mod report;
+mod runs;
 mod store;
 mod transfer;
 mod verify;
 
 use std::collections::BTreeMap;
+use std::slice;
 use std::time::SystemTime;
 
 use clocks::{Duration, Instant};
@@ -43,7 +45,7 @@ use super::envelope::{Note, Readers};
 use super::job::{Job, Work};
 use super::prelude::*;
 use super::shared::{Mail, Request};
-use super::{Error, Stop, envelope};
+use super::{Stop, envelope};
 use crate::admission::{self, Admission, Holder};
 use crate::member::MEMBERS_MAX;
 use crate::message::DriverMessage;
@@ -156,6 +158,11 @@ impl Replica {
         self.env.now = now;
         let (request, reply, timeout) = match mail {
             Mail::Call(request, reply, timeout) => (request, reply, timeout),
+            Mail::Commands(bundle, timeout) => {
+                (self.deadlines).push(now.saturating_add(timeout.into()), &bundle.calls);
+                self.proposals.push_bundle(bundle);
+                return Ok(());
+            }
             Mail::Done(job) => return self.handle_done(job),
             Mail::Shutdown => {
                 self.closing = Some(Closing::Draining(self.env.after_election_min()));
@@ -163,7 +170,7 @@ impl Replica {
             }
         };
         self.deadlines
-            .push(now.saturating_add(timeout.into()), &reply);
+            .push(now.saturating_add(timeout.into()), slice::from_ref(&reply));
         match request {
             Request::Command(bytes) => self.proposals.push(bytes, reply),
             Request::Read(look) => {
@@ -208,6 +215,7 @@ impl Replica {
             (Work::Apply(applier), _) => {
                 self.store.quota.reported = applier.size_bytes;
                 self.store.enforce_quota(env);
+                self.deadlines.free_ended();
                 for output in self.applying.handle_done(applier) {
                     match &output {
                         Output::Backup(_, _, reply) => self.deadlines.lift(reply),
@@ -388,19 +396,6 @@ impl Replica {
         }
     }
 
-    fn expire(&mut self) {
-        let waiting = self.waiting().unwrap_or(super::Waiting::Backlog);
-        let expired = self
-            .deadlines
-            .expire(self.env.now, &Error::Unavailable(waiting));
-        if expired > 0 {
-            self.env.counters.calls_timed_out += expired;
-            self.proposals.purge();
-            self.reads.purge();
-            self.applying.purge();
-        }
-    }
-
     /// Passes what is committed to the state, as far as that keeps up.
     fn deliver(&mut self) -> Result<(), Stop> {
         let Some(raft) = self.machine.raft_mut() else {
@@ -408,6 +403,9 @@ impl Replica {
         };
         let (env, before) = (&mut self.env, raft.delivered());
         while !self.applying.is_full() {
+            if runs::deliver(env, raft, &mut self.proposals, &mut self.applying) {
+                continue;
+            }
             match raft.poll_committed() {
                 Some(Committed::Command(entry)) => {
                     let mut proposal = self.proposals.decide(env, &entry);

@@ -11,7 +11,7 @@ use raft_core::GroupId;
 use super::applier::Entries;
 use super::call::{Reply, Slot, answer};
 use super::commands::Source;
-use super::envelope::{Body, Envelope, Note};
+use super::envelope::{self, Body, Envelope, Note};
 use super::keys::{Keys, Seen};
 use super::prelude::*;
 use super::typed::Clock;
@@ -26,6 +26,8 @@ struct Caller<'a> {
     index: u64,
     /// The number of its idempotency key's record.
     record: Option<u64>,
+    /// The wall and monotonic clocks in its envelope.
+    clocks: (u64, u64),
 }
 
 type Step<'a, S> = (<S as StateMachine>::Command, Context, Caller<'a>);
@@ -126,10 +128,34 @@ impl<'a> Run<'a, '_> {
                 reply,
                 index,
                 record,
+                clocks: (envelope.wall, envelope.monotonic),
             };
             return Ok(Some((command, context, caller)));
         }
         Ok(None)
+    }
+
+    /// Applies the next commands while they have no key, and the term and the clocks of the one
+    /// just applied, as those of a bundle do. A [step](Self::step) would then only change the index.
+    fn apply_alike<S: StateMachine>(
+        &mut self,
+        state: &mut S,
+        mut context: Context,
+        clocks: (u64, u64),
+    ) {
+        let mut entries = *self.entries;
+        while let Some((entry, reply, rest)) = entries.split_first()
+            && u64::from(entry.id.term.value()) == context.term
+            && let Some(bytes) = envelope::command_at(entry.payload, clocks)
+            && let Ok(command) = codec::decode(bytes)
+        {
+            (entries, context.index) = (rest, entry.id.index.value());
+            let given = state.apply(command, &context);
+            if let Some(reply) = reply {
+                self.reply(reply, context.index, given);
+            }
+        }
+        (*self.entries, self.clock.index) = (entries, context.index);
     }
 
     #[inline]
@@ -140,10 +166,14 @@ impl<'a> Run<'a, '_> {
                 self.keys.keep_answer(record, &bytes);
             }
         }
-        let Some(reply) = caller.reply else {
-            return;
-        };
-        let (slot, index): (&dyn Any, _) = (&**reply, caller.index);
+        if let Some(reply) = caller.reply {
+            self.reply(reply, caller.index, given);
+        }
+    }
+
+    #[inline]
+    fn reply<T: Send + 'static>(&self, reply: &Reply, index: u64, given: T) {
+        let slot: &dyn Any = &**reply;
         match (slot.downcast_ref::<Slot<T>>(), self.cluster) {
             (Some(slot), _) => slot.finish(Ok(given)),
             (None, Some(cluster)) => answer(reply, (given, Position { cluster, index })),
@@ -207,6 +237,7 @@ impl<S: StateMachine> Source<S> for Open<'_, '_, S> {
         let mut next = Ok(self.first.take());
         while let Ok(Some((command, context, caller))) = next {
             self.run.answer(&caller, state.apply(command, &context));
+            self.run.apply_alike(state, context, caller.clocks);
             next = self.run.step::<S>(&[]);
         }
         self.end = next.err().map(Err);

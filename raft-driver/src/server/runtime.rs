@@ -373,7 +373,7 @@ impl Loop {
         self.shared.collect(&mut self.mail);
         let done = self.mail.into_iter().filter_map(|mail| match mail {
             Mail::Done(job) => Some(job),
-            Mail::Call(..) | Mail::Shutdown => None,
+            Mail::Call(..) | Mail::Commands(..) | Mail::Shutdown => None,
         });
         if matches!(self.stop, Some(Stop::Shutdown | Stop::Removed))
             && let Err(error) = self.replica.close_journal(done.chain(self.quick))

@@ -11,10 +11,11 @@ use node_io::peer::Security;
 use quorum::NodeId;
 
 use super::applier::{Deferred, Look};
+use super::bundle::{Bundle, Draft};
 use super::call::{Charge, Reply, Slot};
 use super::job::Job;
 use super::prelude::*;
-use super::sync::{Mutex, lock};
+use super::sync::{Mutex, MutexGuard, lock};
 use super::{Call, Error, Event, Status, Stop};
 use crate::server::Machine;
 
@@ -38,6 +39,8 @@ pub(crate) enum Request {
 
 pub(crate) enum Mail {
     Call(Request, Reply, Duration),
+    /// Commands of handles with the same timeout.
+    Commands(Bundle, Duration),
     /// A job has run on another thread.
     Done(Job),
     Shutdown,
@@ -46,6 +49,7 @@ pub(crate) enum Mail {
 #[derive(Default)]
 struct Mailbox {
     mail: Vec<Mail>,
+    spares: Vec<Bundle>,
     /// The loop waits, and has not been woken.
     is_asleep: bool,
     /// Why no call is taken any more.
@@ -170,6 +174,7 @@ impl Shared {
 
     /// Reserves room for a call, unless the queue is full. The last call may exceed the bound, so
     /// that a command of any size can be made.
+    #[inline]
     pub(crate) fn charge(&self, command_bytes: usize) -> Option<Charge> {
         let (bytes, order) = (
             command_bytes.saturating_add(OVERHEAD_BYTES),
@@ -195,8 +200,37 @@ impl Shared {
             }
             (Mail::Shutdown, Some(_)) => return,
             (Mail::Shutdown, None) => mailbox.closed = Some(Stop::Shutdown),
-            (Mail::Call(..) | Mail::Done(_), _) => {}
+            (Mail::Call(..) | Mail::Commands(..) | Mail::Done(_), _) => {}
         }
+        self.push(mailbox, mail);
+    }
+
+    /// The same for a command, which joins those that were posted just before it.
+    #[inline]
+    pub(super) fn post_command(&self, draft: Draft, reply: Reply, timeout: Duration) {
+        let mut mailbox = lock(&self.mailbox);
+        if let Some(stop) = &mailbox.closed {
+            let error = Error::Stopped(stop.clone());
+            drop(mailbox);
+            return reply.fail(error);
+        }
+        match mailbox.mail.last_mut() {
+            // The loop does not sleep while there is mail.
+            Some(Mail::Commands(bundle, same)) if *same == timeout && bundle.takes(&draft) => {
+                bundle.push(draft, reply);
+            }
+            _ => {
+                let bundle = Bundle::new(draft, reply, &mut mailbox.spares);
+                self.push(mailbox, Mail::Commands(bundle, timeout));
+            }
+        }
+    }
+
+    pub(super) fn recycle(&self, bundle: Bundle) {
+        bundle.recycle(&mut lock(&self.mailbox).spares);
+    }
+
+    fn push(&self, mut mailbox: MutexGuard<'_, Mailbox>, mail: Mail) {
         mailbox.mail.push(mail);
         let must_wake = mem::take(&mut mailbox.is_asleep);
         drop(mailbox);

@@ -26,13 +26,14 @@ const FORMAT: u8 = 1;
 /// The last command, its leader's monotonic clock, and the cluster's, in microseconds.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub(super) struct Clock {
-    index: u64,
+    pub(super) index: u64,
     term: u32,
     monotonic: u64,
     pub(super) elapsed: u64,
 }
 
 impl Clock {
+    #[inline]
     pub(super) fn advance(&mut self, id: EntryId, monotonic: u64) {
         if id.term.value() != self.term {
             // A leader's clock begins at a time when the command before had been accepted.

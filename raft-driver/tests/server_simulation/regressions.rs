@@ -8,7 +8,7 @@ use raft_driver::testing::Cluster;
 
 use super::ledger::{Ledger, Oracle};
 
-const SECOND: Duration = Duration::from_secs(1);
+pub(super) const SECOND: Duration = Duration::from_secs(1);
 
 /// The number of snapshot bytes that a frame's sender has stored, if the frame reports it.
 fn stored_bytes(frame: &[u8]) -> Option<u64> {
@@ -34,14 +34,14 @@ fn is_removal_notice(frame: &[u8]) -> bool {
     )
 }
 
-struct Scene {
-    cluster: Cluster<Ledger>,
-    oracle: Oracle,
-    commands: u64,
+pub(super) struct Scene {
+    pub(super) cluster: Cluster<Ledger>,
+    pub(super) oracle: Oracle,
+    pub(super) commands: u64,
 }
 
 impl Scene {
-    fn new(nodes: u64, settings: Settings, oracle: Oracle) -> Self {
+    pub(super) fn new(nodes: u64, settings: Settings, oracle: Oracle) -> Self {
         let (settings, shared) = (settings.command_bytes_max(2048), oracle.clone());
         let mut cluster = Cluster::with_settings(nodes, settings, 1, move |id| shared.open(id));
         cluster.set_time_limit(60 * SECOND);
@@ -53,7 +53,7 @@ impl Scene {
         }
     }
 
-    fn plain(nodes: u64) -> Self {
+    pub(super) fn plain(nodes: u64) -> Self {
         Self::new(nodes, Settings::new(), Oracle::default())
     }
 
@@ -77,7 +77,7 @@ impl Scene {
         }
     }
 
-    fn complete<T>(&mut self, call: Call<T>) -> T {
+    pub(super) fn complete<T>(&mut self, call: Call<T>) -> T {
         let result = self.cluster.block_on(call);
         result.unwrap_or_else(|error| panic!("{error}\n{:?}", self.cluster))
     }
@@ -97,7 +97,7 @@ impl Scene {
         found.unwrap()
     }
 
-    fn assert_serves(&mut self, node: u64) {
+    pub(super) fn assert_serves(&mut self, node: u64) {
         let call = self.submit(node);
         self.complete(call);
         self.cluster.assert_converged_by(|ledger| ledger.state);

@@ -13,7 +13,7 @@ use crate::node::outbox::{Draft, Ready};
 use crate::node::poll::Committed;
 use crate::node::{Node, Timer};
 use crate::raft::Raft;
-use crate::{Config, Event, Term, compiled};
+use crate::{Config, Entries, EntryKind, Event, Term, adapter, compiled};
 
 type TestNode = Raft<Vec<u8>, 3>;
 
@@ -27,6 +27,8 @@ struct Group {
     rng: Jitter,
     /// The number of frames received and sent on the fast path.
     fast_frames: [u32; 2],
+    /// The number of runs that were proposed, and of entries that were delivered in runs.
+    runs: [u32; 2],
 }
 
 /// If catch-up from storage ("lending") is compiled out, this enables it, which must have no
@@ -51,6 +53,7 @@ impl Group {
             now,
             rng: Jitter::new(seed),
             fast_frames: [0; 2],
+            runs: [0; 2],
         };
         group.settle();
         for id in 2..=3 {
@@ -185,6 +188,30 @@ impl Group {
         }
     }
 
+    /// On copies of a node: proposes and delivers a run, and compares that with single calls.
+    fn compare_runs(&mut self, node_index: usize, payload: &[u8], count: usize) {
+        let node = &self.nodes[node_index];
+        let (mut fast, mut general) = (node.clone(), node.clone());
+        let entry = [
+            &adapter::command_header(node.term(), payload.len()),
+            payload,
+        ]
+        .concat();
+        if let Some(first) = fast.propose_run(&entry.repeat(count)) {
+            let ids = (0..count).map(|_| general.propose(payload).expect("it was accepted"));
+            assert_eq!(ids.collect::<Vec<_>>()[0], first);
+            self.runs[0] += 1;
+        }
+        for entry in Entries::from_bytes(node.committed_run()).iter(node.delivered().next()) {
+            if entry.kind == EntryKind::Command {
+                assert_eq!(general.poll_committed(), Some(Committed::Command(entry)));
+                fast.skip_committed(entry.id.index);
+                self.runs[1] += 1;
+            }
+        }
+        assert!(fast == general, "{fast:#?}\n{general:#?}");
+    }
+
     /// Performs one random action on a random node.
     fn step(&mut self) {
         let node_index = self.random_below(self.nodes.len() as u64);
@@ -192,6 +219,7 @@ impl Group {
         match self.random_below(40) {
             0..12 => {
                 let payload = vec![7; self.random_below(60)];
+                self.compare_runs(node_index, &payload, 1 + payload.len() % 7);
                 for node in &mut self.nodes {
                     // Followers refuse it, and so does a leader whose log is full.
                     let _ = node.propose(&payload);
@@ -236,7 +264,7 @@ impl Group {
 
 #[test]
 fn fast_path_matches_the_general_path() {
-    let mut fast = [0; 2];
+    let mut fast = [0; 4];
     for seed in 0..60 {
         let mut group = Group::new(seed);
         for _ in 0..600 {
@@ -244,10 +272,13 @@ fn fast_path_matches_the_general_path() {
         }
         group.settle();
         assert!(group.nodes.iter().all(|node| node.term() > Term::ZERO));
-        let counted = fast.iter_mut().zip(group.fast_frames);
+        let counted = fast
+            .iter_mut()
+            .zip([group.fast_frames, group.runs].concat());
         counted.for_each(|(all, one)| *all += one);
     }
-    assert!(fast.iter().all(|count| *count > 1000), "{fast:?}");
+    let mut counts = fast.iter().zip([1000, 1000, 100, 100]);
+    assert!(counts.all(|(count, least)| *count > least), "{fast:?}");
 }
 
 /// Both paths give the same results, so no other test would notice if the fast path were never

@@ -66,8 +66,12 @@ impl Applying {
         (self.applier.as_mut()).map_or(Ok(()), |applier| applier.app.bind(cluster))
     }
 
+    pub(super) fn room_bytes(&self) -> usize {
+        BATCH_BYTES_MAX.saturating_sub(self.batch.bytes())
+    }
+
     pub(super) fn is_full(&self) -> bool {
-        self.batch.bytes() >= BATCH_BYTES_MAX
+        self.room_bytes() == 0
     }
 
     /// Whether the running batch has taken too long. A restore has no time limit.

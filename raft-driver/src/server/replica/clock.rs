@@ -4,9 +4,10 @@
 //! commands had been stamped by then. So its first stamp is at most the time since the command before,
 //! whichever leader accepted that, and the clocks of two nodes are never compared.
 
-use clocks::{Duration, Instant};
+use clocks::Instant;
 use raft_core::{EntryId, Term};
 
+use super::env::Env;
 use crate::server::Machine;
 
 #[derive(Default)]
@@ -28,7 +29,9 @@ impl LeaderClock {
         }
     }
 
-    pub(super) const fn stamp(&self, now: Instant) -> Duration {
-        now.saturating_since(self.origin.1)
+    /// The wall clock and the monotonic clock for a command, in microseconds.
+    pub(super) const fn stamps(&self, env: &Env) -> (u64, u64) {
+        let wall = env.now.as_micros().saturating_add(env.wall_offset);
+        (wall, env.since(self.origin.1).as_micros())
     }
 }

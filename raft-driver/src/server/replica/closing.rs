@@ -52,7 +52,8 @@ impl Replica {
         self.env.shared.collect(&mut mail);
         for mail in mail {
             match mail {
-                Mail::Call(_, reply, _) => self.deadlines.push(Instant::MAX, &reply),
+                Mail::Call(_, reply, _) => self.deadlines.push(Instant::MAX, &[reply]),
+                Mail::Commands(bundle, _) => self.deadlines.push(Instant::MAX, &bundle.calls),
                 Mail::Done(job) => self.env.jobs.push_back(job),
                 Mail::Shutdown => {}
             }

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use clocks::{Duration, Instant};
 
-use crate::server::Error;
+use super::Replica;
 use crate::server::call::Reply;
+use crate::server::{Error, Waiting};
 
 pub(super) struct Deadlines {
     /// In the order of their arrival, which is about that in which they end.
@@ -27,12 +28,12 @@ impl Deadlines {
         }
     }
 
-    pub(super) fn push(&mut self, deadline: Instant, reply: &Reply) {
+    pub(super) fn push(&mut self, deadline: Instant, replies: &[Reply]) {
         if self.calls.len() >= self.len_max {
             self.calls.retain(|(_, reply)| !reply.is_done());
             self.len_max = 2 * self.calls.len() + 64;
         }
-        self.calls.push_back((deadline, Arc::clone(reply)));
+        (self.calls).extend(replies.iter().map(|reply| (deadline, Arc::clone(reply))));
         self.next = self.next.min(deadline);
     }
 
@@ -79,6 +80,21 @@ impl Deadlines {
         for (_, reply) in self.calls.drain(..) {
             // A callback that panics must not keep the others from being called.
             let _ = catch_unwind(AssertUnwindSafe(|| reply.give_up(error.clone())));
+        }
+    }
+}
+
+impl Replica {
+    pub(super) fn expire(&mut self) {
+        let waiting = self.waiting().unwrap_or(Waiting::Backlog);
+        let expired = self
+            .deadlines
+            .expire(self.env.now, &Error::Unavailable(waiting));
+        if expired > 0 {
+            self.env.counters.calls_timed_out += expired;
+            self.proposals.purge();
+            self.reads.purge();
+            self.applying.purge();
         }
     }
 }

@@ -8,14 +8,15 @@ use quorum::NodeId;
 use raft_core::MemberProgress;
 
 use super::peers::{Peers, others};
-use crate::message::DriverMessage;
+use crate::message::{COMMAND_HEADER_BYTES, DriverMessage};
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::applier::Format;
+use crate::server::envelope::{Body, Envelope};
 use crate::server::job::{Job, Work};
 use crate::server::prelude::*;
 use crate::server::shared::Shared;
-use crate::server::{Counters, Event, Settings};
+use crate::server::{Counters, Error, Event, Settings};
 
 pub(super) struct Env {
     pub(super) now: Instant,
@@ -72,6 +73,27 @@ impl Env {
     pub(super) fn live_leader(&self, raft: &Machine) -> Option<NodeId> {
         let is_live = raft.is_leader() || self.since(self.leader_heard) < self.election_max;
         raft.leader().filter(|_| is_live)
+    }
+
+    /// The longest payload, which is the same at the leader and at a follower.
+    pub(super) fn payload_bytes_max(&self, raft: &Machine) -> usize {
+        let of_frame = (self.frame.len()).saturating_sub(COMMAND_HEADER_BYTES + size_of::<u64>());
+        // A witness holds no commands, so its own window says nothing about the group's limit.
+        match raft.is_witness() {
+            true => of_frame,
+            false => of_frame.min(raft.payload_bytes_max()),
+        }
+    }
+
+    /// The error for a payload that is longer.
+    pub(super) fn too_large(&self, raft: &Machine, payload: &[u8]) -> Error {
+        let envelope = Envelope::read(payload).filter(|_| self.format.has_envelopes);
+        let header_bytes = match envelope.map(|it| it.body) {
+            Some(Body::Command { bytes, .. }) => payload.len() - bytes.len(),
+            Some(Body::Change { .. } | Body::Note(_)) | None => 0,
+        };
+        let bytes_max = self.payload_bytes_max(raft).saturating_sub(header_bytes);
+        Error::TooLarge { bytes_max }
     }
 
     /// At the leader: the other members.

@@ -3,9 +3,11 @@
 //! A command has a number, and names the term that it is for; no node leads in one term twice. The
 //! messages are those of [`Node`](crate::Node), which keeps a shorter history in fixed memory.
 
+use clocks::Instant;
 use quorum::NodeId;
 use raft_core::{LogIndex, Term};
 
+use super::env::Env;
 use crate::message::Number;
 use crate::server::prelude::*;
 
@@ -84,6 +86,15 @@ impl Forwarded {
             .get_mut(place(number.count))
             .filter(|_| is_remembered)
     }
+}
+
+/// When a sender repeats its unanswered commands, after it has done so this many times in a row.
+pub(super) fn repeat_time(env: &Env, times: u32) -> Instant {
+    let pause = env
+        .election_min
+        .saturating_div(4)
+        .saturating_mul(1 << times);
+    env.now.saturating_add(pause)
 }
 
 #[cfg(test)]

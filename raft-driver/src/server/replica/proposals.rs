@@ -16,16 +16,18 @@ use raft_core::{Entry, EntryId, LogIndex, Term};
 
 use super::clock::LeaderClock;
 use super::env::Env;
-use super::forwarded::{FORGOTTEN, Fate, Forwarded, REFUSED, SPAN};
+use super::forwarded::{FORGOTTEN, Fate, Forwarded, REFUSED, SPAN, repeat_time};
 use super::membership;
 use super::pacing::is_congested;
+use super::runs::Bundles;
 use crate::disk::low_half;
-use crate::message::{COMMAND_HEADER_BYTES, DriverMessage, Number};
+use crate::message::{DriverMessage, Number};
 use crate::network::Link;
 use crate::server::Error;
 use crate::server::Machine;
+use crate::server::bundle::Bundle;
 use crate::server::call::{Phase, Reply};
-use crate::server::envelope::{self, Body, Envelope};
+use crate::server::envelope::{self, Envelope};
 use crate::server::prelude::*;
 
 /// How long a follower forwards nothing after the leader has refused a command.
@@ -46,6 +48,7 @@ pub(super) struct Proposal {
 
 enum Queued {
     Local(Proposal),
+    Bundle(Bundle),
     Forwarded(NodeId, Number, Vec<u8>),
 }
 
@@ -61,6 +64,7 @@ pub(super) struct Proposals {
     sent_bytes: usize,
     /// In the log, by index.
     proposed: VecDeque<(EntryId, Proposal)>,
+    pub(super) bundles: Bundles,
     /// Random. Its low half names this start, and a tag is this plus the command's number.
     nonce: u64,
     next: u64,
@@ -89,6 +93,17 @@ impl Proposals {
 
     pub(super) fn push(&mut self, bytes: Vec<u8>, reply: Reply) {
         (self.queue).push_back(Queued::Local(Proposal { bytes, reply }));
+    }
+
+    pub(super) fn push_bundle(&mut self, bundle: Bundle) {
+        self.queue.push_back(Queued::Bundle(bundle));
+    }
+
+    /// Puts the commands of a bundle at the front of the queue, each for itself.
+    fn split(&mut self, bundle: Bundle) {
+        for (bytes, reply) in bundle.split() {
+            (self.queue).push_front(Queued::Local(Proposal { bytes, reply }));
+        }
     }
 
     /// Its last attempt will never be applied.
@@ -127,7 +142,7 @@ impl Proposals {
                     Queued::Forwarded(from, number, _) => {
                         self.answer(env, link, from, number, REFUSED)
                     }
-                    local @ Queued::Local(_) => self.queue.push_back(local),
+                    local @ (Queued::Local(_) | Queued::Bundle(_)) => self.queue.push_back(local),
                 }
             }
             self.queued_bytes = 0;
@@ -147,34 +162,40 @@ impl Proposals {
     }
 
     fn propose(&mut self, env: &mut Env, raft: &mut Machine, link: &mut dyn Link) -> bool {
-        while let Some(mut queued) = self.queue.pop_front() {
-            let bytes = match &mut queued {
+        let (wall, monotonic) = self.clock.stamps(env);
+        while let Some(queued) = self.queue.pop_front() {
+            let (mut bytes, caller) = match queued {
                 Queued::Local(proposal) if !proposal.reply.enter(Phase::Sent) => continue,
-                Queued::Local(Proposal { bytes, .. }) | Queued::Forwarded(_, _, bytes) => bytes,
+                Queued::Local(Proposal { bytes, reply }) => (bytes, Ok(reply)),
+                Queued::Forwarded(from, number, bytes) => (bytes, Err((from, number))),
+                Queued::Bundle(bundle) => {
+                    let proposed = self.bundles.propose(env, raft, (wall, monotonic), bundle);
+                    proposed.unwrap_or_else(|bundle| self.split(bundle));
+                    continue;
+                }
             };
             if env.format.has_envelopes {
-                let wall = env.now.as_micros().saturating_add(env.wall_offset);
-                envelope::set_clocks(bytes, wall, self.clock.stamp(env.now).as_micros());
-                if envelope::is_change(bytes) {
-                    let is_refused = membership::would_stall(env, raft, bytes);
-                    envelope::set_verdict(bytes, raft.group(), is_refused);
+                envelope::set_clocks(&mut bytes, wall, monotonic);
+                if envelope::is_change(&bytes) {
+                    let is_refused = membership::would_stall(env, raft, &bytes);
+                    envelope::set_verdict(&mut bytes, raft.group(), is_refused);
                 }
             }
-            let result = match bytes.len() > bytes_max(env, raft) {
-                true => None,
-                false => Some(raft.propose(bytes)),
-            };
-            match (result, queued) {
-                (Some(Ok(id)), Queued::Local(proposal)) => self.wait_for(id, proposal),
-                (Some(Err(error)), queued) => {
-                    if let Queued::Local(proposal) = &queued {
-                        proposal.reply.enter(Phase::Queued);
-                    }
-                    self.queue.push_front(queued);
+            let fits = bytes.len() <= env.payload_bytes_max(raft);
+            match (fits.then(|| raft.propose(&bytes)), caller) {
+                (Some(Ok(id)), Ok(reply)) => self.wait_for(id, Proposal { bytes, reply }),
+                (Some(Err(error)), caller) => {
+                    self.queue.push_front(match caller {
+                        Ok(reply) => {
+                            reply.enter(Phase::Queued);
+                            Queued::Local(Proposal { bytes, reply })
+                        }
+                        Err((from, number)) => Queued::Forwarded(from, number, bytes),
+                    });
                     return error == ProposeError::Full;
                 }
-                (None, Queued::Local(proposal)) => too_large(env, raft, &proposal),
-                (result, Queued::Forwarded(from, number, bytes)) => {
+                (None, Ok(reply)) => reply.fail(env.too_large(raft, &bytes)),
+                (result, Err((from, number))) => {
                     let index = result.and_then(Result::ok).map_or(REFUSED, |id| id.index);
                     self.queued_bytes -= cost(&bytes);
                     self.last_forwarded = self.last_forwarded.max(index);
@@ -192,10 +213,19 @@ impl Proposals {
         while self.sent_bytes < sent_bytes_max
             && self.next - oldest < u64::from(SPAN)
             && !link.is_busy(leader)
-            && let Some(Queued::Local(mut proposal)) = self.queue.pop_front()
+            && let Some(queued) = self.queue.pop_front()
         {
-            if proposal.bytes.len() > bytes_max(env, raft) {
-                too_large(env, raft, &proposal);
+            let mut proposal = match queued {
+                Queued::Local(proposal) => proposal,
+                Queued::Bundle(bundle) => {
+                    self.split(bundle);
+                    continue;
+                }
+                // They were refused when this node stepped down.
+                Queued::Forwarded(..) => break,
+            };
+            if proposal.bytes.len() > env.payload_bytes_max(raft) {
+                proposal.reply.fail(env.too_large(raft, &proposal.bytes));
             } else if proposal.reply.enter(Phase::Sent) {
                 if env.format.has_envelopes {
                     envelope::set_tag(&mut proposal.bytes, self.nonce.wrapping_add(self.next));
@@ -306,7 +336,7 @@ impl Proposals {
         if raft.is_leader() && raft.term() != self.forwarded.term {
             // Their senders learn from the log that they were not proposed.
             self.queue
-                .retain(|queued| matches!(queued, Queued::Local(_)));
+                .retain(|queued| !matches!(queued, Queued::Forwarded(..)));
             self.queued_bytes = 0;
             self.forwarded.lead(raft.term());
         }
@@ -377,8 +407,29 @@ impl Proposals {
         }
     }
 
+    /// The first index whose entry has to be [decided](Self::decide) for itself.
+    pub(super) fn first_awaited(&self) -> LogIndex {
+        match self.sent.is_empty() {
+            true => (self.proposed.front()).map_or(LogIndex::new(u64::MAX), |(id, _)| id.index),
+            false => LogIndex::ZERO,
+        }
+    }
+
+    /// Waits for each command of the bundles in the log singly, if the first is due at `last`.
+    fn split_due(&mut self, last: EntryId) {
+        let is_due = |id: EntryId| id.index <= last.index || id.term < last.term;
+        if self.bundles.first().is_some_and(is_due) {
+            while let Some(commands) = self.bundles.split_first() {
+                for (id, bytes, reply) in commands {
+                    self.wait_for(id, Proposal { bytes, reply });
+                }
+            }
+        }
+    }
+
     /// A command is committed. Returns its proposal, if that was made here.
     pub(super) fn decide(&mut self, env: &Env, entry: &Entry<'_>) -> Option<Proposal> {
+        self.split_due(entry.id);
         let mut own = None;
         let is_decided = |(id, _): &mut (EntryId, _)| id.index <= entry.id.index;
         while let Some((id, proposal)) = self.proposed.pop_front_if(is_decided) {
@@ -396,6 +447,7 @@ impl Proposals {
     /// All commands that were delivered have been [decided](Self::decide).
     pub(super) fn settle(&mut self, env: &Env, raft: &Machine) {
         let delivered = raft.delivered();
+        self.split_due(EntryId::new(delivered, raft.term()));
         while let Some((_, it)) = self.proposed.pop_front_if(|(id, _)| id.index <= delivered) {
             // A witness is given no commands, so its own may have passed.
             match raft.is_witness() {
@@ -424,6 +476,7 @@ impl Proposals {
 
     /// A snapshot has replaced the log up to here, and does not say which commands it contains.
     pub(super) fn skip_to(&mut self, last: EntryId) {
+        self.split_due(last);
         while let Some((_, it)) = self.proposed.pop_front_if(|(id, _)| id.index <= last.index) {
             it.reply.fail(Error::Unknown);
         }
@@ -434,42 +487,13 @@ impl Proposals {
 
     /// Frees the commands whose calls have ended.
     pub(super) fn purge(&mut self) {
-        let is_over = |it: &Queued| matches!(it, Queued::Local(it) if it.reply.is_done());
-        self.queue.retain(|queued| !is_over(queued));
+        self.queue.retain(|queued| match queued {
+            Queued::Local(proposal) => !proposal.reply.is_done(),
+            Queued::Bundle(bundle) => !bundle.is_over(),
+            Queued::Forwarded(..) => true,
+        });
+        self.bundles.purge();
         self.proposed.retain(|(_, it)| !it.reply.is_done());
         self.take_all_sent(|_, it| it.reply.is_done());
     }
-}
-
-fn repeat_time(env: &Env, times: u32) -> Instant {
-    let pause = env
-        .election_min
-        .saturating_div(4)
-        .saturating_mul(1 << times);
-    env.now.saturating_add(pause)
-}
-
-/// The longest payload, which is the same at the leader and at a follower.
-fn bytes_max(env: &Env, raft: &Machine) -> usize {
-    // A witness holds no commands, so its own window says nothing about the group's limit.
-    let of_group = if raft.is_witness() {
-        usize::MAX
-    } else {
-        raft.payload_bytes_max()
-    };
-    of_group.min(
-        env.frame
-            .len()
-            .saturating_sub(COMMAND_HEADER_BYTES + size_of::<u64>()),
-    )
-}
-
-fn too_large(env: &Env, raft: &Machine, proposal: &Proposal) {
-    let envelope = Envelope::read(&proposal.bytes).filter(|_| env.format.has_envelopes);
-    let header_bytes = match envelope.map(|it| it.body) {
-        Some(Body::Command { bytes, .. }) => proposal.bytes.len() - bytes.len(),
-        Some(Body::Change { .. } | Body::Note(_)) | None => 0,
-    };
-    let bytes_max = bytes_max(env, raft).saturating_sub(header_bytes);
-    proposal.reply.fail(Error::TooLarge { bytes_max });
 }
