@@ -355,6 +355,7 @@ assert_all! { [Format]
     pbft_core::Client<SecretKeys, 8>,
     pbft_core::Frame<'static>,
     pbft_core::Recovery<SecretKeys, 1, 8, 2, 8>,
+    pbft_core::Replay<'static, SecretKeys, 1, 8, 2, 8>,
     pbft_core::Replica<SecretKeys, 1, 8, 2, 8>,
     pbft_core::Replicated<u32, 2, 8>,
     flashlog::AsyncJournal<Opaque>,
