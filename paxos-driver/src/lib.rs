@@ -82,7 +82,8 @@ pub use value::Heap;
 pub use value::{Inline, Value};
 
 /// A Multi-Paxos node for your own event loop: [`raft_driver::Node`] with [`Paxos`] inside, and
-/// eight slots in flight. Its `raft()` is that [`Paxos`]; import [`Protocol`] to ask it.
+/// eight slots in flight. Its `raft()` is that [`Paxos`]; import [`Protocol`] to ask it. On a
+/// microcontroller, start it with [`start_in`](raft_driver::Node::start_in), which saves stack.
 pub type Node<
     S,
     D,

@@ -27,7 +27,7 @@
 //! |---|---|---|---|
 //! | a server | `std` | [`server::InMemory`], or [`server::StateMachine`] for a database | [`server::Builder`] |
 //! | async firmware | `runner` | [`runner::StateMachine`] | [`runner::new`] |
-//! | your own event loop | none | [`State`] | [`Node::start`] |
+//! | your own event loop | none | [`State`] | [`Node::start`], [`Node::start_in`] |
 //!
 //! A server:
 //!

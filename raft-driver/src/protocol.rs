@@ -366,6 +366,23 @@ pub trait Start<B>: Protocol + Sized {
         seed: u64,
         now: Instant,
     ) -> Result<Self, RestoreError>;
+    /// As [`restore`](Start::restore), but `place` moves the node to where it stays, and returns it
+    /// there. A large protocol calls that early, and does the rest in place to save stack.
+    #[inline(never)]
+    fn restore_into<'a>(
+        place: impl FnOnce(Self) -> Option<&'a mut Self>,
+        config: Config,
+        recovered: &mut Option<Self::Recovered>,
+        applied: LogIndex,
+        seed: u64,
+        now: Instant,
+    ) -> Result<(), RestoreError>
+    where
+        Self: 'a,
+    {
+        let recovered = recovered.take().ok_or(RestoreError::NoBeginning)?;
+        Self::restore(config, recovered, applied, seed, now).map(|node| _ = place(node))
+    }
     /// Begins a new group from the log of a lost one.
     fn recover(
         config: Config,

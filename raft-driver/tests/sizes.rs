@@ -11,26 +11,37 @@ use crate::world::{List, Medium, name};
 type Board<const F: usize> =
     Node<List, Flash<Medium, Vec<u8>, 64>, [u8; 4], Vec<u8>, [Place<[u8; 4]>; 8], 5, F>;
 
-/// The errors of the flash are left out.
 fn start<const F: usize>(
     (place, seeds): (usize, usize),
     flash: &Medium,
-    (window, record): (usize, usize),
+    sizes: (usize, usize),
 ) -> Result<Board<F>, Failure<()>> {
     let seeds: Vec<NodeId> = (0..seeds).map(name).collect();
-    let disk = Flash::new(flash.clone(), vec![0; record]);
-    let (settings, memory) = (
-        Config::builder(name(place)),
-        (vec![0; window], Default::default()),
-    );
-    let node = Node::start(
-        settings,
-        Origin::Seeds(&seeds),
-        disk,
-        memory,
-        7,
-        Instant::ZERO,
-    );
+    start_from(place, Origin::Seeds(&seeds), flash, sizes)
+}
+
+/// Starts a node by value and in place, which must agree. The errors of the flash are left out.
+fn start_from<const F: usize>(
+    place: usize,
+    origin: Origin<'_>,
+    flash: &Medium,
+    (window, record): (usize, usize),
+) -> Result<Board<F>, Failure<()>> {
+    let disk = || Flash::new(flash.clone(), vec![0; record]);
+    let memory = || (vec![0; window], Default::default());
+    let settings = || Config::builder(name(place));
+    let (mut slot, now) = (None, Instant::ZERO);
+    let placed = Board::<F>::start_in(&mut slot, settings(), origin, disk(), memory(), 7, now);
+    let node = Board::<F>::start(settings(), origin, disk(), memory(), 7, now);
+    let [placed, returned] = [format!("{placed:?}"), format!("{node:?}")].map(|mut text| {
+        // The disks differ, because each start writes to the flash.
+        if let (Some(disk), Some(state)) = (text.find(" disk: "), text.find(" state: List")) {
+            text.replace_range(disk..state, "");
+        }
+        text
+    });
+    assert_eq!(placed, returned);
+    assert_eq!(slot.is_some(), node.is_ok());
     node.map_err(|failure| match failure {
         Failure::Config(error) => Failure::Config(error),
         Failure::Restore(error) => Failure::Restore(error),
@@ -105,6 +116,31 @@ fn node_with_data_starts_whatever_its_sizes() {
     let mut board = start::<256>((0, 1), &flash, DEFAULT).unwrap();
     board.serve(Instant::ZERO, &mut |_| {}).unwrap();
     assert!(start::<256>((0, 6), &flash, (8192, 1024)).is_ok());
+}
+
+#[test]
+fn node_starts_in_place_from_every_origin() {
+    let flash = Medium::new(PAGES);
+    let start = |place, origin| start_from::<256>(place, origin, &flash, DEFAULT);
+    let failure = start(0, Origin::Before).unwrap_err();
+    assert_eq!(failure, Failure::Restore(RestoreError::NoBeginning));
+    let mut founder = start(0, Origin::Found).unwrap();
+    let group = founder.raft().unwrap().group();
+    let joiner = start_from::<256>(1, Origin::Join(group), &Medium::new(PAGES), DEFAULT).unwrap();
+    assert!(!joiner.raft().unwrap().is_voter());
+
+    for step in 0..500 {
+        let now = Instant::ZERO.saturating_add(Duration::from_millis(10 * step));
+        if step % 100 == 99 {
+            founder.execute(now, [1; 4], &mut |_| {});
+        }
+        founder.serve(now, &mut |_| {}).unwrap();
+    }
+    assert!(!founder.state().0.is_empty());
+    let restarted = start(0, Origin::Before).unwrap();
+    assert_eq!(restarted.raft().unwrap().group(), group);
+    let failure = start(1, Origin::Before).unwrap_err();
+    assert_eq!(failure, Failure::Restore(RestoreError::ForeignRecord));
 }
 
 #[test]

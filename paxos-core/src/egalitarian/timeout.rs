@@ -42,7 +42,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
         self.end_waits();
     }
 
-    /// Takes the slow path in this member's instances that have waited long enough for the fast one.
+    /// Takes the slow path in own instances that have waited long enough for the fast one.
     fn end_waits(&mut self) {
         let (owner, now) = (self.me, self.clock.now());
         for previous in self.state.executed.at(owner)..self.window.highest_known().at(owner) {

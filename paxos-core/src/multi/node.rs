@@ -143,13 +143,13 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     )]
     pub fn restore(
         config: Config<P, A>,
-        recovered: Recovered<V, W>,
+        mut recovered: Recovered<V, W>,
         applied: Slot,
         defer_rounds: u8,
         seed: u64,
         now: Instant,
     ) -> Result<Self, RestoreError> {
-        let (config, mut log) = (config.with_min_timeout(), recovered.log);
+        let (config, log) = (config.with_min_timeout(), &mut recovered.log);
         let elector = Elector::new(&config, log.promised(), defer_rounds, seed, now);
         let all_members = config.all_members().union(MemberSet::single(config.me));
         if !all_members.is_subset(MemberSet::first(N)) {
@@ -177,7 +177,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             is_stopped,
             round: 0,
             is_round_unsent: false,
-            log,
+            log: recovered.log,
             phase: Phase::Following,
             peers: [Peer::default(); N],
             pending: PendingReplies::default(),

@@ -94,8 +94,13 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
     /// member does not count as stalled.
     #[must_use]
     pub fn with_persist_timeout(mut self, timeout: Duration) -> Self {
-        self.log.set_timeout(timeout, self.config.patience);
+        self.set_persist_timeout(timeout);
         self
+    }
+
+    /// As [`with_persist_timeout`](Self::with_persist_timeout), without moving the member.
+    pub fn set_persist_timeout(&mut self, timeout: Duration) {
+        self.log.set_timeout(timeout, self.config.patience);
     }
 
     /// Whether writes have hung or failed for longer than the

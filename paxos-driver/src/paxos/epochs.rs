@@ -25,18 +25,9 @@ where
     /// the journal, or none: this incarnation cannot have voted in an epoch before its log reached it.
     pub(super) fn enter_epoch(&mut self, votes: Recovered<V, W>) {
         let successor = self.is_established().then(|| self.successor());
-        let before = mem::replace(&mut self.entered, self.log.configuration.clone());
-        let (known, now) = (self.peers, self.clock.now());
-        self.peers = array::from_fn(|position| {
-            let seat = self.entered.seats.get(position);
-            let member = seat.and_then(|seat| before.member(seat.identity));
-            let peer = member.and_then(|member| known.get(member.index()));
-            peer.copied().unwrap_or(Peer {
-                contact: now,
-                ..Peer::default()
-            })
-        });
-        self.acceptor = self.new_acceptor(votes);
+        self.enter_peers();
+        self.acceptor = None;
+        let _ = self.start_acceptor(votes);
         self.owner.was_member |= self.acceptor.is_some();
         self.is_removed &= self.acceptor.is_none();
         (self.is_joint, self.vote_bytes) = (self.entered.epoch > 0, 0);
@@ -50,7 +41,25 @@ where
         self.tell_all();
     }
 
-    fn new_acceptor(&mut self, votes: Recovered<V, W>) -> Option<Acceptor<V, N, W>> {
+    /// Keeps what is known of the members that stay.
+    #[inline(never)]
+    fn enter_peers(&mut self) {
+        let before = mem::replace(&mut self.entered, self.log.configuration.clone());
+        let (known, now) = (self.peers, self.clock.now());
+        self.peers = array::from_fn(|position| {
+            let seat = self.entered.seats.get(position);
+            let member = seat.and_then(|seat| before.member(seat.identity));
+            let peer = member.and_then(|member| known.get(member.index()));
+            peer.copied().unwrap_or(Peer {
+                contact: now,
+                ..Peer::default()
+            })
+        });
+    }
+
+    /// Starts the acceptor, if this node is a member.
+    #[inline(never)]
+    fn start_acceptor(&mut self, votes: Recovered<V, W>) -> Option<()> {
         let (me, voters) = (
             self.entered.member(self.owner.identity)?,
             self.entered.voters(),
@@ -65,20 +74,14 @@ where
             (self.settings.election_timeout_min).saturating_div(ROUNDS.into()),
         );
         let (next, seed) = (slot_after(self.commit_index()), self.jitter.next_u64());
-        let multi = Multi::restore(
-            config.ok()?,
-            votes,
-            next,
-            ROUNDS - 1,
-            seed,
-            self.clock.now(),
-        );
-        Some(Acceptor {
-            multi: multi
-                .ok()?
-                .with_persist_timeout(self.settings.persist_timeout),
-            survey: Survey::new(self.jitter.next_u64()),
-        })
+        let (config, now) = (config.ok()?, self.clock.now());
+        let survey = Survey::new(self.jitter.next_u64());
+        let Ok(multi) = Multi::restore(config, votes, next, ROUNDS - 1, seed, now) else {
+            return None;
+        };
+        let acceptor = self.acceptor.insert(Acceptor { multi, survey });
+        (acceptor.multi).set_persist_timeout(self.settings.persist_timeout);
+        Some(())
     }
 
     pub(super) fn is_voter(&self) -> bool {

@@ -1,6 +1,8 @@
 //! Starting a node: with empty storage, from its journal or a backup, or after the loss of a
 //! quorum.
 
+use core::mem;
+
 use clocks::{Instant, Jitter, Latest};
 use paxos_core::multi;
 use quorum::NodeId;
@@ -21,6 +23,7 @@ where
     B: AsRef<[u8]> + AsMut<[u8]>,
     V: Value,
 {
+    #[inline(always)]
     fn with_log(log: Log<B, N>) -> Self {
         let id = NodeId::new(0);
         Paxos {
@@ -91,29 +94,56 @@ where
         Ok(())
     }
 
-    /// Restores the node, and counts the log as delivered up to `applied`, or to its end if
-    /// shorter.
+    /// Restores a node that holds only its log, and counts that as delivered up to `applied`, or to
+    /// its end if shorter.
     fn reopen(
+        &mut self,
         config: &Config,
-        recovered: Recovered<B, V, N, W>,
+        owner: Option<Owner>,
         applied: LogIndex,
         seed: u64,
         now: Instant,
-    ) -> Result<(Self, multi::Recovered<V, W>), RestoreError> {
-        let Recovered { owner, log, votes } = recovered;
+    ) -> Result<(), RestoreError> {
         let owner = owner.ok_or(RestoreError::NoBeginning)?;
         if owner.identity.node != config.id() {
             return Err(RestoreError::ForeignRecord);
         }
-        let mut paxos = Self::with_log(log);
-        paxos.configure(config, seed, now)?;
-        let (last, log) = (applied.min(paxos.commit_index()), &mut paxos.log);
+        self.configure(config, seed, now)?;
+        let (last, log) = (applied.min(self.commit_index()), &mut self.log);
         log.delivered = log.seek(last).unwrap_or(log.base);
-        (paxos.storage.delivered, paxos.storage.is_snapshot_due) = (last, last < log.base.id.index);
-        (paxos.storage.stored, paxos.owner) = (log.written.id.index, owner);
-        paxos.term = log.end.id.term;
-        Ok((paxos, votes))
+        (self.storage.delivered, self.storage.is_snapshot_due) = (last, last < log.base.id.index);
+        (self.storage.stored, self.owner) = (log.written.id.index, owner);
+        self.term = log.end.id.term;
+        Ok(())
     }
+
+    /// Reopens `paxos`, and enters its epoch with the journal's votes. They come first, so that a
+    /// caller can take them before it moves the log, without another copy on the stack.
+    #[inline(never)]
+    fn resume<'a>(
+        votes: multi::Recovered<V, W>,
+        paxos: &'a mut Self,
+        config: &Config,
+        (owner, stored_epoch): (Option<Owner>, u16),
+        applied: LogIndex,
+        seed: u64,
+        now: Instant,
+    ) -> Result<&'a mut Self, RestoreError> {
+        paxos.reopen(config, owner, applied, seed, now)?;
+        paxos.storage.epoch = stored_epoch;
+        paxos.enter_epoch(votes);
+        // A member without its votes must not run.
+        if paxos.acceptor.is_none() && paxos.entered.member(paxos.owner.identity).is_some() {
+            return Err(RestoreError::DamagedRecord);
+        }
+        Ok(paxos)
+    }
+}
+
+/// Calls `build` in a stack frame of its own, so that its copies of a node leave the stack again.
+#[inline(never)]
+fn in_own_frame<T>(build: impl FnOnce() -> T) -> T {
+    build()
 }
 
 impl<B, V, const N: usize, const W: usize> Start<B> for Paxos<B, V, N, W>
@@ -142,18 +172,52 @@ where
         seed: u64,
         now: Instant,
     ) -> Result<Self, RestoreError> {
-        let stored_epoch = recovered.log.configuration.epoch;
+        let stored = (recovered.owner, recovered.log.configuration.epoch);
         // What the state has applied was chosen, though the journal may have it only as votes.
         recovered.adopt(applied)?;
-        let (mut paxos, votes) = Self::reopen(&config, recovered, applied, seed, now)?;
-        paxos.storage.epoch = stored_epoch;
-        paxos.enter_epoch(votes);
-        // A member without its votes must not run.
-        if paxos.acceptor.is_none() && paxos.entered.member(paxos.owner.identity).is_some() {
-            return Err(RestoreError::DamagedRecord);
-        }
+        let mut paxos = Self::with_log(recovered.log);
+        Self::resume(
+            recovered.votes,
+            &mut paxos,
+            &config,
+            stored,
+            applied,
+            seed,
+            now,
+        )?;
         paxos.advance();
         Ok(paxos)
+    }
+
+    #[inline(always)]
+    fn restore_into<'a>(
+        place: impl FnOnce(Self) -> Option<&'a mut Self>,
+        config: Config,
+        recovered: &mut Option<Self::Recovered>,
+        applied: LogIndex,
+        seed: u64,
+        now: Instant,
+    ) -> Result<(), RestoreError>
+    where
+        Self: 'a,
+    {
+        let missing = RestoreError::NoBeginning;
+        let paxos = in_own_frame(|| {
+            let replayed = recovered.as_mut().ok_or(missing)?;
+            let stored = (replayed.owner, replayed.log.configuration.epoch);
+            replayed.adopt(applied)?;
+            Self::resume(
+                mem::replace(&mut replayed.votes, multi::Recovered::blank()),
+                in_own_frame(|| place(Self::with_log(recovered.take()?.log))).ok_or(missing)?,
+                &config,
+                stored,
+                applied,
+                seed,
+                now,
+            )
+        })?;
+        paxos.advance();
+        Ok(())
     }
 
     fn recover(
@@ -165,7 +229,8 @@ where
     ) -> Result<Self, RecoverError> {
         let last = recovered.survivor()?.last.index;
         recovered.adopt(last)?;
-        let (mut paxos, _) = Self::reopen(&config, recovered, applied, seed, now)?;
+        let mut paxos = Self::with_log(recovered.log);
+        paxos.reopen(&config, recovered.owner, applied, seed, now)?;
         paxos.owner.group = GroupId::new(paxos.jitter.next_u64());
         (paxos.log.push_alone(paxos.owner.identity)).map_err(|it| paxos.log.explain(it))?;
         paxos.storage.is_full_record_due = true;

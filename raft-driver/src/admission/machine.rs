@@ -16,7 +16,6 @@ pub(crate) enum Machine<B, P, const N: usize> {
 pub(crate) trait Holder<B> {
     type Target: Protocol + ?Sized;
 
-    #[cfg(feature = "admission")]
     fn vacant(memory: B) -> Self;
     #[cfg(feature = "admission")]
     fn get(&self) -> &Self::Target;
@@ -26,7 +25,6 @@ pub(crate) trait Holder<B> {
 impl<B, P: Start<B>> Holder<B> for P {
     type Target = P;
 
-    #[cfg(feature = "admission")]
     #[inline(always)]
     fn vacant(memory: B) -> Self {
         Start::vacant(memory)
@@ -55,6 +53,13 @@ impl<B, P, const N: usize> Machine<B, P, N> {
             Machine::Member(raft) => Some(raft),
             Machine::Blank(..) => None,
         }
+    }
+
+    /// Makes this the given member, and returns it.
+    #[inline(always)]
+    pub(crate) fn insert(&mut self, member: P) -> Option<&mut P> {
+        *self = Machine::Member(member);
+        self.member_mut()
     }
 
     pub(crate) const fn member(&self) -> Option<&P> {
@@ -94,7 +99,6 @@ impl<B, P: Holder<B>, const N: usize> Machine<B, P, N> {
     }
 
     /// Not inlined, so that a member takes stack space only during this call, if at all.
-    #[cfg(feature = "admission")]
     #[inline(never)]
     pub(crate) fn vacate(&mut self, memory: B) {
         *self = Machine::Member(P::vacant(memory));

@@ -34,6 +34,10 @@ impl<const N: usize> Founders<N> {
 }
 
 impl<const N: usize> Admission<N> {
+    pub(crate) const fn without_seeds(_: NodeId, _: u64) -> Self {
+        Admission
+    }
+
     pub(crate) const fn new<B, P>(_: NodeId, _: u64, _: Origin<'_>, _: &Machine<B, P, N>) -> Self {
         Admission
     }

@@ -8,11 +8,8 @@ use raft_core::{ConfigBuilder, Raft, Ready, Recovered, Snapshot};
 
 use super::forward::send;
 use super::serve::Frames;
-use super::{
-    Buffer, Forward, Forwarding, Loaded, Node, Origin, Out, SnapshotState, complete, sizes,
-};
-use crate::admission::{Admission, Backoff, Blanks, Machine, newcomer};
-use crate::clients::Clients;
+use super::{Forward, Forwarding, Loaded, Node, Origin, Out, complete, sizes};
+use crate::admission::{Admission, Backoff, Machine, newcomer};
 use crate::disk::low_half;
 use crate::{Disk, Failure, Place, State};
 
@@ -23,33 +20,11 @@ where
     C: AsRef<[u8]>,
     W: AsMut<[Place<C>]>,
 {
-    /// Puts an uninitialised node into `slot`. Not inlined, so that it takes stack space only
-    /// during this call, if at all.
-    #[inline(never)]
-    pub(crate) fn uninit_in(slot: &mut Option<Self>, state: S, disk: D, places: W) -> &mut Self {
-        slot.insert(Node {
-            machine: Machine::Blank(None, Blanks::new()),
-            admission: Admission::without_seeds(NodeId::new(0), 0),
-            admitted: None,
-            disk,
-            state,
-            writing: None,
-            snapshots: SnapshotState::default(),
-            loaded: Loaded::default(),
-            frame: Buffer::new(),
-            chunk: Buffer::new(),
-            clients: Clients::new(places),
-            forward: Forward::new(0),
-            latest: Latest::default(),
-            has_amnesia: false,
-        })
-    }
-
     /// Starts an uninitialised node from the replayed records, or from the seeds if there were
     /// none. The state is that of their snapshot. The first write of a restarted node is a full
     /// record.
     #[inline(never)]
-    pub(crate) fn start_in(
+    pub(crate) fn resume_in(
         &mut self,
         (settings, frame_bytes, backoff): (ConfigBuilder, usize, Option<Backoff>),
         (seeds, founders): (&[NodeId], &[NodeId]),

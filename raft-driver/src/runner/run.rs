@@ -209,7 +209,7 @@ where
         let (mut places, mut slot) = (None, None);
         let places = Places::new_in(&mut places);
         let node = Node::<S, FRAME, MEMBERS>::uninit_in(&mut slot, state, disk, places);
-        node.start_in(
+        node.resume_in(
             (
                 settings.raft.clone(),
                 FRAME - OVERHEAD_BYTES,

@@ -80,7 +80,7 @@ const LINK_CONSTRUCTOR: &str = "4make";
 /// Replaying, building and serving. No function of one phase calls one of another.
 const PHASES: [&[&str]; 3] = [
     &["6Replay"],
-    &["9uninit_in", "8start_in", "6new_in", "3run4seal"],
+    &["9uninit_in", "9resume_in", "6new_in", "3run4seal"],
     &["4turn", "7network4take"],
 ];
 

@@ -237,6 +237,7 @@ pub(super) const PIECES: &[Piece] = &[
             "fresh_until",
             "resign",
             "with_persist_timeout",
+            "set_persist_timeout",
             "is_stalled",
             "enter",
             "lagging",

@@ -8,7 +8,7 @@ use super::{Piece, piece};
 
 /// All that a node has.
 const NODE: &[&str] = &[
-    "start",
+    "start_in",
     "handle",
     "execute",
     "read",
@@ -29,7 +29,7 @@ const NODE: &[&str] = &[
 /// The same with Multi-Paxos. A transfer of leadership is the one other call that the node does not
 /// make itself.
 const PAXOS_NODE: &[&str] = &[
-    "start",
+    "start_in",
     "handle",
     "execute",
     "read",
@@ -120,6 +120,7 @@ const MACHINE: &str = "Raft<[u8; 1024], 5>";
 
 pub(super) const PIECES: &[Piece] = &[
     piece("raft-driver", STATE, NODE).with(ITEMS),
+    piece("raft-driver", STATE, &["start"]).with(ITEMS).rest(),
     piece("raft-driver", MACHINE, LOOP)
         .with(ITEMS)
         .noted(" and a journal, for a loop without the crate"),
@@ -130,4 +131,5 @@ pub(super) const PIECES: &[Piece] = &[
         .with(ITEMS)
         .bare(" and a journal, for a loop without the crate and without these"),
     piece("paxos-driver", STATE, PAXOS_NODE).with(ITEMS),
+    piece("paxos-driver", STATE, &["start"]).with(ITEMS).rest(),
 ];
