@@ -1,10 +1,11 @@
 //! Timeouts that back off while disks or links are slower than the configured ones.
 
 use clocks::Duration;
-use raft_core::Role;
+use quorum::NodeId;
+use raft_core::{Change, Role, Standing};
 
 use crate::support::World;
-use crate::support::past::Past;
+use crate::support::past::{Past, seats};
 use crate::support::solo::{Msg, Solo, ack, append};
 
 /// Runs until a leader has committed an entry. The given nodes finish a write only every `period`
@@ -96,4 +97,46 @@ fn leader_on_slow_links_stays_while_a_quorum_answers_and_no_longer() {
     assert_eq!(solo.raft.backoff_factor(), 4);
     solo.tick(300);
     assert!(!solo.raft.is_leader(), "its last contact was 800 ms ago");
+}
+
+#[test]
+fn only_voter_learns_to_wait_for_a_slow_learner_and_promotes_it() {
+    let members = seats(&[(1, Standing::Voter), (2, Standing::Learner)]);
+    let mut solo = Past::new(1).members(members).start();
+    solo.tick(200);
+    solo.drain();
+    let promote = [Change::Promote(NodeId::new(2))];
+    // A learner that does not answer is no evidence.
+    for _ in 0..25 {
+        solo.tick(20);
+        solo.drain();
+    }
+    assert_eq!(solo.raft.backoff_factor(), 1);
+    // Each heartbeat is answered 25 heartbeats later, after 500 ms.
+    for round in 2..150 {
+        solo.tick(20);
+        solo.drain();
+        solo.say(2, solo.term(), ack(solo.last().0, round));
+    }
+    solo.raft.change(solo.now, &promote).unwrap();
+}
+
+#[test]
+fn reads_at_a_follower_learn_to_wait_for_two_slow_round_trips() {
+    let mut solo = Past::new(1).term(1).start();
+    let heartbeat = |solo: &mut Solo| solo.say(2, 1, append((0, 0), 0, 1, &[]));
+    heartbeat(&mut solo);
+    for timeout in [200, 400, 800] {
+        let _ = solo.raft.read(solo.now).unwrap();
+        for _ in 0..timeout / 20 {
+            assert_eq!(solo.ended(), []);
+            heartbeat(&mut solo);
+            solo.tick(20);
+        }
+        assert_eq!(solo.ended().len(), 1, "it times out after {timeout} ms");
+    }
+    // The election timeout is as short as ever.
+    solo.tick(200);
+    assert_eq!(solo.raft.role(), Role::PreCandidate);
+    assert_eq!(solo.raft.backoff_factor(), 1);
 }

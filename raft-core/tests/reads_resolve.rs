@@ -63,6 +63,8 @@ struct Asked {
     node: u64,
     life: u64,
     floor: u64,
+    /// The node's backoff factor at the time.
+    factor: u32,
 }
 
 struct Readers {
@@ -79,7 +81,13 @@ impl Readers {
         let floor = commits.collect::<Vec<_>>().into_iter().max().unwrap_or(0);
         let (now, life) = (self.world.now, self.world.host(node).starts);
         if let Ok(ticket) = self.world.raft(node).read(now) {
-            let asked = Asked { node, life, floor };
+            let factor = self.world.raft(node).backoff_factor();
+            let asked = Asked {
+                node,
+                life,
+                floor,
+                factor,
+            };
             assert!(self.open.insert(ticket, asked).is_none(), "made twice");
         }
     }
@@ -199,8 +207,9 @@ proptest! {
         for step in steps {
             readers.perform(step);
         }
-        // Whatever is open ends within the longest election timeout.
-        for _ in 0..200 {
+        // Whatever is open ends within the longest election timeout, with its backoff.
+        let factor = readers.open.values().map(|asked| asked.factor).max();
+        for _ in 0..200 * factor.unwrap_or(1) {
             readers.perform(Step::Pass(1));
         }
         prop_assert!(readers.open.is_empty(), "{} never ended", readers.open.len());

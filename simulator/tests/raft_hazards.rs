@@ -176,9 +176,7 @@ impl Judge<Plain> for Checker {
     }
 
     fn is_well(&self, group: &Group<'_, Plain>) -> bool {
-        // A learner is promoted only if it answers within the election timeout.
-        let is_slow = matches!(group.struck(), Some((Hazard::Slowdown, _)));
-        if !self.is_formed && (is_slow || (0..group.len()).any(|me| group.is_faulty(me))) {
+        if !self.is_formed && (0..group.len()).any(|me| group.is_faulty(me)) {
             return true;
         }
         let applied = self.states.last_key_value().map(|(_, state)| *state);

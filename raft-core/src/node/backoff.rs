@@ -6,15 +6,19 @@
 //! has given up, or its timeout expires while its own vote is being stored. Requests that no node
 //! answers are no evidence, so a healed partition recovers as quickly as without backoff.
 //!
-//! A follower returns to the configured timeouts at once, because heartbeats arrive at their usual
-//! interval however long they travel. A leader keeps the longer ones for check-quorum and reads,
-//! and halves them whenever a quorum answers quickly.
+//! A follower returns to the configured election timeout at once, because heartbeats arrive at
+//! their usual interval however long they travel. Its reads take two round trips, so their timeout
+//! backs off separately. A leader keeps the longer timeouts for check-quorum and reads, and halves
+//! them whenever a quorum answers quickly. A leader that is the only voter had no election to learn
+//! from. It goes by the answers of its learners, or it could never promote a slow one.
 //!
 //! The stickiness period, and with it the length of a lease, never changes.
 
-use clocks::Duration;
+use clocks::{Duration, Instant};
+use quorum::MemberSet;
 
 use super::{Node, Role};
+use crate::read::{Batch, Stage};
 
 /// The most times that the timeouts double. The default election timeout then reaches 8 to 16 s,
 /// which covers the writes that the default persist timeout allows.
@@ -27,18 +31,63 @@ pub(crate) struct Backoff {
     /// The running timeout has proved too short. One attempt can get many late answers, so they
     /// count once, when the next timeout starts.
     is_due: bool,
+    /// On a leader: a member has acknowledged a new round since the last heartbeat.
+    pub(super) has_answer: bool,
+    /// On a follower: the doublings of the timeout of reads.
+    pub(super) read_doublings: u8,
+}
+
+#[cfg_attr(target_pointer_width = "32", inline(never))]
+fn doubled(timeout: Duration, times: u8) -> Duration {
+    (0..times).fold(timeout, |it, _| it.saturating_add(it))
 }
 
 impl Node {
     /// The factor by which the configured timeouts are multiplied.
     pub(crate) const fn backoff_factor(&self) -> u32 {
-        1 << (self.sending.backoff.doublings & 31)
+        let backoff = self.sending.backoff;
+        1 << ((backoff.doublings | backoff.read_doublings) & 31)
     }
 
     /// `timeout` with the current backoff.
-    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn with_backoff(&self, timeout: Duration) -> Duration {
-        (0..self.sending.backoff.doublings).fold(timeout, |it, _| it.saturating_add(it))
+        doubled(timeout, self.sending.backoff.doublings)
+    }
+
+    /// How long a read may take.
+    pub(super) fn read_timeout(&self) -> Duration {
+        doubled(self.quorum_timeout(), self.sending.backoff.read_doublings)
+    }
+
+    /// On a leader: a member that has answered no round since this time counts as silent.
+    pub(super) fn silence_cutoff(&self) -> Instant {
+        self.now
+            .saturating_sub(match self.sending.backoff.doublings {
+                0 => self.config.election_timeout_min,
+                _ => self.quorum_timeout(),
+            })
+    }
+
+    /// On a follower: doubles the timeout of reads if the request in flight has used it up, although
+    /// the leader is still heard.
+    pub(super) fn back_off_reads(&mut self) {
+        let is_late = |it: &Batch| it.stage == Stage::Requested && it.deadline <= self.now;
+        let silence = self.now.saturating_since(self.election.started);
+        if self.reads.batches().iter().any(is_late)
+            && silence < self.config.election_timeout_min
+            && self.sending.backoff.read_doublings < DOUBLINGS_MAX
+            && !self.config.has_fixed_timeouts
+        {
+            self.sending.backoff.read_doublings += 1;
+        }
+    }
+
+    /// On a follower: halves it if a read with this deadline was confirmed in a quarter of it.
+    pub(super) fn decay_read_backoff(&mut self, deadline: Instant) {
+        let left = deadline.saturating_since(self.now).as_micros();
+        let is_quick = left >= self.read_timeout().as_micros() / 4 * 3;
+        let doublings = &mut self.sending.backoff.read_doublings;
+        *doublings = doublings.saturating_sub(is_quick.into());
     }
 
     /// Records evidence that the election timeout is too short, if `is_late`.
@@ -62,16 +111,33 @@ impl Node {
         }
     }
 
-    /// On a leader: halves the timeouts if half of the result would be enough.
-    pub(super) fn decay_backoff(&mut self) {
+    /// On a leader: halves the timeouts if half of the result would be enough. The only voter
+    /// doubles them if its learners answer, but all too late.
+    pub(super) fn adapt_backoff(&mut self) {
+        let has_answer = core::mem::take(&mut self.sending.backoff.has_answer);
         // Until its first commit, a leader's contact times may be only the time of its election.
-        if self.sending.backoff.doublings == 0 || !self.is_established() {
+        if !self.is_established() || self.config.has_fixed_timeouts {
             return;
         }
-        let silence = self.now.saturating_since(self.quorum_contact());
-        if silence.as_micros() <= self.quorum_timeout().as_micros() / 4 {
+        let peers = self.peers();
+        let others = MemberSet::from_bits(!peers.bits());
+        let is_alone = self.membership.voters.is_quorum(others);
+        if !is_alone && self.sending.backoff.doublings == 0 {
+            return;
+        }
+        let heard = |member| Some(self.slot(member)?.progress.heard_at);
+        let contact = match is_alone {
+            true => peers.iter().filter_map(heard).max().unwrap_or(self.now),
+            false => self.quorum_contact(),
+        };
+        let silence = self.now.saturating_since(contact).as_micros();
+        let timeout = self.quorum_timeout().as_micros();
+        if silence <= timeout / 4 && self.sending.backoff.doublings > 0 {
             self.sending.backoff.doublings -= 1;
             self.on_quorum_timeout();
+        } else if is_alone && has_answer && silence >= timeout {
+            self.sending.backoff.is_due = true;
+            self.apply_backoff();
         }
     }
 

@@ -142,6 +142,7 @@ impl Node {
         if ack.round > progress.round_acked {
             progress.round_acked = ack.round;
             progress.has_acked = true;
+            self.sending.backoff.has_answer = true;
             if let Some(started) = leader.round_starts.start_time(ack.round) {
                 progress.heard_at = progress.heard_at.max(started);
             }

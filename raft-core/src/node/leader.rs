@@ -104,14 +104,13 @@ impl Node {
         if self.request_quiescence() {
             return;
         }
-        let now = self.now;
-        self.decay_backoff();
+        self.adapt_backoff();
         self.open_heartbeat_round();
         match &mut self.role {
             Role::Leader(leader) => {
                 let round = leader.round;
                 self.arm_heartbeat();
-                let cutoff = now.saturating_sub(self.config.election_timeout_min);
+                let cutoff = self.silence_cutoff();
                 for slot in self.slots.iter_mut() {
                     slot.progress.on_heartbeat(round, cutoff);
                 }
@@ -253,6 +252,7 @@ impl Node {
         if is_new_round {
             progress.round_acked = ack.round;
             progress.has_acked = true;
+            self.sending.backoff.has_answer = true;
             if let Some(started) = leader.round_starts.start_time(ack.round) {
                 progress.heard_at = progress.heard_at.max(started);
             }

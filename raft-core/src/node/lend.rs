@@ -50,7 +50,7 @@ impl Node {
         }
         let (base, term) = (self.window.base().index, self.term());
         let bytes_max = self.batch_bytes_max();
-        let cutoff = self.now.saturating_sub(self.config.election_timeout_min);
+        let cutoff = self.silence_cutoff();
         for member in self.peers().iter() {
             let slot = self.slots.get_mut(member.index())?;
             if slot.is_witness() {

@@ -86,7 +86,7 @@ impl Node {
             },
             None => Stage::Gathering,
         };
-        let deadline = self.now.saturating_add(self.quorum_timeout());
+        let deadline = self.now.saturating_add(self.read_timeout());
         let ticket = self.reads.add(self.storage.nonce(), stage, deadline);
         if self.is_leader() {
             self.advance_reads();
@@ -341,10 +341,13 @@ impl Node {
             return None;
         }
         let (index, valid_until) = (reply.index, None);
-        for batch in self.reads.batches_mut() {
-            if batch.stage == Stage::Requested && batch.first == reply.number {
-                batch.stage = Stage::Confirmed { index, valid_until };
-            }
+        let mut batches = self.reads.batches_mut().iter_mut();
+        if let Some(batch) =
+            batches.find(|it| it.stage == Stage::Requested && it.first == reply.number)
+        {
+            batch.stage = Stage::Confirmed { index, valid_until };
+            let deadline = batch.deadline;
+            self.decay_read_backoff(deadline);
         }
         self.queue_read_request();
         None
@@ -357,6 +360,7 @@ impl Node {
         if !compiled::READS {
             return;
         }
+        self.back_off_reads();
         self.reads.expire(self.now, self.delivered);
         if self.is_leader() {
             self.advance_reads();
@@ -386,6 +390,7 @@ impl Node {
 
     /// Fails the unconfirmed reads after a change of leader.
     pub(super) fn fail_reads(&mut self) {
+        self.sending.backoff.read_doublings = 0;
         self.reads.fail_unconfirmed(ReadFailure::LeaderChanged);
     }
 

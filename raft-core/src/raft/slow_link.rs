@@ -16,12 +16,13 @@ use super::Raft;
 use crate::wire;
 
 impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
-    /// The factor, from 1 to 16, by which this node has lengthened its election timeout.
+    /// The factor, from 1 to 16, by which this node has lengthened its timeouts.
     ///
     /// It doubles when votes arrive after the node has given up, or its own vote takes a whole
-    /// timeout to store. It is 1 on a node that follows a leader. A leader applies it to
-    /// check-quorum, reads and transfers, and halves it whenever a quorum answers quickly. Leases
-    /// keep their length.
+    /// timeout to store. A leader applies it to check-quorum, reads, transfers and promotions, and
+    /// halves it whenever a quorum answers quickly. On a follower it applies only to reads: it
+    /// starts at 1, and doubles when one times out although the leader is heard. Leases keep their
+    /// length.
     pub fn backoff_factor(&self) -> u32 {
         self.view().backoff_factor()
     }

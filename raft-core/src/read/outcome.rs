@@ -58,7 +58,8 @@ impl ReadOutcome {
 pub enum ReadFailure {
     /// The leader changed or was lost. Retry when there is one.
     LeaderChanged,
-    /// The read was not confirmed, or its index not applied, within the longest election timeout.
+    /// The read was not confirmed, or its index not applied, within the longest election timeout,
+    /// times the [backoff factor](crate::Raft::backoff_factor).
     TimedOut,
     /// The node has become a witness, which votes but has no state machine to read: ask another
     /// member.
