@@ -300,3 +300,11 @@ fn an_idle_group_repeats_lost_checkpoint_votes() {
     stage.wait(100, ALL);
     assert!((0..4).all(|me| stage.replica(me).stable().is_some()));
 }
+
+#[test]
+fn a_transfer_ends_although_a_round_trip_exceeds_the_view_timeout() {
+    let mut net = with_late_member(2_000);
+    net.link = Box::new(|_, _| Some(ms(900)));
+    net.restart(3);
+    assert!(net.run_until(60_000, |net| net.executed()[3] >= 12));
+}

@@ -5,7 +5,8 @@
 //! member switches source if the current one is silent for a view timeout, sends wrong bytes, or
 //! takes too long. The first source gets one view timeout for the whole snapshot, and each slow
 //! source doubles the time for the next. So f slow sources cost at most 2^(f + 1) times the longer
-//! of the view timeout and an honest transfer.
+//! of the view timeout and an honest transfer. Any f + 1 silent sources include an honest one, so
+//! after that many both limits double: a round trip may take longer than the view timeout.
 //!
 //! Members keep only their stable snapshot, and a transfer restarts when its source moves on. The
 //! primary of a busy group therefore [pauses](super::pause) for it.
@@ -22,6 +23,8 @@ use crate::{Checkpoint, Digest, Instant, Keys, Party, Quorum, Replicated, Sequen
 
 /// The maximum number of chunks in flight.
 const PARTS_IN_FLIGHT_MAX: u8 = 16;
+/// How often silent sources double the timeouts. It bounds the delay after a long partition.
+const DOUBLINGS_MAX: u8 = 5;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(super) struct Transfer {
@@ -30,6 +33,8 @@ pub(super) struct Transfer {
     pub(super) since: Instant,
     /// How many sources were too slow.
     slow_sources: u8,
+    /// How many sent nothing in time.
+    silent_sources: u8,
     /// The retransmit intervals since the latest chunk.
     silent_ticks: u32,
     /// The limit on chunks in flight from `offset` on, and their current number. The limit grows
@@ -51,6 +56,7 @@ impl Transfer {
         source: 0,
         since: Instant::ZERO,
         slow_sources: 0,
+        silent_sources: 0,
         silent_ticks: 0,
         in_flight_max: 0,
         in_flight: 0,
@@ -189,6 +195,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
                 source: self.transfer.source,
                 since: self.transfer.since,
                 slow_sources: self.transfer.slow_sources,
+                silent_sources: self.transfer.silent_sources,
                 ..Transfer::NONE
             };
         }
@@ -278,11 +285,20 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             .retransmit_interval
             .saturating_mul(u64::from(transfer.silent_ticks));
         transfer.silent_ticks = transfer.silent_ticks.saturating_add(1);
-        let allowed = doubled(config.view_timeout, transfer.slow_sources);
+        let tries = u8::try_from(config.group.liars_max() + 1).ok();
+        let doublings = tries.and_then(|tries| transfer.silent_sources.checked_div(tries));
+        let timeout = doubled(
+            config.view_timeout,
+            doublings.unwrap_or(0).min(DOUBLINGS_MAX),
+        );
+        let allowed = doubled(timeout, transfer.slow_sources);
         let is_slow = now.saturating_since(transfer.since) >= allowed;
-        if is_slow || silence >= config.view_timeout {
+        if is_slow || silence >= timeout {
             let is_sending = is_slow && transfer.offset > 0;
             transfer.slow_sources = transfer.slow_sources.saturating_add(u8::from(is_sending));
+            transfer.silent_sources = transfer
+                .silent_sources
+                .saturating_add(u8::from(!is_sending));
             self.next_source();
         }
         if self.transfer.offset == 0 || self.transfer.silent_ticks > 1 {
@@ -309,6 +325,7 @@ impl<K: Keys, const F: usize, const W: usize, const C: usize, const B: usize>
             source,
             since: self.now(),
             slow_sources: self.transfer.slow_sources,
+            silent_sources: self.transfer.silent_sources,
             ..Transfer::NONE
         };
     }
