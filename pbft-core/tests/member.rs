@@ -231,7 +231,9 @@ impl Process for Member {
         loop {
             let (count, mut plan) = Self::plan(chance);
             match (hazard, plan.config.group.liars_max()) {
-                (Hazard::ForeignCluster | Hazard::ClockJump | Hazard::Slowdown, _) => {}
+                (Hazard::ForeignCluster | Hazard::ClockJump, _) => {}
+                // The default cap. The usual one of these runs is shorter than a slow view change.
+                (Hazard::Slowdown, _) => plan.config.view_timeout_max = ms(600_000),
                 (Hazard::Overload, _) => plan.liars = 0,
                 (_, 0) => continue,
                 (_, faulty_max) => plan.liars = faulty_max - 1,
@@ -260,7 +262,6 @@ impl Process for Member {
                 "Checksum each journal record, and do not start from a damaged one; \
                  `pbft-driver` with `Files` or `Flash` does.",
             ),
-            Hazard::SlowMember | Hazard::Slowdown => return None,
             _ => Response::Survives,
         })
     }

@@ -50,6 +50,7 @@ pub enum Hazard {
     /// [`Group::struck`](crate::Group::struck) reports, the links or the disk of a node that does
     /// not lead become 5 or 20 times slower. The clients must get at least a third of the answers
     /// that they get otherwise, in the same simulated time. They avoid that node in both cases.
+    /// The answers are counted from the 30th timeout of the run to the 60th.
     SlowMember,
     /// All links and disks become twenty times slower, so that a packet or a write takes about two
     /// timeouts. They stay so when the other faults stop, and the cluster must recover like that.

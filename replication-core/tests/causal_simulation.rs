@@ -14,6 +14,8 @@ const NO_RECOVERY: &str = "recovers-too-little";
 /// A planted bug: members do not relay messages.
 const NO_RELAY: &str = "no-relay";
 const MESSAGES_MAX: u32 = 40;
+/// The same in an overload. Only the first 64 have a bit.
+const OVERLOAD_MESSAGES_MAX: u32 = 200;
 
 /// A bit that identifies the message, and the bits of all that its sender had delivered. This
 /// tracks causality without vector clocks.
@@ -70,6 +72,9 @@ impl Process for Peer {
             Hazard::DuplicateId => "Run one process for each member index.",
             Hazard::ForeignCluster => "Keep the messages of other groups away.",
             Hazard::HungDisk => "Exclude a member that stays in `Broadcast::lagging`.",
+            Hazard::SlowMember => {
+                "A message keeps its place in the buffer until all have stored it, so exclude a slow member."
+            }
             _ => return Some(Response::Survives),
         }))
     }
@@ -106,7 +111,7 @@ impl Process for Peer {
             Input::Wish(name) => {
                 if self
                     .machine
-                    .broadcast((1 << name, bits(&self.log)))
+                    .broadcast((1_u64.checked_shl(*name).unwrap_or(0), bits(&self.log)))
                     .is_err()
                 {
                     out.tell(Fact::Full);
@@ -229,7 +234,13 @@ impl Judge<Peer> for Checker {
 
     fn wish(&self, group: &Group<'_, Peer>, chance: &mut Random) -> Option<(usize, u32)> {
         let wish = (chance.index(group.len()), self.wishes);
-        (self.wishes < MESSAGES_MAX && !group.is_calm() && chance.chance(400)).then_some(wish)
+        let count_max = match group.struck() {
+            // Save the messages for the time in which throughput is measured.
+            Some((Hazard::Overload, _)) if group.now().as_micros() < 3_000_000 => 0,
+            Some((Hazard::Overload, _)) => OVERLOAD_MESSAGES_MAX,
+            _ => MESSAGES_MAX,
+        };
+        (self.wishes < count_max && !group.is_calm() && chance.chance(400)).then_some(wish)
     }
 
     fn answered(&self, group: &Group<'_, Peer>) -> Vec<u64> {

@@ -43,6 +43,9 @@ pub(crate) struct Plan {
     /// leases.
     is_small: bool,
     copies_min: usize,
+    /// One write is open at a time. Several would overtake each other on these links, and the wait
+    /// for their retransmission would hide a slow member.
+    is_serial: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -273,8 +276,15 @@ impl Process for Peer {
             Plan {
                 is_small,
                 copies_min,
+                is_serial: false,
             },
         )
+    }
+
+    fn plan_for(hazard: Hazard, chance: &mut Random) -> (usize, Plan) {
+        let (members, mut plan) = Self::plan(chance);
+        plan.is_serial = hazard == Hazard::SlowMember;
+        (members, plan)
     }
 
     fn response(hazard: Hazard) -> Option<Response> {
@@ -288,7 +298,7 @@ impl Process for Peer {
             Hazard::DuplicateId => "Run one process for each member index.",
             Hazard::ForeignCluster => "Keep the messages of other chains away.",
             Hazard::Overload => "Queue the commands that `propose` refuses, in order of arrival.",
-            Hazard::SlowMember | Hazard::Slowdown => return None,
+            Hazard::SlowMember => "Every write passes through every member, so remove a slow one.",
             _ => return Some(Response::Survives),
         }))
     }

@@ -118,7 +118,6 @@ impl Process for Device {
     fn response(hazard: Hazard) -> Option<Response> {
         Some(match hazard {
             Hazard::DamagedRecord => Response::Stops,
-            Hazard::SlowMember | Hazard::Slowdown => return None,
             _ => Response::Survives,
         })
     }

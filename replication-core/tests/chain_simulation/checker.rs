@@ -102,6 +102,10 @@ impl Judge<Peer> for Checker {
     fn wish(&self, group: &Group<'_, Peer>, chance: &mut Random) -> Option<(usize, Wish)> {
         let me = 1 + chance.index(group.len() - 1);
         let is_overload = matches!(group.struck(), Some((Hazard::Overload, _)));
+        if group.plan.is_serial && !group.is_calm() {
+            let is_idle = self.order.len() == self.writes as usize;
+            return is_idle.then_some((1, Wish::Write(self.writes + 1)));
+        }
         Some(match chance.below(60) {
             // An operator may remove any member at any time.
             0 if !group.is_calm() && !is_overload => (0, Wish::Change(Step::Remove(member(me)))),

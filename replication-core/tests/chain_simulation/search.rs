@@ -21,6 +21,7 @@ fn small_world(
     let plan = Plan {
         is_small: true,
         copies_min: 1,
+        is_serial: false,
     };
     support::search::<Peer, Checker>((3, plan), bounds)
 }

@@ -4,7 +4,7 @@ use super::*;
 
 /// The history must stay short enough for the linearizability check.
 const OPERATIONS_MAX: usize = 30;
-const OVERLOAD_OPERATIONS_MAX: usize = 300;
+const OVERLOAD_OPERATIONS_MAX: usize = 1_500;
 
 /// The clients' history. Time counts completed operations, which is all that their order needs.
 #[derive(Clone, Default)]

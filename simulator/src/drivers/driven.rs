@@ -288,7 +288,9 @@ impl<S: Asked, P: Drivable> Process for Driven<S, P> {
                  at a follower end in `Unknown`, and a member that lags may never catch up.",
             ),
             Hazard::DamagedRecord => Response::Stops,
-            Hazard::HungDisk | Hazard::ClockJump => Response::Survives,
+            Hazard::HungDisk | Hazard::ClockJump | Hazard::SlowMember | Hazard::Slowdown => {
+                Response::Survives
+            }
             _ => return None,
         })
     }

@@ -49,11 +49,7 @@ pub fn verdicts<P: Process, J: Judge<P>>(count: u64) -> Vec<Verdict> {
         println!("{verdict}");
         verdict
     };
-    // The page shows it if a state machine declares nothing for the hazards of speed.
-    let is_pending =
-        P::response(Hazard::SlowMember).is_none() && P::response(Hazard::Slowdown).is_none();
-    let hazards = Hazard::every().filter(|hazard| !is_pending || Hazard::ALL.contains(hazard));
-    hazards.map(verdict).collect()
+    Hazard::every().map(verdict).collect()
 }
 
 fn passed<T>(result: Result<T, String>) -> T {
@@ -66,10 +62,6 @@ fn passed<T>(result: Result<T, String>) -> T {
 ///
 /// If the page has other rows for that state machine.
 pub fn check(rows: &[String]) {
-    let mut rows = rows.to_vec();
-    let missing = Hazard::every().count() - rows[0].matches(" | ").count();
-    rows[0] += &" open |".repeat(missing);
-    let rows = rows.as_slice();
     let lock = File::open(PAGE).expect("the page exists");
     lock.lock().expect("the page can be locked");
     let page = fs::read_to_string(PAGE).expect("the page can be read");
