@@ -6,7 +6,8 @@
 //!   [`read`] and [`transfer`].
 //! - Sending: [`pending`], [`outbox`], [`flow`], and the steady-state [`fast_path`].
 //! - Extensions: [`backoff`], [`broadcast`], [`capabilities`], [`change`], [`clock_correction`],
-//!   [`compaction_hold`], [`lend`] (catch-up from storage), [`quiescence`] and [`witness`].
+//!   [`compaction_hold`], [`failover`], [`lend`] (catch-up from storage), [`quiescence`] and
+//!   [`witness`].
 //!
 //! A *round* is a counter that the leader increments for each heartbeat or batch of reads.
 //! Followers echo it, which tells the leader how recent a response is.
@@ -26,6 +27,7 @@ mod clock_correction;
 pub(crate) mod command;
 mod compaction_hold;
 mod election;
+mod failover;
 mod fast_path;
 mod flow;
 mod follower;

@@ -180,6 +180,8 @@ pub(crate) struct Progress {
     pub(crate) has_acked: bool,
     /// Counts acknowledged heartbeats, to schedule capability handshakes.
     pub(crate) acked_heartbeats: u8,
+    /// The member was sent the leader's waiver of leases.
+    pub(crate) got_waiver: bool,
 }
 
 impl Progress {
@@ -198,6 +200,7 @@ impl Progress {
             got_chunks: false,
             has_acked: false,
             acked_heartbeats: 0,
+            got_waiver: false,
         }
     }
 }

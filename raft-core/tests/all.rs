@@ -16,6 +16,7 @@ mod capacities;
 mod damaged_snapshot;
 mod demotion;
 mod drafts;
+mod failover;
 mod flow;
 mod found_by_simulation;
 mod frames;

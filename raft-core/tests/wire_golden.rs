@@ -363,3 +363,16 @@ fn records_are_as_written() {
         .collect();
     assert_eq!(standings, [(1, Standing::Voter), (2, Standing::Incoming)]);
 }
+
+#[test]
+fn flag_4_of_a_handshake_waives_the_lease_of_its_own_term_only() {
+    for (flags, term, is_waived) in [(4, 2, true), (3, 2, false), (4, 1, false)] {
+        let (mut solo, mut frame) = (Past::new(1).start(), handshake());
+        (frame[1], frame[16]) = (flags, term);
+        solo.say(2, 2, append((0, 0), 0, 1, &[]));
+        let leader = NodeId::new(2);
+        solo.raft.handle_frame(solo.now, leader, &frame).unwrap();
+        solo.raft.handle_peer_down(solo.now, leader);
+        assert_eq!(solo.raft.leader().is_none(), is_waived);
+    }
+}

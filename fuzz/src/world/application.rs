@@ -72,10 +72,34 @@ impl World {
                 !matches!(raft.campaign(now), Err(CampaignError::Faulted(_))),
                 "never stopped"
             ),
+            peer if peer > HOSTS => self.report_leader_down(place),
             peer => raft
                 .handle_unreachable(now, NodeId::new(peer as u64))
                 .expect("never stopped"),
         }
         self.hosts[place].check();
+    }
+
+    /// The node gets its leader's waiver of leases, and then false evidence that the leader is down.
+    fn report_leader_down(&mut self, place: usize) {
+        let (now, mut buffer) = (self.now, [0; super::FRAME]);
+        let Some(leader) = self.hosts[place].raft.leader() else {
+            return;
+        };
+        // A copy makes the handshakes, because the hosts themselves send none.
+        let mut hosts = self.hosts.iter().map(|host| &host.raft);
+        let mut copy = hosts.find(|it| it.identity().node == leader).cloned();
+        let raft = &mut self.hosts[place].raft;
+        if let Some(copy) = &mut copy {
+            copy.waive_lease();
+            let ready = raft_core::Ready::Only(&[raft.identity().node]);
+            while let Ok(Some(draft)) = copy.poll_draft(now, ready, &mut buffer) {
+                let frame = draft.fill(0, &[]).map(|frame| &*frame.bytes);
+                if let Some(frame) = frame.filter(|it| raft_core::wire::version(it) == Some(2)) {
+                    raft.handle_frame(now, leader, frame).expect("a handshake");
+                }
+            }
+        }
+        raft.handle_peer_down(now, leader);
     }
 }

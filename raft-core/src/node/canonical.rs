@@ -31,7 +31,10 @@ impl Node {
         form.index(self.commit);
         form.index(self.delivered);
         form.deadline(self.election.sticky_until, self.now);
-        form.flag(self.is_sticky_by_old_clock());
+        let failover = self.sending.failover;
+        let failover =
+            u64::from(failover.is_lease_waived) << 1 | u64::from(failover.is_hurried) << 2;
+        form.put(u64::from(self.is_sticky_by_old_clock()) | failover);
         form.flag(self.dirty_since.is_some());
         form.flag(self.write.is_stalled);
         form.flag(self.is_quiet());
@@ -309,7 +312,7 @@ impl Node {
                 }
             }
             form.room(progress.room);
-            form.flag(progress.got_chunks);
+            form.put(u64::from(progress.got_chunks) | u64::from(progress.got_waiver) << 1);
             form.index(progress.commit_sent);
             form.round(progress.round_sent);
             form.round(progress.round_acked);

@@ -58,6 +58,7 @@ impl Node {
     }
 
     pub(super) fn enter_term(&mut self, term: Term) {
+        self.sending.failover.is_lease_waived = false;
         self.storage.enter_term(term);
         self.mark_dirty();
         self.become_follower();
@@ -95,6 +96,7 @@ impl Node {
         }));
         self.set_leader(Some(leader.node));
         self.reset_backoff();
+        self.end_hurry();
         self.handshake_with_unknown();
     }
 
@@ -200,6 +202,7 @@ impl Node {
         let Some(term) = self.term().next() else {
             return;
         };
+        self.sending.failover.is_lease_waived = false;
         self.storage.enter_term(term);
         let me = self.storage.identity;
         self.storage.vote_for(me);
@@ -272,6 +275,9 @@ impl Node {
             && request.last.is_up_to_date_with(self.window.last());
         if let Some(replies) = self.replies_to(sender) {
             (replies.pre_vote, replies.attempt) = (Some(granted), request.attempt);
+        }
+        if granted {
+            self.yield_to(sender);
         }
     }
 

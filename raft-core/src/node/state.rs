@@ -8,6 +8,7 @@ use heapless::Vec;
 use quorum::{Joint, Member, MemberSet};
 
 use super::backoff::Backoff;
+use super::failover::Failover;
 use super::rounds::RoundStarts;
 use super::transfer::Transfer;
 use crate::message::{ChunkAck, Reject};
@@ -152,6 +153,8 @@ pub(crate) struct Sending {
     pub(crate) is_idle: Hint,
     /// The driver uses an API that can send capability handshakes.
     pub(crate) has_handshakes: bool,
+    /// In [`Election`] it would add six bytes of padding.
+    pub(super) failover: Failover,
     /// The member to serve first. Sends go round-robin, so that no member is starved.
     pub(crate) cursor: u8,
     /// How long answers are awaited. In [`Election`] it would add six bytes of padding.

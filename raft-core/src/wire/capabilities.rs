@@ -14,12 +14,15 @@ const KIND_HANDSHAKE: u8 = 1;
 /// The sender requests a handshake in return.
 const FLAG_WANTS_REPLY: u8 = 1;
 const FLAG_WITNESSES: u8 = 2;
+/// The leader of the frame's term takes no lease in it.
+const FLAG_LEASE_WAIVED: u8 = 4;
 
 /// A member's capabilities, and whether it requests the receiver's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Handshake {
     pub(crate) capacity: Capacity,
     pub(crate) wants_reply: bool,
+    pub(crate) is_lease_waived: bool,
 }
 
 pub(crate) fn is_handshake(frame: &[u8]) -> bool {
@@ -43,6 +46,7 @@ impl Codec<'_, '_> {
         self.u32(&mut capacity.uncommitted_bytes_max);
         self.flag(&mut capacity.has_witnesses, FLAG_WITNESSES);
         self.flag(&mut handshake.wants_reply, FLAG_WANTS_REPLY);
+        self.flag(&mut handshake.is_lease_waived, FLAG_LEASE_WAIVED);
     }
 }
 
@@ -53,6 +57,7 @@ pub(crate) fn decode_handshake(frame: &[u8]) -> Result<(Sender, Handshake), Deco
     let mut handshake = Handshake {
         capacity: Capacity::unknown(0),
         wants_reply: false,
+        is_lease_waived: false,
     };
     codec.handshake(&mut handshake);
     if codec.is_truncated {

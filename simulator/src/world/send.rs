@@ -188,6 +188,10 @@ impl World {
         let decision = || Decision::Unreachable(number as u8, peer as u8);
         self.trace.decide(self.now, number, decision);
         let _ = raft.handle_unreachable(local, node(peer));
+        if self.swarm.lease_drift_ppm.is_some() {
+            // False evidence that the peer is down. With leases, the oracles allow it no effect.
+            raft.handle_peer_down(local, node(peer));
+        }
         self.oracles
             .on_step(number, || Input::Unreachable, &self.hosts)?;
         self.observe(number)?;

@@ -14,6 +14,10 @@ impl World {
     /// Delivers a node's handshake messages, after all its other messages are sent.
     #[inline(never)]
     pub(super) fn greet(&mut self, number: usize, local: Instant, ready: Ready<'_>) {
+        if let (Some(raft), Some(_)) = (&mut self.hosts[number].raft, self.swarm.lease_drift_ppm) {
+            // A leader with leases must waive nothing.
+            raft.waive_lease();
+        }
         let mut frame = core::mem::take(&mut self.frame);
         while let Some(raft) = self.hosts[number].raft.as_mut()
             && let Ok(Some(draft)) = raft.poll_draft(local, ready, &mut frame)

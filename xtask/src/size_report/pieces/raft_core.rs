@@ -114,6 +114,8 @@ pub(super) const PIECES: &[Piece] = &[
             "change_stickiness",
             "reconfigure",
             "cancel_transfer",
+            "waive_lease",
+            "handle_peer_down",
             "capacity",
             "common_capacity",
             "poll_frame",
