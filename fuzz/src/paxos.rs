@@ -177,9 +177,16 @@ impl Group {
                 node.handle_persist_abandoned();
             }
             12 if operation >> 4 == 15 => self.hosts[me].node.resign(),
+            12 if operation >> 4 == 14 => {
+                let node = &mut self.hosts[me].node;
+                if let Some(leader) = node.leader() {
+                    node.handle_peer_down(self.now, leader, node.ballot());
+                }
+            }
             6 | 7 => {
                 let passed = Duration::from_millis(u64::from(bytes.u8() % 32));
                 self.now = self.now.saturating_add(passed);
+                self.hosts[me].node.fail_over(self.now);
                 self.hosts[me].node.handle_timeout(self.now);
             }
             8 => self.persist(me, true),

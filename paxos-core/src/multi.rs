@@ -47,6 +47,7 @@ mod canonical;
 mod chain;
 mod clock;
 mod error;
+mod failover;
 mod frame;
 mod lead;
 mod lease;

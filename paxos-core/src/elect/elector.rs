@@ -5,6 +5,8 @@
 //! `config.patience`, the timeout. A *working leader* is a leader that reaches a
 //! quorum. `rule.read()` and `rule.write()` are the quorums of phases 1 and 2.
 
+mod probe;
+
 use clocks::{Duration, Instant, Jitter, Latest};
 use quorum::{Member, MemberSet, System};
 
@@ -96,6 +98,7 @@ impl<const N: usize> Elector<N> {
         self.observe(config, ballot);
         if self.leader < Some(ballot) {
             self.leader = Some(ballot);
+            self.round.probes.reset_count();
             (self.has_working_leader, self.rounds_to_sit_out) =
                 (false, self.rounds_to_sit_out.max(1));
         }
@@ -208,7 +211,7 @@ impl<const N: usize> Elector<N> {
             let round = self.request_round.get(to.index()).copied()?;
             let message = Message::Answer {
                 round,
-                leader: self.leader,
+                leader: self.leader.filter(|_| self.round.probes.count() == 0),
                 is_content: self.has_working_leader,
             };
             return Some(Transmit { to, message });
@@ -240,7 +243,7 @@ impl<const N: usize> Elector<N> {
 
     /// Evaluates the round's replies, and campaigns if no working leader is known.
     fn end_round<P: System, A: System>(&mut self, config: &Config<P, A>, can_lead: bool) {
-        let round = self.round;
+        let (round, followed) = (self.round, self.leader);
         let leads = can_lead && self.leads(config.me) && round.reported_leader <= self.leader;
         self.highest_seen = self.highest_seen.max(round.highest_reported);
         // Others may still follow this member's ballot from before a restart. It cannot resume that
@@ -260,6 +263,9 @@ impl<const N: usize> Elector<N> {
         } else {
             self.leader.is_some() && round.live_leader == self.leader
         };
+        if self.has_working_leader || self.leader != followed {
+            self.round.probes.reset_count();
+        }
         let can_win = can_lead
             && config.voters().contains(config.me)
             && config.rule.read().is_quorum(round.replied.union(me));
@@ -291,6 +297,7 @@ impl<const N: usize> Elector<N> {
         if ballot.is_some() {
             (self.leader, self.highest_seen) = (ballot, ballot);
             (self.has_working_leader, self.rounds_deferred) = (true, 0);
+            self.round.probes.reset_count();
         }
         ballot.is_some()
     }

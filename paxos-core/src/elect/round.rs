@@ -13,6 +13,7 @@ use crate::Ballot;
 pub(super) struct Round {
     pub(super) number: u32,
     pub(super) length: Length,
+    pub(super) probes: Probes,
     /// The highest ballot known at the start of the round. Its owner has had time to reply.
     pub(super) highest_at_start: Option<Ballot>,
     /// The members that have replied.
@@ -27,11 +28,37 @@ pub(super) struct Round {
     pub(super) highest_reported: Option<Ballot>,
 }
 
+/// The *probes*, short rounds that ask whether the leader is down, since it was last heard. The
+/// lowest bit says that the current round is one, and the others count them.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+#[cfg_attr(feature = "defmt", derive(defmt::Format))]
+pub(super) struct Probes(u8);
+
+impl Probes {
+    pub(super) const fn is_running(self) -> bool {
+        self.0 & 1 == 1
+    }
+
+    /// Above zero, this member takes the leader for down.
+    pub(super) const fn count(self) -> u8 {
+        self.0 >> 1
+    }
+
+    pub(super) const fn start(&mut self) {
+        self.0 = self.0.saturating_add(2) | 1;
+    }
+
+    pub(super) const fn reset_count(&mut self) {
+        self.0 &= 1;
+    }
+}
+
 impl Round {
     pub(super) fn next(&self, highest_at_start: Option<Ballot>) -> Self {
         Self {
             number: self.number.wrapping_add(1),
             length: self.length,
+            probes: Probes(self.probes.0 & !1),
             highest_at_start,
             ..Self::default()
         }

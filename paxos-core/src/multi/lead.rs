@@ -28,6 +28,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
             return;
         }
         self.read_clock(now);
+        self.elector.end_probe(&self.config, now);
         if self.elector.poll_timeout() <= now {
             // `gap` records that another member was ahead. Let that expire, because the member may
             // be down or faulty. The next campaign shows whether this member still lags.

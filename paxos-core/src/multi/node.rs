@@ -390,6 +390,7 @@ impl<V: Canonical + Clone + Eq, P: System, A: System, const N: usize, const W: u
                 check_entries(rest, Entry::<V>::take)?;
                 if self.follow(from, ballot) {
                     self.grant_lease(now);
+                    self.elector.acquit_leader();
                     self.pending.accepted |= wants_reply;
                     self.pending.round = round;
                     self.on_accept(first, chosen, ballot, rest);

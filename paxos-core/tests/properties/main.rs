@@ -11,6 +11,7 @@ mod egalitarian;
 mod elect;
 mod entering;
 mod epochs;
+mod failover;
 mod group;
 mod host;
 mod idle;

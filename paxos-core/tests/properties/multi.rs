@@ -163,7 +163,7 @@ impl Simulation {
     fn read(&mut self, index: usize) {
         let known = self.decided.len();
         let host = &mut self.hosts[index];
-        if host.node.is_fresh(self.now) {
+        if host.node.is_fresh(self.now) && waived(&host.node).is_none() {
             assert!(host.applied.len() >= known, "a stale lease read");
             self.reads[2] += 1;
         }
@@ -230,11 +230,20 @@ impl Simulation {
             6..=12 => {
                 self.now = self.now.saturating_add(Duration::from_millis(1));
                 for host in &mut self.hosts {
+                    host.node.fail_over(self.now);
                     host.node.handle_timeout(self.now);
                     host.survey.handle_timeout(self.now, &mut host.node);
                 }
             }
             13..=14 => self.apply(index),
+            15 if !is_fault_free && self.now.as_micros().is_multiple_of(3_000) => {
+                // False evidence that the leader is down.
+                for Host { node, .. } in &mut self.hosts {
+                    if let Some(leader) = node.leader() {
+                        node.handle_peer_down(self.now, leader, waived(node));
+                    }
+                }
+            }
             15 => self.transfer(index),
             16 => self.read(index),
             17..=18 => {
@@ -254,6 +263,11 @@ impl Simulation {
             }
         }
     }
+}
+
+/// The node's ballot, if its leader serves no lease reads in it.
+fn waived(node: &Node) -> Option<paxos_core::Ballot> {
+    node.ballot().filter(|it| it.round().is_multiple_of(3))
 }
 
 fn converged(seed: u64) -> Simulation {

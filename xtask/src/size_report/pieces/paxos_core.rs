@@ -236,6 +236,8 @@ pub(super) const PIECES: &[Piece] = &[
             "is_fresh",
             "fresh_until",
             "resign",
+            "handle_peer_down",
+            "fail_over",
             "with_persist_timeout",
             "set_persist_timeout",
             "is_stalled",
