@@ -17,6 +17,11 @@ pub struct Dialer {
     to: Option<NodeId>,
     failures: u32,
     attempt: Attempt,
+    /// The address of the latest handshake, and of the latest one that succeeded.
+    dialled: Option<SocketAddr>,
+    opened: Option<SocketAddr>,
+    /// The latter has refused a connection in this attempt.
+    is_refused: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -36,6 +41,9 @@ impl Dialer {
             to,
             failures: 0,
             attempt: Attempt::None,
+            dialled: None,
+            opened: None,
+            is_refused: false,
         }
     }
 
@@ -46,6 +54,7 @@ impl Dialer {
 
     /// A socket has connected to `remote`: begins the handshake, with the program's own part.
     pub fn connect(&mut self, now: Instant, remote: SocketAddr, application: &[u8]) -> Connection {
+        (self.dialled, self.is_refused) = (Some(remote), false);
         let is_legacy = self.attempt == Attempt::FallingBack;
         let legacy = self.peers.legacy().filter(|_| is_legacy);
         self.attempt = legacy
@@ -56,7 +65,18 @@ impl Dialer {
 
     /// The handshake has succeeded.
     pub fn handle_open(&mut self) {
-        self.failures = 0;
+        (self.failures, self.opened) = (0, self.dialled);
+    }
+
+    /// Whether the attempt that has just failed is evidence that the peer's process has ended. Ask
+    /// before [`handle_closed`](Self::handle_closed). Only this crate's transports find evidence.
+    ///
+    /// The address at which the peer last answered must have refused the connection, and the peer
+    /// must have no connection to this node. A timeout, a failed lookup and a refused handshake are
+    /// no evidence. A proxy or a firewall can still fake it, so nothing but speed may rest on it.
+    pub fn is_peer_down(&self) -> bool {
+        let is_silent = |to| !self.peers.state().speakers.contains(to);
+        self.is_refused && self.to.is_some_and(is_silent)
     }
 
     /// An attempt or a connection has ended. Returns how long to wait before the next, which is zero
@@ -70,7 +90,7 @@ impl Dialer {
 
     pub(super) fn pause(&mut self, closed: &Closed) -> Duration {
         let was_legacy = self.attempt == Attempt::Legacy;
-        self.attempt = Attempt::None;
+        (self.attempt, self.is_refused) = (Attempt::None, false);
         self.failures = self.failures.saturating_add(1);
         let longest = self.peers.settings().redial_time_max();
         match closed {
@@ -86,6 +106,19 @@ impl Dialer {
                 longest / PAUSE_STEPS * (1 << (self.failures - 1).min(PAUSE_STEPS.ilog2()))
             }
         }
+    }
+
+    /// A socket could not connect to `remote`.
+    #[cfg(any(feature = "tcp", feature = "tokio"))]
+    pub(super) fn handle_failed(
+        &mut self,
+        now: Instant,
+        remote: SocketAddr,
+        error: &std::io::Error,
+    ) -> Closed {
+        let is_refused = error.kind() == std::io::ErrorKind::ConnectionRefused;
+        self.is_refused |= is_refused && self.opened == Some(remote);
+        self.unreachable(now, remote, error)
     }
 
     /// No socket could connect to `address`. This is logged only after several attempts, because

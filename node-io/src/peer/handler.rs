@@ -43,6 +43,10 @@ pub trait Handler: Send + 'static {
     /// is also connected to this node.
     fn handle_contact(&mut self, _peer: NodeId, _contact: Contact) {}
 
+    /// There is [evidence](super::Dialer::is_peer_down) that a peer's process has ended. It comes
+    /// after the peer's last frame, and again after each refused dial. Only TCP reports it.
+    fn handle_peer_down(&mut self, _peer: NodeId) {}
+
     /// The node has to stop. This is called once, and no frame follows.
     fn handle_stop(&mut self, stop: Stop);
 }

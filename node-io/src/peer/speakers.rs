@@ -64,6 +64,11 @@ impl Speakers {
         Ok(self.tickets)
     }
 
+    /// Whether the node has a connection to this one.
+    pub(super) fn contains(&self, node: NodeId) -> bool {
+        self.speakers.contains_key(&node)
+    }
+
     /// Whether the node has a connection that uses the current protocol.
     pub(super) fn has_process(&self, node: NodeId) -> bool {
         let speaker = self.speakers.get(&node);

@@ -87,7 +87,7 @@ pub async fn dial(dialer: &mut Dialer, address: &str, application: &[u8]) -> Res
             let stream = match connected.await.map_err(io::Error::from).flatten() {
                 Ok(stream) => stream,
                 Err(error) => {
-                    failure = dialer.unreachable(Instant::now(), remote, &error);
+                    failure = dialer.handle_failed(Instant::now(), remote, &error);
                     break;
                 }
             };

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use harness::peer_histories::OldHandshake;
+use harness::ports::free_address;
 use node_io::peer::tcp::Reactor;
-use node_io::peer::{Greeting, Handler, History, Phase, Stop, push_frame};
+use node_io::peer::{Greeting, Handler, History, Peers, Phase, Stop, push_frame};
 use node_io::{ClusterId, NodeId};
 
 use super::{Pair, id, identity, node, settings, start};
@@ -21,10 +22,13 @@ const STEP: Duration = Duration::from_millis(1);
 struct Recorder {
     book: BTreeMap<NodeId, String>,
     frames: Vec<Vec<u8>>,
+    down: Vec<NodeId>,
+    dials: u32,
 }
 
 impl Handler for Recorder {
     fn address(&mut self, node: NodeId) -> Option<String> {
+        self.dials += 1;
         self.book.get(&node).cloned()
     }
 
@@ -34,6 +38,10 @@ impl Handler for Recorder {
 
     fn handle_frame(&mut self, _: NodeId, frame: &[u8]) {
         self.frames.push(frame.to_vec());
+    }
+
+    fn handle_peer_down(&mut self, peer: NodeId) {
+        self.down.push(peer);
     }
 
     fn handle_stop(&mut self, stop: Stop) {
@@ -55,10 +63,14 @@ impl Node {
         settings.frame_bytes_max = 64 << 20;
         settings.legacy = Some(Arc::new(OldHandshake::OneWay));
         let peers = start(identity(1, number), settings, History::default());
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        Self::at(&peers, ([127, 0, 0, 1], 0).into())
+    }
+
+    fn at(peers: &Peers, address: SocketAddr) -> Self {
+        let listener = TcpListener::bind(address).unwrap();
         Node {
             address: listener.local_addr().unwrap(),
-            reactor: Reactor::new(&peers, listener).unwrap(),
+            reactor: Reactor::new(peers, listener).unwrap(),
             seen: Recorder::default(),
         }
     }
@@ -236,4 +248,35 @@ fn a_large_frame_that_moves_slowly_keeps_its_connection() {
     }
     pair.exchange();
     assert!(pair.received == [vec![7; 1 << 20]]);
+}
+
+#[test]
+fn a_peer_is_down_once_its_known_address_refuses_and_its_own_connection_has_ended() {
+    let peers = node(1, 2);
+    // Node 2 sends from a reactor of its own, so its port can close alone, as that of a proxy can.
+    let [mut port, mut sender] = [(); 2].map(|()| Node::at(&peers, free_address()));
+    let [mut first, mut newcomer] = [1, 3].map(|it| Node::at(&node(1, it), free_address()));
+    first.seen.book.insert(id(2), port.address.to_string());
+    newcomer.seen.book = first.seen.book.clone();
+    sender.seen.book.insert(id(1), first.address.to_string());
+    first.reactor.send(id(2), b"there");
+    first.deliver(&mut port, 1);
+    sender.reactor.send(id(1), b"back");
+    sender.deliver(&mut first, 1);
+    drop(port);
+    for node in [&mut first, &mut newcomer] {
+        node.reactor.send(id(2), b"refused");
+        let dials = node.seen.dials;
+        while node.seen.dials < dials + 3 {
+            sender.poll(Duration::ZERO);
+            node.poll(STEP);
+        }
+        assert_eq!(node.seen.down, []);
+    }
+    drop(sender);
+    let is_reported = (0..60_000).any(|_| {
+        first.poll(STEP);
+        first.seen.down.contains(&id(2))
+    });
+    assert!(is_reported);
 }

@@ -133,6 +133,10 @@ impl Outgoing {
     pub(super) fn serve(&mut self, now: Instant, context: &mut Context, handler: &mut dyn Handler) {
         let advanced = self.advance(now, context, handler);
         if let Err(closed) = advanced.and_then(|()| self.write(now, context)) {
+            if self.addresses.len() <= 1 && self.dialer.is_peer_down() {
+                handler.handle_peer_down(self.node);
+                context.has_news = true;
+            }
             self.fail(now, &closed, context);
         }
     }
@@ -207,7 +211,7 @@ impl Outgoing {
                         socket.is_writable = false;
                         Ok(())
                     }
-                    Err(error) => Err(self.dialer.unreachable(now, remote, &error)),
+                    Err(error) => Err(self.dialer.handle_failed(now, *remote, &error)),
                 }
             }
             Step::Connected(socket, connection) => {
@@ -267,7 +271,7 @@ impl Outgoing {
             .last()
             .ok_or(Closed::Lost(ErrorKind::NotFound))?;
         let socket = TcpStream::connect(remote).and_then(|stream| Socket::new(stream, context));
-        let socket = socket.map_err(|error| self.dialer.unreachable(now, remote, &error))?;
+        let socket = socket.map_err(|error| self.dialer.handle_failed(now, remote, &error))?;
         self.step = Step::Connecting(socket, remote);
         self.deadline = now + context.peers.settings().dial_time_max();
         Ok(())

@@ -133,8 +133,9 @@ impl Reactor {
     }
 
     /// Flushes, and serves all connections until the timeout has passed. It returns early after it
-    /// has given `handler` frames or a stop, when it is [woken](Waker), and when a busy node has room
-    /// again. One call delivers at most 2 MiB from each peer, plus the frame that those complete.
+    /// has given `handler` frames, a peer that is down or a stop, when it is [woken](Waker), and when
+    /// a busy node has room again. One call delivers at most 2 MiB from each peer, plus the frame that
+    /// those complete.
     ///
     /// # Errors
     ///
