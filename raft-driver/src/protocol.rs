@@ -305,6 +305,11 @@ pub trait Protocol {
     /// Reports when transfers to or from these nodes last made progress. That may postpone an
     /// election, but must not count for a lease or a read.
     fn handle_contacts(&mut self, _contacts: &[(NodeId, Instant)]) {}
+    /// At the leader, in every turn: tells the members if it takes no lease.
+    fn waive_lease(&mut self) {}
+    /// There is evidence, which may be false, that this node's process has ended. That may hasten an
+    /// election, but must not shorten a lease.
+    fn handle_peer_down(&mut self, _now: Instant, _peer: NodeId) {}
 
     /// At the leader: appends encoded commands of its term, all or none, and returns the id of the
     /// first. It may refuse any run, whose commands are then [proposed](Self::propose) singly.

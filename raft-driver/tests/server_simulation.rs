@@ -9,6 +9,7 @@
 
 mod bundles;
 mod clients;
+mod failover;
 mod ledger;
 mod operator;
 mod regressions;
@@ -100,11 +101,13 @@ enum Operation {
     HangUnderLoad,
     /// After the faults, commands arrive that take longer than an election timeout to send.
     SlowLinks,
+    /// The transport says that a node's process has ended, which is mostly false.
+    Refusals,
 }
 
 impl Operation {
     /// Each operation, with the runs per thousand that include it. The rarest are costly.
-    const ALL: [(Self, u64); 10] = [
+    const ALL: [(Self, u64); 11] = [
         (Self::Snapshots, 300),
         (Self::InterruptBootstrap, 150),
         (Self::Origins, 300),
@@ -115,6 +118,7 @@ impl Operation {
         (Self::HangUnderLoad, 10),
         (Self::SlowLinks, 15),
         (Self::Sessions, 400),
+        (Self::Refusals, 200),
     ];
 
     fn draw(seed: u64) -> Vec<Self> {
@@ -139,6 +143,8 @@ impl Operation {
             Self::InterruptBootstrap | Self::HangUnderLoad | Self::SlowLinks | Self::Sessions => {
                 &[]
             }
+            Self::Refusals => &[Action::Refuse; 3],
+            Self::InterruptBootstrap | Self::HangUnderLoad | Self::SlowLinks => &[],
         }
     }
 }
@@ -238,6 +244,7 @@ const REQUIRED: &[&str] = &[
     "origin refused",
     "hung apply",
     "slow links",
+    "reported as down",
     "timeout with a reason",
 ];
 

@@ -204,6 +204,21 @@ where
         }
     }
 
+    /// Replaces a leader that is down, unless another voter has a longer log and will do so.
+    pub(super) fn fail_over(&mut self) {
+        let (now, leader) = (self.clock.now(), self.multi().and_then(Multi::leader));
+        if self.multi().is_none_or(|multi| now < multi.poll_timeout()) {
+            return;
+        }
+        let is_ahead = |peer: &Peer| peer.commit > self.commit_index() && self.answers(peer);
+        let mut voters = (self.entered.voters().iter()).filter(|it| Some(*it) != leader);
+        if !voters.any(|voter| self.peers.get(voter.index()).is_some_and(is_ahead))
+            && let Some(Acceptor { multi, .. }) = &mut self.acceptor
+        {
+            multi.fail_over(now);
+        }
+    }
+
     /// Expires a leadership transfer, and steps down if this node cannot lead. Runs once per
     /// heartbeat.
     pub(super) fn review_leadership(&mut self) {

@@ -260,6 +260,10 @@ where
 
     fn handle_timeout(&mut self, now: Instant) -> Result<(), HandleError> {
         self.observe(now);
+        // Only servers report that a peer is down.
+        if cfg!(feature = "std") {
+            self.fail_over();
+        }
         if let Some(Acceptor { multi, survey }) = &mut self.acceptor {
             multi.handle_timeout(self.clock.now());
             survey.handle_timeout(self.clock.now(), multi);
@@ -421,6 +425,15 @@ where
     fn handle_partial_frame(&mut self, now: Instant, from: NodeId) {
         self.observe(now);
         self.note_partial_frame(from);
+    }
+
+    fn handle_peer_down(&mut self, now: Instant, peer: NodeId) {
+        self.observe(now);
+        if let Some(member) = self.entered.position(peer).and_then(Member::new)
+            && let Some(Acceptor { multi, .. }) = &mut self.acceptor
+        {
+            multi.handle_peer_down(self.clock.now(), member, None);
+        }
     }
 
     fn handle_contacts(&mut self, contacts: &[(NodeId, Instant)]) {

@@ -24,6 +24,8 @@ pub(crate) struct Inbound {
     frames: Vec<(NodeId, Range<usize>)>,
     /// The long transfers that have advanced, each once.
     pub(crate) contacts: Vec<(NodeId, Contact)>,
+    /// The peers whose processes seem to have ended, and that have not connected since.
+    pub(crate) down: Vec<NodeId>,
 }
 
 impl Inbound {
@@ -36,6 +38,7 @@ impl Inbound {
     pub(crate) fn clear(&mut self) {
         self.frames.clear();
         self.contacts.clear();
+        self.down.clear();
         self.bytes.clear();
         self.bytes.shrink_to(KEPT_BYTES_MAX);
     }

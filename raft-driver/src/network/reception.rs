@@ -29,6 +29,7 @@ impl Handler for Reception {
     }
 
     fn handle_hello(&mut self, peer: &Greeting, remote: SocketAddr) -> Result<(), String> {
+        self.inbound.down.retain(|node| *node != peer.node());
         let address = match self.queue {
             None => peer.address.clone(),
             // An answer to the source also reaches a node that listens on all of its addresses.
@@ -61,6 +62,12 @@ impl Handler for Reception {
     fn handle_contact(&mut self, peer: NodeId, contact: Contact) {
         if !self.inbound.contacts.contains(&(peer, contact)) {
             self.inbound.contacts.push((peer, contact));
+        }
+    }
+
+    fn handle_peer_down(&mut self, peer: NodeId) {
+        if !self.inbound.down.contains(&peer) {
+            self.inbound.down.push(peer);
         }
     }
 

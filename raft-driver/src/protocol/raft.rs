@@ -89,6 +89,8 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
         fn poll_overtaking_heartbeat<'f>([&mut] self, to: NodeId, buffer: &'f mut [u8]) -> Option<&'f [u8]>;
         fn handle_partial_frame([&mut] self, now: Instant, from: NodeId);
         fn handle_contacts([&mut] self, contacts: &[(NodeId, Instant)]);
+        fn waive_lease([&mut] self);
+        fn handle_peer_down([&mut] self, now: Instant, peer: NodeId);
     }
 
     fn may_overtake(&self, frame: &[u8]) -> bool {

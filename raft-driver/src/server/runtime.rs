@@ -302,6 +302,9 @@ impl Loop {
             self.replica
                 .handle_frame(now, from, frame, &mut self.network)?;
         }
+        for &peer in &self.inbound.down {
+            self.replica.handle_peer_down(now, peer);
+        }
         self.inbound.clear();
         let mut mail = std::mem::take(&mut self.mail);
         self.shared.collect(&mut mail);

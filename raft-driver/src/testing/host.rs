@@ -169,6 +169,13 @@ impl Node {
         }
     }
 
+    pub(super) fn report_down(&mut self, peer: NodeId, now: u64) {
+        if let Some(process) = &mut self.process {
+            process.replica.handle_peer_down(process.clock(now), peer);
+            process.due = now;
+        }
+    }
+
     fn end(&mut self, stop: Stop) {
         let Some(mut process) = self.process.take() else {
             return;

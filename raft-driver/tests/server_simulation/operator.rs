@@ -41,6 +41,7 @@ pub(super) enum Action {
     Snapshot,
     Backup,
     Hang,
+    Refuse,
 }
 
 #[derive(Default)]
@@ -171,6 +172,12 @@ impl Operator {
             Action::Backup => self.backups.take(world, id),
             Action::Hang if self.hung.is_none() => self.hang(world, id, later + 24 * ELECTION_MIN),
             Action::Hang => {}
+            Action::Refuse => {
+                for observer in running.into_iter().filter(|_| self.random.chance(800)) {
+                    world.cluster.report_down(observer, id);
+                }
+                world.coverage.add("reported as down", 1);
+            }
         }
     }
 

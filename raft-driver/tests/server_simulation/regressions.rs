@@ -70,7 +70,7 @@ impl Scene {
     }
 
     /// Makes this many commands at node 1, with a pause after each.
-    fn load(&mut self, commands: u64, pause: Duration) {
+    pub(super) fn load(&mut self, commands: u64, pause: Duration) {
         for _ in 0..commands {
             drop(self.submit(1));
             self.cluster.run_for(pause);

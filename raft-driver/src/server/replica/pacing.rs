@@ -76,6 +76,13 @@ impl Replica {
         self.pacing.contacts.note(peer, now);
     }
 
+    /// A peer's process seems to have ended. Call it after the frames that arrived before.
+    pub(crate) fn handle_peer_down(&mut self, now: Instant, peer: NodeId) {
+        if let Some(raft) = self.machine.raft_mut() {
+            raft.handle_peer_down(now, peer);
+        }
+    }
+
     /// Tells the protocol which transfers are in progress.
     fn review_links(&mut self, link: &dyn Link) {
         let (pacing, env) = (&mut self.pacing, &self.env);
@@ -89,6 +96,7 @@ impl Replica {
         if !raft.is_leader() {
             return;
         }
+        raft.waive_lease();
         for node in raft.members().map(|seat| seat.identity.node) {
             if is_congested(link, node) {
                 pacing.congestions.note(node, env.now);

@@ -64,6 +64,12 @@ impl<S: StateMachine, P: Server> Cluster<S, P> {
         (self.host.network).push(NodeId::new(from), NodeId::new(to), frame, 0);
     }
 
+    /// Tells a node, if it runs, what TCP reports when the process of `peer` has ended.
+    pub fn report_down(&mut self, id: u64, peer: u64) {
+        let (position, now) = (self.position(id), self.host.network.now);
+        self.host.nodes[position].report_down(NodeId::new(peer), now);
+    }
+
     /// The frames on their way, each with its sender and receiver.
     pub fn frames(&self) -> impl Iterator<Item = (u64, u64, &[u8])> {
         let frames = self.host.network.in_flight.iter();
