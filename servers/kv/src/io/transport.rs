@@ -64,6 +64,8 @@ pub struct Link {
     reads: Cell<Version>,
     /// And up to which version it reads frames of `raft-core`.
     pub(crate) reads_frames: Cell<u8>,
+    /// And up to which version it reads the messages between Paxos nodes.
+    pub(crate) reads_messages: Cell<u8>,
 }
 
 impl Link {

@@ -246,6 +246,7 @@ impl Engine {
         let now = self.now();
         self.report_contacts(now);
         self.raft.handle_timeout(now)?;
+        self.raft.waive_lease();
         self.give_way(now);
         // Before a snapshot of the next leader can replace what they were to see.
         self.dismiss_reads();

@@ -22,6 +22,7 @@ mod amnesia;
 mod batch;
 mod catch_up;
 mod changes;
+mod failover;
 mod format;
 mod hear;
 mod machine;
@@ -119,6 +120,7 @@ pub struct Engine {
     /// Where the others are, by their own word.
     heard: BTreeMap<NodeId, Whereabouts>,
     suspects: Suspects,
+    waivers: failover::Waivers,
     ticket: Option<Ticket>,
     /// Some client found no room, or nobody who leads.
     has_stalled: bool,
@@ -164,6 +166,7 @@ impl Engine {
             transfer: Transfer::default(),
             heard: BTreeMap::new(),
             suspects: Suspects::default(),
+            waivers: failover::Waivers::default(),
             ticket: None,
             has_stalled: false,
             heir: None,

@@ -251,6 +251,9 @@ pub trait Replica: Debug {
     /// The node cannot go on.
     fn unreachable(&mut self, peer: NodeId) -> anyhow::Result<()>;
 
+    /// There is evidence, which may be false, that a peer's process has ended.
+    fn peer_down(&mut self, peer: NodeId);
+
     /// A peer has connected and said where it listens.
     fn greet(&mut self, hello: &Hello) {
         self.links().hint(hello);

@@ -3,6 +3,7 @@
 //! ```text
 //! hello:  has moved u8 | length u8, client address
 //! answer: latest version of operations u8 | latest version of frames of raft-core u8
+//!         | latest version of Paxos messages u8
 //! ```
 //!
 //! A later release may append to both.
@@ -56,6 +57,8 @@ pub struct Welcome {
     pub reads: Version,
     /// The latest version of frames of `raft-core` that it reads.
     pub frames: u8,
+    /// The latest version of the messages between Paxos nodes that it reads.
+    pub messages: u8,
 }
 
 impl Welcome {
@@ -63,11 +66,12 @@ impl Welcome {
     pub const OWN: Self = Self {
         reads: Version::LATEST,
         frames: wire::VERSION_MAX,
+        messages: 2,
     };
 
     /// kv's part of the answer.
-    pub fn encode(self) -> [u8; 2] {
-        [self.reads.number(), self.frames]
+    pub fn encode(self) -> [u8; 3] {
+        [self.reads.number(), self.frames, self.messages]
     }
 
     /// Reads kv's part of an answer. What is missing means the first version.
@@ -75,6 +79,7 @@ impl Welcome {
         Self {
             reads: bytes.first().copied().map_or(Version::FIRST, Version::new),
             frames: bytes.get(1).copied().unwrap_or(wire::VERSION),
+            messages: bytes.get(2).copied().unwrap_or(1),
         }
     }
 }
@@ -121,10 +126,18 @@ mod tests {
         };
         assert_eq!(decode(9, hello), Some(expected.clone()));
         assert_eq!(decode(9, FIXTURE), Some(expected));
-        let (reads, frames) = (Version::THIRD, 2);
-        assert_eq!(Welcome { reads, frames }.encode(), answer);
-        let longer = [answer, &[9]].concat();
-        assert_eq!(Welcome::decode(&longer), Welcome { reads, frames });
+        let released = Welcome {
+            reads: Version::THIRD,
+            frames: 2,
+            messages: 1,
+        };
+        assert_eq!(Welcome::decode(answer), released);
+        let current = Welcome {
+            messages: 2,
+            ..released
+        };
+        assert_eq!(current.encode(), [answer, &[2]].concat()[..]);
+        assert_eq!(Welcome::decode(&[answer, &[2, 9]].concat()), current);
     }
 
     #[test]

@@ -115,7 +115,7 @@ impl Legacy for Released {
     fn answer(&self, own: Result<&Greeting, &str>) -> Vec<u8> {
         match own {
             Ok(own) => {
-                let [reads, frames] = Welcome::decode(&own.application).encode();
+                let [reads, frames, _] = Welcome::decode(&own.application).encode();
                 let known = own.remembers.as_ref().map_or(0, |seen| seen.start);
                 [&[ACCEPT, 10, reads][..], &known.to_le_bytes(), &[frames]].concat()
             }
@@ -216,7 +216,7 @@ mod tests {
             };
             assert_eq!(len, bytes.len());
             answer.map(|answer| {
-                let Welcome { reads, frames } = Welcome::decode(&answer.application);
+                let Welcome { reads, frames, .. } = Welcome::decode(&answer.application);
                 let confirmation = released.confirmation(&answer);
                 (reads, frames, answer.remembers, confirmation.len())
             })

@@ -134,6 +134,11 @@ impl Replica for Engine {
         Ok(self.raft.handle_unreachable(now, peer)?)
     }
 
+    fn peer_down(&mut self, peer: NodeId) {
+        let now = self.now();
+        self.raft.handle_peer_down(now, peer);
+    }
+
     fn report(&mut self, done: Done) -> anyhow::Result<()> {
         self.report(done)
     }

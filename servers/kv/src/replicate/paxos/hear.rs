@@ -92,6 +92,7 @@ impl Engine {
                 self.succeed();
             }
             Body::TakeOver => {}
+            Body::Waiver(ballot) => self.waivers.received = self.waivers.received.max(Some(ballot)),
             Body::Acknowledged { incarnation, held } => {
                 let is_meant = incarnation == self.own.incarnation.value() && there.epoch == epoch;
                 if is_meant && self.machine.has_lost(Slot::new(held)) {

@@ -9,12 +9,16 @@
 //! ```
 
 use clocks::Canonical;
+use paxos_core::Ballot;
 use raft_core::Snapshot;
 
 use super::state::{State, encode_snapshot, take_snapshot};
 
 /// The longest piece of a snapshot.
 pub(super) const PIECE_BYTES_MAX: u64 = 512 * 1024;
+
+/// The version of these messages that has added [`Body::Waiver`].
+pub(super) const WAIVER_VERSION: u8 = 2;
 
 /// Where the sender of a message is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -42,6 +46,8 @@ pub(super) enum Body<'a> {
     TakeOver,
     /// In this epoch, this incarnation of yours has acknowledged every slot before `held`.
     Acknowledged { incarnation: u32, held: u64 },
+    /// The sender leads in this ballot, and serves no lease read in it.
+    Waiver(Ballot),
 }
 
 const FRAME: u8 = 1;
@@ -51,6 +57,7 @@ const FETCH: u8 = 4;
 const PIECE: u8 = 5;
 const TAKE_OVER: u8 = 6;
 const ACKNOWLEDGED: u8 = 7;
+const WAIVER: u8 = 8;
 
 /// What goes before the bytes that a body lends, if it lends any.
 pub(super) fn encode(whereabouts: Whereabouts, body: &Body<'_>) -> Vec<u8> {
@@ -73,6 +80,14 @@ pub(super) fn encode(whereabouts: Whereabouts, body: &Body<'_>) -> Vec<u8> {
             out.extend_from_slice(&offset.to_be_bytes());
         }
         Body::TakeOver => out.push(TAKE_OVER),
+        Body::Waiver(ballot) => {
+            out.push(WAIVER);
+            out.extend_from_slice(
+                ballot
+                    .to_bytes(&mut [0; Ballot::LEN_MAX])
+                    .unwrap_or_default(),
+            );
+        }
         Body::Acknowledged { incarnation, held } => {
             out.push(ACKNOWLEDGED);
             out.extend_from_slice(&incarnation.to_be_bytes());
@@ -103,6 +118,10 @@ pub(super) fn decode(bytes: &[u8]) -> Option<(Whereabouts, Body<'_>)> {
             }
         }
         TAKE_OVER => (Body::TakeOver, rest),
+        WAIVER => {
+            let (ballot, rest) = Ballot::take(rest).ok()?;
+            (Body::Waiver(ballot), rest)
+        }
         ACKNOWLEDGED => {
             let (incarnation, rest) = u32::take(rest).ok()?;
             let (held, rest) = u64::take(rest).ok()?;
@@ -141,8 +160,13 @@ mod tests {
         };
         let fixture = include_bytes!("../../../tests/specimens/paxos.acknowledged");
         assert_eq!(encode(whereabouts, &acknowledged), fixture);
+        let fixture = include_bytes!("../../../tests/specimens/paxos.waiver");
+        let epoch = paxos_core::Epoch::new(3).unwrap();
+        let waiver = Body::Waiver(Ballot::first(epoch, quorum::Member::new(1).unwrap()));
+        assert_eq!(encode(whereabouts, &waiver), fixture);
         for (body, lent) in [
-            (Body::Frame(b"frame"), &b"frame"[..]),
+            (waiver, &b""[..]),
+            (Body::Frame(b"frame"), b"frame"),
             (Body::Ask, b""),
             (Body::Offer(state), b""),
             (Body::Fetch(snapshot, 5), b""),

@@ -207,6 +207,10 @@ impl Replica for Engine {
         Ok(())
     }
 
+    fn peer_down(&mut self, peer: NodeId) {
+        self.handle_peer_down(peer);
+    }
+
     fn report(&mut self, done: Done) -> anyhow::Result<()> {
         self.report_done(done)
     }

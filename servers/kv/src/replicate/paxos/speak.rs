@@ -144,6 +144,7 @@ pub(super) fn send(links: &Links, here: Whereabouts, to: NodeId, body: &Body<'_>
         | Body::Offer(_)
         | Body::Fetch(..)
         | Body::TakeOver
+        | Body::Waiver(_)
         | Body::Acknowledged { .. } => &[],
     };
     link.push_parts(&[&message::encode(here, body), lent]);

@@ -28,6 +28,7 @@ impl Engine {
         let now = self.now();
         if now >= self.timeouts_from() {
             self.report_links();
+            self.fail_over(now);
             self.machine.handle_timeout(now);
             // A new round may have begun.
             self.report_links();
@@ -46,6 +47,7 @@ impl Engine {
         self.common.links.require(self.common.store.version());
         self.persist()?;
         self.transmit()?;
+        self.waive_lease();
         self.lend();
         self.speak_of_states();
         self.settle();

@@ -38,6 +38,7 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
             Ok((mut connection, welcome)) => {
                 debug!("connected to node {peer}");
                 link.reads_frames.set(welcome.frames);
+                link.reads_messages.set(welcome.messages);
                 link.connect(welcome.reads);
                 node.notify();
                 let closed = send(&mut connection, &link).await;
@@ -52,6 +53,9 @@ pub(super) async fn run(node: Rc<Node>, peer: NodeId, link: Rc<Link>) {
             Err(closed) => {
                 link.fail();
                 debug!("cannot reach node {peer}: {closed}");
+                if dialer.is_peer_down() {
+                    node.with_engine(|engine| engine.peer_down(peer));
+                }
                 closed
             }
         };
