@@ -58,8 +58,7 @@ impl Node {
     }
 
     pub(super) fn enter_term(&mut self, term: Term) {
-        self.sending.failover.is_lease_waived = false;
-        self.storage.enter_term(term);
+        self.store_term(term);
         self.mark_dirty();
         self.become_follower();
     }
@@ -202,8 +201,7 @@ impl Node {
         let Some(term) = self.term().next() else {
             return;
         };
-        self.sending.failover.is_lease_waived = false;
-        self.storage.enter_term(term);
+        self.store_term(term);
         let me = self.storage.identity;
         self.storage.vote_for(me);
         self.mark_dirty();

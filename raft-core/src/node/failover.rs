@@ -15,7 +15,7 @@ use quorum::{Member, MemberSet, NodeId};
 
 use super::{Hint, Node, Role, Timer};
 use crate::slot::WantsReply;
-use crate::types::{Identity, Round};
+use crate::types::{Identity, Round, Term};
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Failover {
@@ -26,6 +26,12 @@ pub(crate) struct Failover {
 }
 
 impl Node {
+    /// Raises the term, which ends the waiver.
+    pub(super) fn store_term(&mut self, term: Term) {
+        self.sending.failover.is_lease_waived = false;
+        self.storage.enter_term(term);
+    }
+
     /// Sends the waiver to each member after its first response, when the link is known to work. A
     /// member that restarts later asks for a handshake by itself.
     pub(crate) fn waive_lease(&mut self) {
