@@ -100,6 +100,18 @@ where
         }
     }
 
+    /// A node seems to be down. If it leads, any member becomes the source without the usual pause,
+    /// because the next leader may commit nothing until this node has caught up.
+    pub(super) fn give_up_source(&mut self, node: NodeId) {
+        self.catch_up.source.take_if(|source| source.node == node);
+        if self.leader == Some(node) {
+            let timeout = self.settings.election_timeout_min;
+            let long_ago = self.clock.now().saturating_sub(timeout);
+            self.leader_heard = self.leader_heard.min(long_ago);
+            self.tell_all();
+        }
+    }
+
     /// Whether `other` is in a later epoch. This node then fetches without waiting for a leader,
     /// because the next epoch may need this node to elect one.
     const fn is_behind_an_epoch(&self, other: Header) -> bool {

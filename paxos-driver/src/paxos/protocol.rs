@@ -434,6 +434,7 @@ where
         {
             multi.handle_peer_down(self.clock.now(), member, None);
         }
+        self.give_up_source(peer);
     }
 
     fn handle_contacts(&mut self, contacts: &[(NodeId, Instant)]) {

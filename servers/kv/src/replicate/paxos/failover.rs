@@ -13,7 +13,7 @@ use super::Engine;
 use super::message::{Body, WAIVER_VERSION};
 use super::speak::send;
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Waivers {
     /// The highest ballot whose leader has waived its lease.
     pub(super) received: Option<Ballot>,
