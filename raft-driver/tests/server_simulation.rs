@@ -144,7 +144,6 @@ impl Operation {
                 &[]
             }
             Self::Refusals => &[Action::Refuse; 3],
-            Self::InterruptBootstrap | Self::HangUnderLoad | Self::SlowLinks => &[],
         }
     }
 }
