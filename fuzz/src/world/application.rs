@@ -92,7 +92,8 @@ impl World {
         let raft = &mut self.hosts[place].raft;
         if let Some(copy) = &mut copy {
             copy.waive_lease();
-            let ready = raft_core::Ready::Only(&[raft.identity().node]);
+            let to = [raft.identity().node];
+            let ready = raft_core::Ready::Only(&to);
             while let Ok(Some(draft)) = copy.poll_draft(now, ready, &mut buffer) {
                 let frame = draft.fill(0, &[]).map(|frame| &*frame.bytes);
                 if let Some(frame) = frame.filter(|it| raft_core::wire::version(it) == Some(2)) {
