@@ -141,6 +141,23 @@ fn heartbeat_undoes_the_evidence_of_a_flapping_follower() {
     assert_eq!((world.leader(), world.raft(2).term()), (Some(1), term));
 }
 
+/// Node 2 is cut off from the leader, and two others lose it one after the other.
+#[test]
+fn pre_votes_granted_at_different_times_do_not_add_up() {
+    let mut world = group(5);
+    let term = world.raft(1).term();
+    world.cut = vec![(1, 2), (2, 1)];
+    report(&mut world, &[2], 1);
+    run(&mut world, 5);
+    for id in [3, 4] {
+        report(&mut world, &[id, 2], 1);
+        world.settle();
+        run(&mut world, 25);
+        assert_eq!(world.raft(2).term(), term);
+        assert_eq!(world.raft(id).leader(), Some(NodeId::new(1)));
+    }
+}
+
 #[test]
 fn evidence_against_a_follower_or_a_leader_of_an_older_release_is_ignored() {
     // The driver of `World` sends no waiver by itself.

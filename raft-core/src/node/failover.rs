@@ -62,8 +62,11 @@ impl Node {
             Role::Follower(Some(follower)) if follower.leader.node == peer => {
                 self.abandon_leader(peer);
             }
-            // A voter that refused may have got its own evidence since.
+            // A voter that refused may have got its own evidence since, and one that granted may
+            // hear the leader again. The attempt goes on, so answers on slow links still count.
             Role::PreCandidate(votes) if self.sending.failover.is_hurried => {
+                let me = self.membership.me.map(MemberSet::single);
+                votes.granted = me.unwrap_or_default();
                 votes.refused = MemberSet::EMPTY;
                 self.resend_vote_requests();
             }
