@@ -180,11 +180,9 @@ fn the_others_are_known_as_replicas_and_can_be_read_without_a_leader(protocol: &
         (client.call(&["KEYS", "*"]) == "a").then_some(())
     });
 
-    for (index, node) in nodes.iter_mut().enumerate() {
-        if index != follower {
-            node.kill();
-        }
-    }
+    // The leader dies last, so that it has no successor.
+    nodes[(follower + 1) % 3].kill();
+    nodes[leading].kill();
     wait_for("the loss", || {
         let info = client.call(&["CLUSTER", "INFO"]);
         info.starts_with("cluster_state:fail\r\n").then_some(())

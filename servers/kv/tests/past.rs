@@ -173,9 +173,9 @@ fn a_node_that_is_cut_off_says_so_once_and_a_file_gets_no_colours() {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio("raft", root.path());
     let last = (wait_for("a leader", || leader(&nodes)) + 1) % 3;
-    for index in (0..3).filter(|index| *index != last) {
-        nodes[index].kill();
-    }
+    // The leader dies last, so that it has no successor.
+    nodes[(last + 1) % 3].kill();
+    nodes[(last + 2) % 3].kill();
     let asks = || nodes[last].log().matches("now PreCandidate").count();
     wait_for("it to miss its leader", || (asks() > 0).then_some(()));
     let before = asks();
