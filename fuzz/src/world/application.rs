@@ -91,6 +91,8 @@ impl World {
         let mut copy = hosts.find(|it| it.identity().node == leader).cloned();
         let raft = &mut self.hosts[place].raft;
         if let Some(copy) = &mut copy {
+            // The first poll enables handshakes.
+            let _ = copy.poll_draft(now, raft_core::Ready::Only(&[]), &mut buffer);
             copy.waive_lease();
             let to = [raft.identity().node];
             let ready = raft_core::Ready::Only(&to);

@@ -26,7 +26,7 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
     /// usual delay. Otherwise the election timeout applies.
     ///
     /// False evidence is safe, and the leader's next message undoes it. The leader is replaced only
-    /// if a majority has evidence, or has timed out, at the same time.
+    /// if a majority has evidence, or has timed out, between two of these calls on one node.
     #[doc(alias = "failover")]
     pub fn handle_peer_down(&mut self, now: Instant, peer: NodeId) {
         self.node_and_memory().0.on_peer_down(now, peer);
