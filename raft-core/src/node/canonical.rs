@@ -31,9 +31,7 @@ impl Node {
         form.index(self.commit);
         form.index(self.delivered);
         form.deadline(self.election.sticky_until, self.now);
-        let failover = self.sending.failover;
-        let failover =
-            u64::from(failover.is_lease_waived) << 1 | u64::from(failover.is_hurried) << 2;
+        let failover = u64::from(self.sending.failover.0) << 1;
         form.put(u64::from(self.is_sticky_by_old_clock()) | failover);
         form.flag(self.dirty_since.is_some());
         form.flag(self.write.is_stalled);

@@ -176,7 +176,7 @@ impl Node {
                     Handshake {
                         capacity,
                         wants_reply,
-                        is_lease_waived: self.sending.failover.is_lease_waived,
+                        is_lease_waived: self.sending.failover.is_lease_waived(),
                     },
                 ));
             }

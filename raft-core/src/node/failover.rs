@@ -17,18 +17,33 @@ use super::{Hint, Node, Role, Timer};
 use crate::slot::WantsReply;
 use crate::types::{Identity, Round, Term};
 
+/// Two flags in one byte, since a second byte would add eight to the node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
-pub(crate) struct Failover {
+pub(crate) struct Failover(pub(super) u8);
+
+impl Failover {
     /// The leader of the current term is known to take no lease.
-    pub(super) is_lease_waived: bool,
+    const WAIVED: u8 = 1;
     /// Evidence has shortened the election timeout, and this node has not followed or yielded since.
-    pub(super) is_hurried: bool,
+    const HURRIED: u8 = 2;
+
+    pub(super) const fn is_lease_waived(self) -> bool {
+        self.0 & Self::WAIVED != 0
+    }
+
+    const fn is_hurried(self) -> bool {
+        self.0 & Self::HURRIED != 0
+    }
+
+    pub(super) const fn waive_lease(&mut self) {
+        self.0 |= Self::WAIVED;
+    }
 }
 
 impl Node {
     /// Raises the term, which ends the waiver.
     pub(super) fn store_term(&mut self, term: Term) {
-        self.sending.failover.is_lease_waived = false;
+        self.sending.failover.0 &= !Failover::WAIVED;
         self.storage.enter_term(term);
     }
 
@@ -38,7 +53,7 @@ impl Node {
         if !self.is_leader() || self.config.lease_share.is_some() || self.fault.is_some() {
             return;
         }
-        self.sending.failover.is_lease_waived = true;
+        self.sending.failover.waive_lease();
         for (position, slot) in self.slots.iter_mut().enumerate() {
             if !slot.progress.got_waiver
                 && slot.progress.round_acked > Round::ZERO
@@ -54,7 +69,7 @@ impl Node {
     }
 
     pub(crate) fn on_peer_down(&mut self, now: Instant, peer: NodeId) {
-        if self.fault.is_some() || !self.sending.failover.is_lease_waived {
+        if self.fault.is_some() || !self.sending.failover.is_lease_waived() {
             return;
         }
         self.observe_time(now);
@@ -64,7 +79,7 @@ impl Node {
             }
             // A voter that refused may have got its own evidence since, and one that granted may
             // hear the leader again. The attempt goes on, so answers on slow links still count.
-            Role::PreCandidate(votes) if self.sending.failover.is_hurried => {
+            Role::PreCandidate(votes) if self.sending.failover.is_hurried() => {
                 let me = self.membership.me.map(MemberSet::single);
                 votes.granted = me.unwrap_or_default();
                 votes.refused = MemberSet::EMPTY;
@@ -77,7 +92,7 @@ impl Node {
     fn abandon_leader(&mut self, leader: NodeId) {
         self.become_follower();
         self.election.sticky_until = self.now;
-        self.sending.failover.is_hurried = true;
+        self.sending.failover.0 |= Failover::HURRIED;
         if self.timers.is_set(Timer::Election) {
             let delay = self.campaign_delay(leader);
             (self.election.started, self.election.timeout) = (self.now, delay);
@@ -89,7 +104,8 @@ impl Node {
     /// Restores the whole election timeout, if evidence has shortened it.
     #[inline(never)]
     pub(super) fn end_hurry(&mut self) {
-        if core::mem::take(&mut self.sending.failover.is_hurried) {
+        if self.sending.failover.is_hurried() {
+            self.sending.failover.0 &= !Failover::HURRIED;
             self.arm_election();
         }
     }
@@ -110,12 +126,9 @@ impl Node {
     /// Leaves the election to an earlier candidate that this node has granted a pre-vote. It does so
     /// only once, since a candidate that cannot receive would otherwise prevent every election.
     pub(super) fn yield_to(&mut self, candidate: Identity) {
-        let Failover {
-            is_lease_waived,
-            is_hurried,
-        } = self.sending.failover;
+        let failover = self.sending.failover;
         // Without the waiver, a new term has begun.
-        if is_lease_waived && is_hurried && candidate.node < self.config.id {
+        if failover.is_lease_waived() && failover.is_hurried() && candidate.node < self.config.id {
             self.become_follower();
             self.end_hurry();
         }

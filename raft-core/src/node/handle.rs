@@ -76,8 +76,9 @@ impl Node {
         if is_handshake(frame) {
             let (sender, handshake) = decode_handshake(frame)?;
             if sender.group == self.storage.group {
-                self.sending.failover.is_lease_waived |=
-                    handshake.is_lease_waived && sender.term == self.term();
+                if handshake.is_lease_waived && sender.term == self.term() {
+                    self.sending.failover.waive_lease();
+                }
                 self.on_handshake(Identity::new(from, sender.incarnation), &handshake);
             }
             return Ok(());
