@@ -26,6 +26,7 @@
 //! Methods take the buffer as the argument `memory`, because [`Raft`](crate::Raft) owns it.
 
 mod configuration;
+mod resize;
 mod run;
 mod search;
 
@@ -68,8 +69,8 @@ pub(crate) struct Window {
     data_len: u32,
     /// The bytes that proposals must leave free.
     reserve: u32,
-    /// The longest reserved entry, which may also leave a gap at the end of the ring.
-    reserved_entry_max: u32,
+    /// The space that the driver has promised to add on demand, see [`resize`].
+    growth: u32,
 }
 
 /// Compares only the base and the last entry, not positions in the ring. The owner compares the
@@ -121,7 +122,7 @@ impl Window {
         offset_count: 0,
         data_len: 0,
         reserve: 0,
-        reserved_entry_max: 0,
+        growth: 0,
     };
 
     /// An empty window over a buffer of this length. The error is the minimum length.
@@ -147,7 +148,6 @@ impl Window {
             offset_count: to_u32(offsets)?,
             data_len: to_u32(data_len)?,
             reserve: to_u32(Self::reserve_bytes(members))?,
-            reserved_entry_max: to_u32(ENTRY_HEADER_BYTES + configuration_bytes_max(members))?,
             ..Window::NONE
         })
     }
@@ -183,8 +183,9 @@ impl Window {
     /// The largest proposal, header included, that an empty window accepts.
     pub(crate) fn entry_bytes_max(&self) -> usize {
         // Half, because the gap at the end of the ring can be as large. The smallest window holds
-        // twice the reserve, so this is never below `reserved_entry_max`.
-        (self.data_len.saturating_sub(self.reserve) / 2) as usize
+        // twice the reserve, so this is never below the longest reserved entry.
+        let data_len = self.data_len.saturating_add(self.growth);
+        (data_len.saturating_sub(self.reserve) / 2) as usize
     }
 
     /// The size of the entries in bytes.
@@ -218,7 +219,9 @@ impl Window {
         let Ok(size) = u32::try_from(size) else {
             return false;
         };
-        let gap = self.largest.max(size).max(self.reserved_entry_max);
+        // The longest reserved entry may also leave a gap at the end of the ring.
+        let reserved_max = self.configuration_bytes + low_half(ENTRY_HEADER_BYTES as u64);
+        let gap = self.largest.max(size).max(reserved_max);
         let needed = u64::from(self.used()) + u64::from(size) + u64::from(gap);
         needed + u64::from(self.reserve) <= u64::from(self.data_len)
     }

@@ -107,7 +107,7 @@ impl Node {
     /// Every proposal is checked against this node's own window anyway. So another voter's window
     /// sets a limit only if it is smaller.
     #[inline(never)]
-    pub(super) fn update_entry_limits(&mut self) {
+    pub(crate) fn update_entry_limits(&mut self) {
         let own = self.own_capabilities();
         let mut common = own;
         for slot in self

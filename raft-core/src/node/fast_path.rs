@@ -205,7 +205,7 @@ impl Node {
         let verified = self.storage.log_durable().at_most(follower.verified);
         let is_due =
             verified.get() > follower.verified_sent || follower.round > follower.round_sent;
-        let room = self.window.room();
+        let room = self.window.promised_room();
         let is_plain = follower.reject.is_none() && follower.chunk.is_none() && room > 0;
         if !is_due || !is_plain || !ready.has(follower.leader.node) {
             return None;

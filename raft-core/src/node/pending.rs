@@ -38,6 +38,6 @@ impl Node {
             || follower.reject.is_some()
             || follower.chunk.is_some()
             || ((follower.room_sent as usize) < frame
-                && follower.room_sent < self.window.room() / 2)
+                && follower.room_sent < self.window.promised_room() / 2)
     }
 }

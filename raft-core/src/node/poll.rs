@@ -153,7 +153,7 @@ impl Node {
             return None;
         }
         let verified = self.storage.log_durable().at_most(follower.verified);
-        let room = self.window.room();
+        let room = self.window.promised_room();
         if room == 0 && self.window.base().index < self.delivered {
             self.events.push(Event::WindowFull);
         }

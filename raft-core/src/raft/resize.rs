@@ -1,0 +1,22 @@
+//! A log window that grows and shrinks, which `raft-driver` uses on a host of many groups. Like
+//! [`adapter`](crate::adapter), it is not a stable API.
+
+use super::Raft;
+use crate::node::Node;
+
+#[doc(hidden)]
+impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
+    /// Moves the log window into `memory`, and says whether it fits there. If not, nothing has
+    /// changed. From now on the node announces a window of `bytes_max`, so the driver has to enlarge
+    /// it before a frame or a proposal needs that. Takes O(log window).
+    pub fn resize_window(&mut self, mut memory: B, bytes_max: usize) -> bool {
+        let (node, old): (&mut Node, _) = self.node_and_memory();
+        let Ok(window) = node.window.copy_into(old, memory.as_mut(), N, bytes_max) else {
+            return false;
+        };
+        node.window = window;
+        node.update_entry_limits();
+        self.memory = memory;
+        true
+    }
+}
