@@ -20,7 +20,7 @@ use crate::files::JOURNAL;
 pub(crate) const PROGRAM: &str = "raft-driver";
 /// Exists once the node has learned that it has lost acknowledged entries. Without it, a node that
 /// a supervisor restarts could vote before it is told again.
-const LOST: &str = "lost-entries";
+pub(crate) const LOST: &str = "lost-entries";
 /// Exists after another cluster has claimed this node's id and address. The next start then waits
 /// for that cluster before it acknowledges anything.
 const DISPLACED: &str = "displaced";

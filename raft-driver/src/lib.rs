@@ -65,6 +65,7 @@
 //! |---|---|
 //! | bootstrap, join, restore or recover a node | [`server::Builder`], [`server::Settings`] |
 //! | write, read, change members, make a backup | [`server::Handle`] |
+//! | run many groups in one process | [`server::host`] |
 //! | learn whether a failed command may have applied | [`server::Error`] |
 //! | monitor a node, and see why it waits | [`server::Status`], [`server::Event`] |
 //! | test your state without sockets | [`testing`] |

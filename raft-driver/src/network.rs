@@ -250,6 +250,16 @@ impl Network {
         self.bootstrap.as_ref().map_or(Ok(()), Bootstrap::check)
     }
 
+    /// The same for a host of many groups, which knows all hosts and their addresses.
+    pub(crate) fn follow_hosts(&mut self, cluster: GroupId, hosts: &BTreeMap<NodeId, String>) {
+        lock(&self.book).set_replicated(hosts);
+        self.bootstrap = None;
+        if let Some(peers) = &self.carrier.peers {
+            peers.set_cluster(ClusterId::new(cluster.value()));
+            peers.set_members(hosts.keys().copied());
+        }
+    }
+
     fn review(&mut self, now: Instant, raft: Option<&Machine>) {
         let mut members = self.roster.update(now, raft);
         members.extend(lock(&self.book).replicated().filter(|it| *it != self.id));

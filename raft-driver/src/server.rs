@@ -49,6 +49,7 @@ mod envelope;
 mod error;
 mod event;
 mod handle;
+pub mod host;
 pub(crate) mod job;
 mod keys;
 #[cfg(test)]

@@ -46,10 +46,12 @@
 mod check;
 pub(crate) mod cluster;
 mod host;
+mod hosts;
 mod network;
 
 pub use check::{Difference, DifferenceKind, check_state, check_state_by};
 pub(crate) use cluster::refuse_to_block;
+pub use hosts::Hosts;
 #[doc(hidden)]
 pub use network::Chaos;
 pub use node_io::testing::{Fault, SimulatedDirectory};

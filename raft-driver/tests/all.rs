@@ -23,6 +23,7 @@ mod cuts;
 mod directories;
 mod files;
 mod forwarding;
+mod hosts;
 mod lines;
 mod log;
 mod members;

@@ -23,7 +23,7 @@ use crate::network::{FRAME_BYTES_MIN, Protocol, Setup, TAG_BYTES, claim_address,
 use crate::protocol::Server;
 use crate::tcp::Options;
 
-fn wrong(why: String) -> io::Error {
+pub(super) fn wrong(why: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, why)
 }
 
@@ -44,13 +44,13 @@ fn wrong(why: String) -> io::Error {
 #[must_use]
 pub struct Builder<P> {
     name: String,
-    id: NodeId,
-    directory: PathBuf,
-    announce: Option<String>,
+    pub(super) id: NodeId,
+    pub(super) directory: PathBuf,
+    pub(super) announce: Option<String>,
     options: Options,
     has_tls: bool,
     transport: Option<Box<dyn Transport>>,
-    settings: Settings,
+    pub(super) settings: Settings,
     protocol: PhantomData<fn() -> P>,
 }
 
@@ -210,6 +210,14 @@ impl<P: Server> Builder<P> {
     }
 
     fn list(&self, members: &[(u64, impl ToString)]) -> io::Result<BTreeMap<NodeId, String>> {
+        let listed = self.addresses(members)?;
+        check_size(listed.len()).map(|()| listed)
+    }
+
+    pub(super) fn addresses(
+        &self,
+        members: &[(u64, impl ToString)],
+    ) -> io::Result<BTreeMap<NodeId, String>> {
         let mut listed = BTreeMap::new();
         for (id, address) in members {
             let address = address.to_string();
@@ -227,23 +235,23 @@ impl<P: Server> Builder<P> {
                 return Err(wrong(format!("the list of members has node {id} twice")));
             }
         }
-        check_size(listed.len()).map(|()| listed)
+        Ok(listed)
     }
 
-    fn program(&self) -> io::Result<String> {
+    pub(super) fn program_of(&self, prefix: &str) -> io::Result<String> {
         let name = &self.name;
         let is_plain = name
             .bytes()
             .all(|it| it.is_ascii_alphanumeric() || it == b'-');
         match is_plain && (1..=24).contains(&name.len()) && name.trim_matches('-') == name {
-            true => Ok(format!("{}-{name}", P::engine().prefix)),
+            true => Ok(format!("{prefix}-{name}")),
             false => Err(wrong(format!(
                 "the cluster's name {name:?} is not 1 to 24 ASCII letters, digits and inner hyphens"
             ))),
         }
     }
 
-    fn announced(&self) -> io::Result<String> {
+    pub(super) fn announced(&self) -> io::Result<String> {
         let address = self
             .announce
             .clone()
@@ -264,13 +272,48 @@ impl<P: Server> Builder<P> {
         }
     }
 
+    pub(super) fn network(
+        &mut self,
+        listed: &BTreeMap<NodeId, String>,
+        program: &str,
+        announce: String,
+    ) -> io::Result<Setup> {
+        Ok(Setup {
+            id: self.id,
+            protocol: self
+                .transport
+                .take()
+                .map_or(Protocol::Tcp, Protocol::Custom),
+            listen: self
+                .options
+                .listen
+                .clone()
+                .unwrap_or_else(|| announce.clone()),
+            security: self.options.security(self.id, program)?,
+            announce,
+            listed: listed
+                .iter()
+                .map(|(id, it)| (*id, [it.clone()].into()))
+                .collect(),
+            frame_bytes_max: FRAME_BYTES_LIMIT,
+            timeout: self
+                .settings
+                .election_timeout_max
+                .max(crate::network::TIMEOUT),
+        })
+    }
+
     fn start<S: StateMachine>(
-        self,
+        mut self,
         mut listed: BTreeMap<NodeId, String>,
         begin: Begin,
         state: S,
     ) -> io::Result<Handle<S>> {
-        let (id, program, announce) = (self.id, self.program()?, self.announced()?);
+        let (id, program, announce) = (
+            self.id,
+            self.program_of(P::engine().prefix)?,
+            self.announced()?,
+        );
         self.settings.check()?;
         if self.has_tls && self.transport.is_some() {
             return Err(wrong(
@@ -283,26 +326,7 @@ impl<P: Server> Builder<P> {
         let carried = self.transport.as_ref().map(|it| it.frame_bytes_max());
         // The network refuses a transport that carries less, and says so.
         let carried = carried.unwrap_or(usize::MAX).max(FRAME_BYTES_MIN) - TAG_BYTES;
-        let setup = Setup {
-            id,
-            protocol: self.transport.map_or(Protocol::Tcp, Protocol::Custom),
-            listen: self
-                .options
-                .listen
-                .clone()
-                .unwrap_or_else(|| announce.clone()),
-            security: self.options.security(id, &program)?,
-            announce,
-            listed: listed
-                .iter()
-                .map(|(id, it)| (*id, [it.clone()].into()))
-                .collect(),
-            frame_bytes_max: FRAME_BYTES_LIMIT,
-            timeout: self
-                .settings
-                .election_timeout_max
-                .max(crate::network::TIMEOUT),
-        };
+        let setup = self.network(&listed, &program, announce)?;
         let mut data = Data::open(&self.directory, &program, id)?;
         let storage = Storage::new(data.folder.clone());
         let found = Found::read(P::engine(), &storage, &self.settings);

@@ -153,6 +153,8 @@ pub enum Stop {
     Network(String),
     /// The Raft state machine has found one of its invariants broken.
     Internal(String),
+    /// On a [host](super::host::Host): its group was destroyed, or has moved to other hosts.
+    Gone,
 }
 
 impl Stop {
@@ -183,6 +185,9 @@ impl fmt::Display for Stop {
                 f,
                 "the node's thread has panicked with {text:?}; correct the program, and restart \
                  the node"
+            ),
+            Stop::Gone => f.write_str(
+                "its group was destroyed or has left this host; ask the host for the group again",
             ),
             Stop::Amnesia => crate::data::lost_entries().fmt(f),
             Stop::State(why) | Stop::Storage(_, why) | Stop::Network(why) => f.write_str(why),

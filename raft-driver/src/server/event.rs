@@ -84,7 +84,7 @@ impl Event {
             | Event::SnapshotSaved { .. }
             | Event::SnapshotSent { .. }
             | Event::SnapshotInstalled { .. }
-            | Event::Stopped(Stop::Shutdown) => tracing::info!(node, "{self}"),
+            | Event::Stopped(Stop::Shutdown | Stop::Gone) => tracing::info!(node, "{self}"),
             Event::Waiting(_)
             | Event::ChangeBlocked { .. }
             | Event::MemberUnreachable(_)

@@ -49,7 +49,7 @@ impl<S> fmt::Debug for Handle<S> {
     }
 }
 
-fn failed<T>(error: Error) -> Call<T> {
+pub(super) fn failed<T>(error: Error) -> Call<T> {
     let slot = Slot::new(None);
     slot.finish(Err(error));
     Call(slot)
@@ -338,6 +338,10 @@ impl<S: StateMachine> Handle<S> {
     }
 
     fn change(&self, change: &Change) -> Call<()> {
+        if self.node.host.is_some() {
+            let why = "the hosts choose this group's members and leader; use `Host::move_member`";
+            return failed(Error::Invalid(why.into()));
+        }
         self.call(|_| Request::Command(envelope::change(change)))
     }
 

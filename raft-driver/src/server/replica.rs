@@ -13,6 +13,7 @@ mod env;
 mod floor;
 mod forwarded;
 mod health;
+pub(super) mod hosted;
 mod incoming;
 mod local;
 mod membership;
@@ -348,7 +349,7 @@ impl Replica {
         let (now, env) = (self.env.now, &mut self.env);
         // It may have been removed and added again without learning of either. The member list
         // decides admission, so asking does no harm.
-        let is_cut_off = env.since(env.leader_heard) > env.election_max.saturating_mul(2)
+        let is_cut_off = env.silence(env.leader_heard) > env.election_max.saturating_mul(2)
             && self.machine.raft().is_some_and(|raft| !raft.is_leader());
         self.admission.is_in_doubt = env.format.has_envelopes && is_cut_off;
         let send = &mut |to, message: DriverMessage<'_>| env.send(link, to, message);

@@ -31,6 +31,8 @@ pub(super) enum Change {
     Demote(u64),
     Remove(u64),
     Transfer(Option<u64>),
+    /// On a host of many groups: these are the voters, unless a later revision has said otherwise.
+    Place(u64, Vec<u64>),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -42,6 +44,9 @@ pub(crate) struct Roster {
     /// header, where commit 14c6d6c0 does not look.
     #[serde(skip)]
     pub(super) floor: u8,
+    /// That of the last [`Change::Place`], or zero. A snapshot has it after the floor.
+    #[serde(skip)]
+    pub(super) revision: u64,
 }
 
 impl Roster {
@@ -113,7 +118,29 @@ impl Roster {
             }
             Change::Transfer(None) if voters == 1 => return Err(Refusal::LastVoter),
             Change::Transfer(None) => {}
+            Change::Place(revision, _) if *revision <= self.revision => {}
+            Change::Place(revision, voters) => {
+                let (address, is_voter) = (String::new(), true);
+                let listing = Listing { address, is_voter };
+                self.members = voters.iter().map(|id| (*id, listing.clone())).collect();
+                self.revision = *revision;
+            }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_with_an_old_catalog_brings_no_member_back() {
+        let (mut roster, group) = (Roster::default(), GroupId::new(1));
+        let (moved, old) = (Change::Place(5, vec![1, 4]), Change::Place(3, vec![1, 3]));
+        for change in [Change::Begin(BTreeMap::new()), moved, old] {
+            assert_eq!(roster.apply(group, false, &change), Some(Ok(())));
+        }
+        assert!(roster.members.keys().eq(&[1, 4]));
     }
 }

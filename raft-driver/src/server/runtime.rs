@@ -40,7 +40,7 @@ std::thread_local! {
     static IS_NODE_THREAD: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
 }
 
-fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
+pub(super) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
     // The node logs to the subscriber of the thread that has started it.
     let dispatch = tracing::dispatcher::get_default(Clone::clone);
     let is_global = dispatch.is::<tracing::subscriber::NoSubscriber>();
@@ -58,11 +58,26 @@ pub(crate) struct Running {
     /// Whether a text can be the address of a member.
     pub(crate) is_address: fn(&str) -> bool,
     pub(crate) thread: Option<JoinHandle<()>>,
+    /// For a replica on a host of many groups: that host, which runs it with or without handles.
+    pub(crate) host: Option<Arc<dyn Send + Sync>>,
+}
+
+impl Running {
+    pub(super) fn hosted(shared: Arc<Shared>, host: Arc<dyn Send + Sync>) -> Self {
+        Running {
+            shared,
+            is_address,
+            thread: None,
+            host: Some(host),
+        }
+    }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
-        self.shared.post(Mail::Shutdown);
+        if self.host.is_none() {
+            self.shared.post(Mail::Shutdown);
+        }
         if let Some(thread) = self.thread.take().filter(|_| !IS_NODE_THREAD.get()) {
             // It catches the panics of the node.
             let _ = thread.join();
@@ -114,6 +129,7 @@ pub(crate) fn start(
         shared,
         is_address,
         thread,
+        host: None,
     })
 }
 

@@ -120,9 +120,17 @@ impl Board {
 
 fn shutdown_result(stop: Stop) -> Result<(), Error> {
     match stop {
-        Stop::Shutdown | Stop::Removed => Ok(()),
+        Stop::Shutdown | Stop::Removed | Stop::Gone => Ok(()),
         stop => Err(Error::Stopped(stop)),
     }
+}
+
+/// What a replica on a host of many groups has in addition.
+pub(super) struct Hosting {
+    pub(super) group: String,
+    /// The queue of the whole host, and its limit. It takes the calls for which the group's own small
+    /// one has no room, so a group that is stuck cannot keep all calls out of the others.
+    pub(super) queue: (Arc<AtomicUsize>, usize),
 }
 
 pub(crate) struct Shared {
@@ -133,6 +141,7 @@ pub(crate) struct Shared {
     security: OnceLock<Security>,
     queued_bytes: Arc<AtomicUsize>,
     queue_bytes_max: usize,
+    pub(super) hosting: Option<Hosting>,
     pub(super) refused: AtomicU64,
     /// Commands that free no space are refused. Nothing is ordered by it.
     pub(super) is_state_full: AtomicBool,
@@ -157,6 +166,7 @@ impl Shared {
             security: OnceLock::new(),
             queued_bytes: Arc::default(),
             queue_bytes_max,
+            hosting: None,
             refused: AtomicU64::new(0),
             is_state_full: AtomicBool::new(false),
         }
@@ -180,13 +190,26 @@ impl Shared {
             command_bytes.saturating_add(OVERHEAD_BYTES),
             Ordering::Relaxed,
         );
-        let add = |used: usize| (used < self.queue_bytes_max).then(|| used.saturating_add(bytes));
-        if self.queued_bytes.fetch_update(order, order, add).is_err() {
+        let take = |queue: &Arc<AtomicUsize>, bytes_max| {
+            let add = |used: usize| (used < bytes_max).then(|| used.saturating_add(bytes));
+            queue.fetch_update(order, order, add).ok()?;
+            let used = Arc::clone(queue);
+            Some(Charge { used, bytes })
+        };
+        let charge = match &self.hosting {
+            None => take(&self.queued_bytes, self.queue_bytes_max),
+            Some(Hosting { queue, .. }) => {
+                let own = take(
+                    &self.queued_bytes,
+                    self.queue_bytes_max.saturating_sub(bytes),
+                );
+                own.or_else(|| take(&queue.0, queue.1))
+            }
+        };
+        if charge.is_none() {
             self.refused.fetch_add(1, order);
-            return None;
         }
-        let used = Arc::clone(&self.queued_bytes);
-        Some(Charge { used, bytes })
+        charge
     }
 
     /// Posts to the node's mailbox. A call fails here if the node no longer accepts any.
@@ -278,8 +301,14 @@ impl Shared {
         }
     }
 
-    pub(super) fn report(&self, event: Event) {
+    fn log(&self, event: &Event) {
+        let group = self.hosting.as_ref().map(|it| it.group.as_str());
+        let _span = group.map(|name| tracing::error_span!("group", name).entered());
         event.log(self.id);
+    }
+
+    pub(super) fn report(&self, event: Event) {
+        self.log(&event);
         let watchers = lock(&self.board).push(event);
         watchers.finish(&Ok(()));
     }
@@ -287,7 +316,7 @@ impl Shared {
     /// Takes no more calls, and says why to all that wait on the board.
     pub(super) fn close(&self, stop: &Stop) {
         let event = Event::Stopped(stop.clone());
-        event.log(self.id);
+        self.log(&event);
         let mut board = lock(&self.board);
         board.status.stop = Some(stop.clone());
         board.status.waiting = None;
@@ -298,6 +327,26 @@ impl Shared {
         lock(&self.mailbox).closed = Some(stop.clone());
         of_events.finish(&Ok(()));
         of_status.finish(&Ok(status));
+    }
+
+    /// For a replica that is not open: fails the waiting calls whose timeout is at most this.
+    pub(super) fn fail_waiting(&self, error: &Error, timeout_max: Duration) {
+        let is_due = |mail: &mut Mail| matches!(mail, Mail::Call(.., it) | Mail::Commands(_, it) if *it <= timeout_max);
+        let due: Vec<Mail> = lock(&self.mailbox).mail.extract_if(.., is_due).collect();
+        for mail in due {
+            match mail {
+                Mail::Call(_, reply, _) => reply.fail(error.clone()),
+                Mail::Commands(all, _) => all.calls.iter().for_each(|it| it.fail(error.clone())),
+                Mail::Done(_) | Mail::Shutdown => {}
+            }
+        }
+    }
+
+    /// Frees the memory of an idle group.
+    pub(super) fn trim(&self) {
+        let mut mailbox = lock(&self.mailbox);
+        mailbox.spares = Vec::new();
+        mailbox.mail.shrink_to_fit();
     }
 
     /// The node has released all that it held.

@@ -5,6 +5,7 @@ pub(super) mod index;
 pub(super) mod log;
 pub(super) mod receiver;
 pub(super) mod saver;
+pub(super) mod stream;
 
 use std::io::{self, Read};
 use std::sync::Arc;

@@ -5,7 +5,8 @@
 //! snapshot: format 1 | the state's version 1 | length 4 | header, by postcard | keys | the state
 //! ```
 //!
-//! The header ends with one byte for the version floor, unless that is zero.
+//! The header ends with one byte for the version floor, unless that is zero. On a host of many
+//! groups it ends with that byte and eight for the revision of the list of members.
 
 use std::any::Any;
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -159,7 +160,10 @@ impl<S: StateMachine> App for Typed<S> {
             let mut out = BufWriter::with_capacity(256 << 10, Summed(out, Default::default()));
             out.write_all(&[FORMAT, S::VERSION])?;
             let mut header = postcard::to_stdvec(&header).map_err(io::Error::other)?;
-            header.extend(Some(roster.floor).filter(|floor| *floor > 0));
+            header.extend(Some(roster.floor).filter(|floor| *floor > 0 || roster.revision > 0));
+            if roster.revision > 0 {
+                header.extend(roster.revision.to_le_bytes());
+            }
             write_section(&mut out, &header)?;
             Keys::write(&keys, &mut out)?;
             state.map_or(Ok(()), |state| state.write(&mut out))?;
@@ -233,6 +237,8 @@ fn load<S: StateMachine>(
     let (mut header, floor) = postcard::take_from_bytes::<Header>(&section)
         .map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
     header.roster.floor = floor.first().copied().unwrap_or(0);
+    let revision = floor.get(1..).and_then(|rest| rest.first_chunk());
+    header.roster.revision = revision.map_or(0, |it| u64::from_le_bytes(*it));
     let keys = Keys::read(&mut reader)?;
     reader.version = version;
     let state = match (extent, header.applied) {

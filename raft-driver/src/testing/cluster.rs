@@ -30,7 +30,7 @@ use crate::server::{Handle, Settings, StateMachine, Stop, check_size};
 
 std::thread_local! {
     /// How many clusters this thread has. None can move to another thread.
-    static CLUSTERS: Cell<usize> = const { Cell::new(0) };
+    pub(super) static CLUSTERS: Cell<usize> = const { Cell::new(0) };
 }
 
 /// Panics on a thread that has a cluster, which would stand still while the thread is blocked.

@@ -26,7 +26,7 @@ use crate::server::{Handle, Settings, StateMachine, Stop};
 /// The wall clock when a cluster begins: 2024-01-01 00:00:00 UTC.
 pub(super) const WALL_CLOCK_START: Duration = Duration::from_secs(1_704_067_200);
 /// A replica that asks this often in a row to be served at once would keep a real CPU busy.
-const SPINS_MAX: u32 = 10_000;
+pub(super) const SPINS_MAX: u32 = 10_000;
 
 /// How long each kind of job takes at least, in microseconds.
 type JobDelays = [u64; Job::KINDS.len()];
@@ -36,6 +36,7 @@ pub(super) fn handle_of<S: StateMachine>(shared: &Arc<Shared>, settings: &Settin
         shared: Arc::clone(shared),
         is_address: |_| true,
         thread: None,
+        host: None,
     };
     Handle::new(running, settings)
 }

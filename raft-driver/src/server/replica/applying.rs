@@ -125,6 +125,13 @@ impl Applying {
         outputs
     }
 
+    /// Frees the buffers if no job runs or waits, and says whether that is so.
+    pub(super) fn trim(&mut self) -> bool {
+        let idle = (self.applier.as_mut()).filter(|_| self.batch.items.is_empty());
+        idle.map(|applier| (applier.batch, self.batch) = Default::default())
+            .is_some()
+    }
+
     pub(super) fn purge(&mut self) {
         let is_over = |item: &Item| matches!(item, Item::Look(_, reply) if reply.is_done());
         self.batch.items.retain(|item| !is_over(item));

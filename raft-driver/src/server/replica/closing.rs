@@ -70,7 +70,7 @@ impl Replica {
                 self.store.log = Some(log);
             }
         }
-        let closed = self.store.log.as_mut().map(|log| log.journal.close());
+        let closed = (self.store.log).and_then(|log| Some(log.journal?.close()));
         closed.unwrap_or(Ok(())).map_err(Stop::storage)
     }
 }

@@ -46,6 +46,13 @@ impl Deadlines {
         self.calls.is_empty()
     }
 
+    /// Frees the memory of an idle group.
+    pub(super) fn trim(&mut self) {
+        if self.calls.is_empty() {
+            *self = Self::new();
+        }
+    }
+
     /// This call has no deadline any more.
     pub(super) fn lift(&mut self, reply: &Reply) {
         let found = self

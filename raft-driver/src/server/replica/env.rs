@@ -24,6 +24,8 @@ pub(super) struct Env {
     pub(super) wall_offset: u64,
     /// When the last frame of the leader arrived.
     pub(super) leader_heard: Instant,
+    /// On a host of many groups: when the group last fell quiet, and until when it was.
+    pub(super) quiet: Option<(Instant, Instant)>,
     pub(super) heartbeat: Duration,
     pub(super) election_min: Duration,
     pub(super) election_max: Duration,
@@ -33,7 +35,7 @@ pub(super) struct Env {
     pub(super) shared: Arc<Shared>,
     pub(super) counters: Counters,
     pub(super) jobs: VecDeque<Job>,
-    /// Room for the longest frame.
+    /// Room for the longest frame. A host of many groups lends its own for each turn.
     pub(super) frame: Vec<u8>,
     pub(super) message: Vec<u8>,
 }
@@ -58,6 +60,17 @@ impl Env {
         self.now.saturating_since(earlier)
     }
 
+    pub(super) const fn is_hosted(&self) -> bool {
+        self.quiet.is_some()
+    }
+
+    /// For how long a member that was last heard `at` has been silent. The time in which the group
+    /// was quiet does not count, unless the member was silent before.
+    pub(super) fn silence(&self, at: Instant) -> Duration {
+        let quiet = (self.quiet).filter(|(from, _)| at.saturating_add(self.election_max) >= *from);
+        self.since(quiet.map_or(at, |(_, until)| at.max(until)))
+    }
+
     pub(super) const fn after_election_min(&self) -> Instant {
         self.now.saturating_add(self.election_min)
     }
@@ -71,7 +84,7 @@ impl Env {
 
     /// The leader, unless it is another node that has been silent for an election timeout.
     pub(super) fn live_leader(&self, raft: &Machine) -> Option<NodeId> {
-        let is_live = raft.is_leader() || self.since(self.leader_heard) < self.election_max;
+        let is_live = raft.is_leader() || self.silence(self.leader_heard) < self.election_max;
         raft.leader().filter(|_| is_live)
     }
 
@@ -103,7 +116,7 @@ impl Env {
 
     /// At the leader: whether a member is this node, or has answered lately.
     pub(super) fn is_heard(&self, raft: &Machine, node: NodeId) -> bool {
-        let is_fresh = |it: MemberProgress| self.since(it.contact) < self.election_max;
+        let is_fresh = |it: MemberProgress| self.silence(it.contact) < self.election_max;
         node == raft.identity().node || raft.progress(node).is_some_and(is_fresh)
     }
 }

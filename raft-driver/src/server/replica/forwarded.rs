@@ -3,6 +3,8 @@
 //! A command has a number, and names the term that it is for; no node leads in one term twice. The
 //! messages are those of [`Node`](crate::Node), which keeps a shorter history in fixed memory.
 
+use std::collections::VecDeque;
+
 use clocks::Instant;
 use quorum::NodeId;
 use raft_core::{LogIndex, Term};
@@ -30,7 +32,10 @@ pub(super) enum Fate {
 struct Sender {
     node: NodeId,
     latest: Number,
-    fates: Vec<Fate>,
+    /// From the latest number backwards. Those beyond the end are absent.
+    fates: VecDeque<Fate>,
+    /// How many numbers are remembered, at most [`SPAN`].
+    span: u32,
 }
 
 #[derive(Default)]
@@ -66,25 +71,31 @@ impl Forwarded {
             self.senders.push(Sender {
                 node,
                 latest: number,
-                fates: vec![Fate::Absent; SPAN as usize],
+                fates: VecDeque::new(),
+                span: SPAN,
             });
         }
         let sender = self.senders.iter_mut().find(|it| is_it(it))?;
-        let place = |count: u32| (count % SPAN) as usize;
         let ahead = number.count.wrapping_sub(sender.latest.count);
         if ahead < 1 << 31 {
-            for step in 0..ahead.min(SPAN) {
-                *sender
-                    .fates
-                    .get_mut(place(number.count.wrapping_sub(step)))? = Fate::Absent;
-            }
-            sender.latest = number;
+            let added = ahead.min(SPAN);
+            sender.fates.truncate((SPAN - added) as usize);
+            (0..added).for_each(|_| sender.fates.push_front(Fate::Absent));
+            (sender.latest, sender.span) = (number, SPAN.min(sender.span + added));
         }
-        let is_remembered = sender.latest.count.wrapping_sub(number.count) < SPAN;
-        sender
-            .fates
-            .get_mut(place(number.count))
-            .filter(|_| is_remembered)
+        let back = sender.latest.count.wrapping_sub(number.count);
+        let back = (back < sender.span).then_some(back as usize)?;
+        if back >= sender.fates.len() {
+            sender.fates.resize(back + 1, Fate::Absent);
+        }
+        sender.fates.get_mut(back)
+    }
+
+    /// Frees the memory of an idle group. All numbers so far count as forgotten.
+    pub(super) fn trim(&mut self) {
+        for sender in &mut self.senders {
+            (sender.fates, sender.span) = (VecDeque::new(), 0);
+        }
     }
 }
 

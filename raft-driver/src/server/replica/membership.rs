@@ -60,7 +60,7 @@ pub(super) fn voters(raft: &Machine) -> impl Iterator<Item = NodeId> {
     voters.map(|seat| seat.identity.node)
 }
 
-fn is_settled(raft: &Machine) -> bool {
+pub(super) fn is_settled(raft: &Machine) -> bool {
     raft.configuration_index() <= raft.commit() && !raft.is_joint()
 }
 
@@ -141,7 +141,7 @@ impl Membership {
     }
 
     /// At the leader: the list, once no earlier leader's change can still be missing from it.
-    fn current_list(&self, raft: &Machine) -> Option<&Roster> {
+    pub(super) fn current_list(&self, raft: &Machine) -> Option<&Roster> {
         self.list(raft)
             .filter(|_| raft.is_leader() && raft.last_delivered().term == raft.term())
     }
@@ -312,7 +312,9 @@ impl Membership {
             }
         };
         let mut steps: Vec<(NodeId, Step)> = raft.members().filter_map(step).collect();
-        steps.sort_by_key(|(_, step)| !matches!(step, Step::Promote(_)));
+        // A host may drop several members at once. Without the silent ones the rest have a quorum.
+        let waits = |node| env.is_hosted() && env.is_heard(raft, node);
+        steps.sort_by_key(|(node, step)| (!matches!(step, Step::Promote(_)), waits(*node)));
         for (node, step) in steps {
             let changed = raft.change(env.now, &[step]).map(drop);
             if changed.is_ok() {
@@ -341,7 +343,7 @@ impl Membership {
                 Change::Transfer(None) => raft.term() > *term && raft.leader().is_some(),
                 Change::Remove(id) if is_removed && *id == raft.identity().node.value() => true,
                 _ if !is_settled(raft) => false,
-                Change::Begin(_) => true,
+                Change::Begin(_) | Change::Place(..) => true,
                 Change::Add(id, listing) if !listing.is_voter => standing(id).is_some(),
                 Change::Add(id, _) | Change::Promote(id) => standing(id) == Some(Standing::Voter),
                 Change::Demote(id) => standing(id).is_none_or(|it| it == Standing::Learner),

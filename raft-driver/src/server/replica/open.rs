@@ -42,6 +42,7 @@ use crate::server::storage::index::{Index, Summary};
 use crate::server::storage::log::{Log, stored_bytes};
 use crate::server::storage::receiver::Receiver;
 use crate::server::storage::saver::Saver;
+use crate::server::storage::stream::{Place, Records};
 use crate::server::{Settings, Stop};
 
 const REJOIN: &str = "start the node with an empty directory, and it joins again";
@@ -70,17 +71,19 @@ pub(crate) struct Parts {
 
 /// What the journal holds.
 pub(crate) struct Found {
-    journal: Journal<Storage>,
-    index: Index,
-    engine: Engine,
-    recovered: Box<dyn Stored>,
+    pub(super) journal: Records,
+    pub(super) index: Index,
+    pub(super) engine: Engine,
+    pub(super) recovered: Box<dyn Stored>,
+    /// On a host of many groups, whose handles exist before the replica is open.
+    pub(super) shared: Option<Arc<Shared>>,
 }
 
 fn invalid(why: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why)
 }
 
-fn unusable(error: RestoreError) -> io::Error {
+pub(super) fn unusable(error: RestoreError) -> io::Error {
     match error {
         RestoreError::ForeignRecord => invalid(
             "the journal belongs to another node; give each node a directory of its own".into(),
@@ -117,15 +120,16 @@ impl Found {
                 } else {
                     len as u64
                 };
-                index.push(position, number, bytes, Summary::of(&decoded));
+                index.push(Place::Batch(position), number, bytes, Summary::of(&decoded));
             }
         })?;
         replayed.map_err(unusable)?;
         Ok(Found {
-            journal,
+            journal: Records::Own(Box::new(journal)),
             index,
             engine,
             recovered,
+            shared: None,
         })
     }
 
@@ -146,8 +150,8 @@ impl Found {
         origin::is_new_cluster(begin, self.stored(), &mut storage.clone())
     }
 
-    pub(crate) fn close(mut self) -> io::Result<()> {
-        Ok(self.journal.close()?)
+    pub(crate) fn close(self) -> io::Result<()> {
+        Ok((self.journal.into_own()).map_or(Ok(()), |mut it| it.close())?)
     }
 }
 
@@ -301,6 +305,10 @@ impl Replica {
         let (settings, format, now) = (parts.settings, parts.format, Instant::ZERO);
         let mut config = settings.raft(parts.id).frame_bytes_max(parts.frame_bytes);
         config = config.commands_version(format.version.min(settings.version_held));
+        let is_hosted = found.shared.is_some();
+        if is_hosted {
+            config = config.quiet_after(settings.election_timeout_max.into());
+        }
         if settings.are_members_alike {
             config = config.members_alike();
         }
@@ -317,7 +325,8 @@ impl Replica {
         let mut verifier = Verifier::open(state.storage.clone())?;
         let seeds: Vec<NodeId> = parts.listed.keys().copied().collect();
         let is_new = found.is_new_cluster(&parts.begin, storage)?;
-        let mut origin = Origin::load(storage.clone(), found.stored(), parts.listed)?;
+        let own_files = (!is_hosted).then(|| storage.clone());
+        let mut origin = Origin::load(own_files, found.stored(), parts.listed)?;
         origin.check_owner(&*state.app)?;
         if let (Begin::Restore(path), false) = (&parts.begin, is_new) {
             origin.check_backup(path, format)?;
@@ -368,6 +377,7 @@ impl Replica {
         }
         let (files, quota) = (&state.storage, Quota::new(&settings, &*state.app)?);
         verifier.replayed = last;
+        let own_shared = || Arc::new(Shared::new(parts.id, settings.queue_bytes_max));
         let mut replica = Replica {
             admission,
             machine,
@@ -375,16 +385,17 @@ impl Replica {
                 now,
                 wall_offset: 0,
                 leader_heard: now,
+                quiet: is_hosted.then_some((now, now)),
                 heartbeat: settings.heartbeat_interval.into(),
                 election_min: settings.election_timeout_min.into(),
                 election_max: settings.election_timeout_max.into(),
                 settings: settings.clone(),
                 peers: Default::default(),
                 format,
-                shared: Arc::new(Shared::new(parts.id, settings.queue_bytes_max)),
+                shared: found.shared.unwrap_or_else(own_shared),
                 counters: Default::default(),
                 jobs: VecDeque::new(),
-                frame: vec![0; parts.frame_bytes],
+                frame: vec![0; if is_hosted { 0 } else { parts.frame_bytes }],
                 message: Vec::new(),
             },
             deadlines: Deadlines::new(),
@@ -394,7 +405,7 @@ impl Replica {
             incoming: Incoming::new(Receiver::new(files.clone(), format)),
             outgoing: Outgoing::new(Fetcher::new(found.journal.clone(), found.engine)),
             store: Store::new(
-                (Log::new(found.journal), found.index),
+                (Log::new(found.journal.into_own()), found.index),
                 (files.clone(), Saver::new(files.clone(), format)),
                 state.snapshot,
                 settings.snapshot_log_bytes_min,
@@ -410,7 +421,7 @@ impl Replica {
             closing: None,
             origin,
         };
-        if let Some(raft) = replica.machine.raft_mut().filter(|_| is_new) {
+        if let Some(raft) = replica.machine.raft_mut().filter(|_| is_new && !is_hosted) {
             replica.store.start(&mut replica.env, raft);
             while let Some(mut job) = replica.poll_job() {
                 job.run();

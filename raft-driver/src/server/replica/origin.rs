@@ -64,7 +64,8 @@ struct Fact {
 }
 
 pub(super) struct Origin {
-    storage: Storage,
+    /// `None` on a host of many groups, whose catalog has these facts.
+    storage: Option<Storage>,
     /// The last is the current one. During a recovery the lost cluster's comes before it, until the
     /// journal and the state have moved to the new cluster.
     facts: Vec<Fact>,
@@ -124,11 +125,12 @@ pub(super) fn is_new_cluster(
 impl Origin {
     /// The file of a directory without a journal is left over from an interrupted start.
     pub(super) fn load(
-        mut storage: Storage,
+        mut storage: Option<Storage>,
         records: Option<&dyn Replay>,
         addresses: BTreeMap<NodeId, String>,
     ) -> io::Result<Self> {
-        let bytes = records.map_or(Ok(None), |_| file::load(&mut storage, FILE))?;
+        let bytes = records.and(storage.as_mut());
+        let bytes = bytes.map_or(Ok(None), |storage| file::load(storage, FILE))?;
         let facts = bytes.map_or(Ok(Vec::new()), |bytes| postcard::from_bytes(&bytes));
         let unknown = |_| node_io::Error::damaged(FILE, 0, "it is unknown; upgrade this node");
         let mut origin = Origin {
@@ -168,7 +170,12 @@ impl Origin {
 
     fn store(&mut self) -> io::Result<()> {
         let bytes = postcard::to_stdvec(&self.facts).map_err(io::Error::other)?;
-        Ok(file::store(&mut self.storage, FILE, &bytes)?)
+        self.store_file(FILE, &bytes)
+    }
+
+    fn store_file(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        let storage = self.storage.as_mut();
+        Ok(storage.map_or(Ok(()), |it| file::store(it, name, bytes))?)
     }
 
     fn replace(&mut self, group: GroupId, began: Began) -> io::Result<()> {
@@ -231,7 +238,7 @@ impl Origin {
 
     /// Call it before the first record of a recovered cluster.
     pub(super) fn note_recovery(&mut self, raft: &Machine, lost: GroupId) -> io::Result<()> {
-        file::store(&mut self.storage, RECOVERED, &lost.value().to_le_bytes())?;
+        self.store_file(RECOVERED, &lost.value().to_le_bytes())?;
         let (cluster, began) = (raft.group().value(), Began::Recovered);
         self.facts.push(Fact { cluster, began });
         self.store()
@@ -307,7 +314,7 @@ impl Replica {
             origin.facts.drain(..origin.facts.len() - 1);
             origin.store()?;
         }
-        if let Some(Began::Restoring(_)) = origin.began() {
+        if let (Some(Began::Restoring(_)), Some(_)) = (origin.began(), &origin.storage) {
             origin.held = self.machine.take();
         }
         Ok(())

@@ -43,6 +43,8 @@ pub(super) struct Outgoing {
     unreadable: LogIndex,
     /// Whose chunks were read last, if the last job has read chunks.
     turn: Option<NodeId>,
+    /// The link is shared with other groups, so each job reads only one chunk's worth.
+    pub(super) takes_turns: bool,
 }
 
 impl Outgoing {
@@ -55,7 +57,14 @@ impl Outgoing {
             term: Term::ZERO,
             unreadable: LogIndex::ZERO,
             turn: None,
+            takes_turns: false,
         }
+    }
+
+    /// Frees the buffers if no job runs or waits, and says whether that is so.
+    pub(super) fn trim(&mut self) -> bool {
+        let idle = self.fetcher.as_mut().filter(|_| self.transfers.is_empty());
+        idle.map(|fetcher| fetcher.shrink()).is_some()
     }
 
     pub(super) fn snapshots(&self) -> impl Iterator<Item = Snapshot> {
@@ -181,14 +190,17 @@ impl Outgoing {
 
     /// Reads of old entries alternate with snapshot transfers, and the members take turns.
     fn next_task(&mut self, link: &dyn Link, store: &Store) -> Option<Task> {
+        let (chunks, loan_bytes) = match self.takes_turns {
+            true => (1, CHUNK_BYTES_MAX),
+            false => (CHUNKS_PER_READ, LOAN_BYTES_MAX),
+        };
         let ready = self.transfers.iter().filter(|(to, _)| !link.is_busy(**to));
-        let ranges =
-            ready.filter_map(|(to, it)| Some((*to, it.name, it.poll_range(CHUNKS_PER_READ)?)));
+        let ranges = ready.filter_map(|(to, it)| Some((*to, it.name, it.poll_range(chunks)?)));
         let range = ranges.min_by_key(|(to, ..)| Some(*to) <= self.turn);
         let loan = self.fetches.iter().position(|it| !link.is_busy(it.to()));
         if let Some(position) = loan.filter(|_| range.is_none() || self.turn.is_some()) {
             let fetch = self.fetches.remove(position)?;
-            let bytes_max = LOAN_BYTES_MAX.min(fetch.bytes_max() as usize);
+            let bytes_max = loan_bytes.min(fetch.bytes_max() as usize);
             self.turn = None;
             let plan = store.index.plan(fetch.after(), fetch.last(), bytes_max);
             return Some(Task::Loan(fetch, plan));

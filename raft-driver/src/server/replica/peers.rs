@@ -59,7 +59,7 @@ impl Env {
     /// The summary of a member that has sent one lately.
     pub(super) fn summary(&self, node: NodeId) -> Option<&Summary> {
         let (summary, at) = self.peers.heard.get(&node)?;
-        (self.since(*at) < self.summary_age_max()).then_some(summary)
+        (self.silence(*at) < self.summary_age_max()).then_some(summary)
     }
 
     /// Whether a member is known to lack the room for an entry with this payload.
@@ -114,7 +114,7 @@ impl Replica {
         };
         let (sent, due) = &mut env.peers.sent;
         sent.applied = summary.applied;
-        if mem::replace(sent, summary) == summary && env.now < *due {
+        if mem::replace(sent, summary) == summary && (env.now < *due || raft.is_quiet()) {
             return;
         }
         *due = env.now.saturating_add(env.election_min);

@@ -6,6 +6,8 @@
 //! later term was committed and it was not before that. The last rule needs the tag by which a node
 //! knows its own entries. Bare commands have none, and end as unknown instead.
 
+mod memory;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 
@@ -29,11 +31,10 @@ use crate::server::bundle::Bundle;
 use crate::server::call::{Phase, Reply};
 use crate::server::envelope::{self, Envelope};
 use crate::server::prelude::*;
+use memory::cost;
 
 /// How long a follower forwards nothing after the leader has refused a command.
 const PAUSE: Duration = Duration::from_millis(20);
-/// The accounted overhead of a forwarded command, in bytes.
-const OVERHEAD_BYTES: usize = 256;
 /// Forwarded commands without an answer take at most this much, and at most 32 frames.
 const SENT_BYTES_MAX: usize = 1 << 20;
 /// A longer command is not retransmitted. Its sender asks for its status instead.
@@ -77,10 +78,6 @@ pub(super) struct Proposals {
     clock: LeaderClock,
     /// The index of the last forwarded command that this node has proposed.
     pub(super) last_forwarded: LogIndex,
-}
-
-const fn cost(bytes: &[u8]) -> usize {
-    bytes.len() + OVERHEAD_BYTES
 }
 
 impl Proposals {

@@ -3,7 +3,7 @@
 
 use std::mem;
 
-use clocks::Instant;
+use clocks::{Duration, Instant};
 use raft_core::{ReadOutcome, ReadTicket};
 
 use super::env::Env;
@@ -19,6 +19,8 @@ pub(super) struct Reads {
     asked: Vec<Round>,
     /// All that was committed at this time has been delivered here.
     confirmed: Option<Instant>,
+    /// Each read keeps a group awake, so the followers of one that may fall quiet probe less often.
+    pub(super) probe_delay: Duration,
 }
 
 struct Round {
@@ -39,9 +41,18 @@ impl Reads {
         self.waiting.is_empty() && self.asked.is_empty()
     }
 
+    fn probe_interval(&self, env: &Env) -> Duration {
+        env.election_max.saturating_add(self.probe_delay)
+    }
+
+    /// A follower is quiet only while it has the leader's whole log.
+    pub(super) fn note_quiet(&mut self, now: Instant) {
+        self.confirmed = self.confirmed.map(|_| now);
+    }
+
     /// Whether no recent read has shown that this node has what is committed.
     pub(super) fn is_behind(&self, env: &Env) -> bool {
-        let age_max = env.election_max.saturating_add(env.stall_timeout());
+        let age_max = (self.probe_interval(env)).saturating_add(env.stall_timeout());
         env.format.has_envelopes && self.confirmed.is_none_or(|at| env.since(at) > age_max)
     }
 
@@ -49,7 +60,7 @@ impl Reads {
         if raft.is_established() {
             self.confirmed = Some(env.now);
         }
-        let (now, is_due) = (env.now, |at| env.since(at) >= env.election_max);
+        let (now, is_due) = (env.now, |at| env.since(at) >= self.probe_interval(env));
         let probes = self.asked.is_empty()
             && self.confirmed.is_none_or(is_due)
             && env.format.has_envelopes

@@ -145,7 +145,7 @@ impl Replica {
         // Shorter than the time after which such a leader steps down.
         let limit = env.election_min.saturating_div(4).saturating_mul(3);
         let silent = || {
-            let silent = Env::followers(raft).filter(|(_, it)| env.since(it.contact) > limit);
+            let silent = Env::followers(raft).filter(|(_, it)| env.silence(it.contact) > limit);
             let nodes = silent.map(|(node, _)| node);
             nodes.filter(|node| voters(raft).any(|voter| voter == *node))
         };
@@ -219,7 +219,7 @@ impl Replica {
                 has_joined: seat.is_some(),
                 is_voter: seat.is_some_and(|seat| seat.standing != Standing::Learner),
                 lag: progress.map(|it| raft.last().index.since(it.matched)),
-                silence: progress.map(|it| self.env.since(it.contact).into()),
+                silence: progress.map(|it| self.env.silence(it.contact).into()),
                 is_ready: match id == raft.identity().node {
                     true => Some(self.waiting().is_none()),
                     false => (self.env.peers.latest(id))

@@ -76,6 +76,8 @@ pub(super) struct Store {
     /// An entry has found no room in the window.
     pub(super) is_cramped: bool,
     is_disk_full: bool,
+    /// The host's journal is too long, so the log is to be dropped even if a member needs it.
+    pub(super) is_shedding: bool,
 }
 
 impl Store {
@@ -110,11 +112,22 @@ impl Store {
             requests: Vec::new(),
             is_cramped: false,
             is_disk_full: false,
+            is_shedding: false,
         }
     }
 
     pub(super) fn cancel(&self) {
         self.storage.cancel();
+    }
+
+    /// Frees the buffers if no job runs or waits, and says whether that is so.
+    pub(super) fn trim(&mut self) -> bool {
+        let is_idle = matches!(self.saving, Saving::Idle)
+            && self.saver.is_some()
+            && (self.planned, self.chores) == Default::default()
+            && !(self.is_wanted || self.is_shedding);
+        let idle = self.log.as_mut().filter(|_| is_idle);
+        idle.map(|log| log.batch = Default::default()).is_some()
     }
 
     pub(super) fn is_stalled(&self, env: &Env) -> bool {
@@ -174,7 +187,7 @@ impl Store {
         env.counters.journal_bytes += append.bytes;
         let is_full = append.summary.full.is_some();
         if let Some(name) = append.summary.replaces() {
-            self.chores.drop_before = None;
+            (self.chores.drop_before, self.is_shedding) = (None, false);
             if self.snapshot.is_none_or(|kept| kept.name.last != name.last) {
                 // A snapshot without bytes is the initial state, and need not have a file.
                 let is_sendable = true;
@@ -212,6 +225,7 @@ impl Store {
         let log_bytes = self.index.bytes_since(last);
         let is_long =
             log_bytes >= size.max(self.log_bytes_min) || self.quota.wants_snapshot(env, log_bytes);
+        let is_long = is_long || self.is_shedding;
         let content = match self.contained {
             _ if self.is_wanted => Content::Full,
             _ if !(is_long || is_requested || self.is_disk_full) || delivered <= last => {
@@ -337,7 +351,7 @@ impl Store {
             let next = env.now.saturating_add(env.election_max);
             self.quota.note_snapshot(kept.name.size, next);
         }
-        if mem::take(&mut self.is_disk_full) {
+        if mem::take(&mut self.is_disk_full) | mem::take(&mut self.is_shedding) {
             self.drop_until(index);
         }
         env.counters.snapshots_saved += 1;
@@ -345,6 +359,17 @@ impl Store {
             index: index.value(),
             bytes: kept.name.size,
         });
+    }
+
+    /// Drops the log before the snapshot, and asks for a snapshot if there is more to drop.
+    pub(super) fn shed(&mut self, delivered: LogIndex) {
+        self.drop_until(self.snapshot_index());
+        self.is_shedding = delivered > self.snapshot_index();
+    }
+
+    /// A host's journal may still have records that were dropped before the start.
+    pub(super) fn drop_unindexed(&mut self) {
+        self.chores.drop_before = self.index.cuts().next().map(|cut| cut.position);
     }
 
     fn drop_until(&mut self, index: LogIndex) {

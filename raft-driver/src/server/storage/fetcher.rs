@@ -2,14 +2,13 @@
 
 use std::io::{self, ErrorKind};
 
-use node_io::Journal;
-use node_io::journal::{Batch, Position};
+use node_io::journal::Batch;
 use node_io::snapshot::Reader;
 use quorum::NodeId;
 use raft_core::{ENTRY_HEADER_BYTES, Entries, EntryId, Fetch, Snapshot};
 
-use super::Storage;
 use super::index::Plan;
+use super::stream::{Place, Records};
 use crate::files::snapshots::file_of;
 use crate::protocol::Engine;
 use crate::server::prelude::*;
@@ -24,11 +23,20 @@ pub(crate) enum Task {
     },
 }
 
+impl Task {
+    pub(crate) const fn to(&self) -> NodeId {
+        match self {
+            Task::Loan(fetch, _) => fetch.to(),
+            Task::Chunks { to, .. } => *to,
+        }
+    }
+}
+
 pub(crate) struct Fetcher {
-    journal: Journal<Storage>,
+    journal: Records,
     engine: Engine,
     /// The batch that was read last, since one may serve many fetches.
-    batch: Option<(Position, Batch)>,
+    batch: Option<(Place, Batch)>,
     snapshot: Option<(Snapshot, Reader)>,
     pub(crate) task: Option<Task>,
     /// What was read.
@@ -45,7 +53,7 @@ fn missing() -> io::Error {
 }
 
 impl Fetcher {
-    pub(crate) fn new(journal: Journal<Storage>, engine: Engine) -> Self {
+    pub(crate) fn new(journal: Records, engine: Engine) -> Self {
         Fetcher {
             journal,
             engine,
@@ -67,6 +75,13 @@ impl Fetcher {
             None => Ok(EntryId::ZERO),
         };
         self.task = task;
+    }
+
+    /// Frees the buffers, unless they hold a result.
+    pub(crate) fn shrink(&mut self) {
+        if self.task.is_none() {
+            (self.batch, self.snapshot, self.bytes) = (None, None, Vec::new());
+        }
     }
 
     /// Reads at least one entry, and says which one they follow.

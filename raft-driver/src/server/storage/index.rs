@@ -7,9 +7,9 @@
 
 use std::collections::VecDeque;
 
-use node_io::journal::Position;
 use raft_core::{EntryId, LogIndex, Snapshot};
 
+use super::stream::Place;
 use crate::protocol::{CUT_SIZE, Record};
 use crate::server::prelude::*;
 
@@ -45,7 +45,7 @@ impl Summary {
 /// The entries of one record that no later record has replaced.
 #[derive(Clone, Copy)]
 pub(crate) struct Span {
-    pub(crate) position: Position,
+    pub(crate) position: Place,
     /// Which record of that batch it is.
     pub(crate) record: usize,
     pub(crate) last: LogIndex,
@@ -56,7 +56,7 @@ pub(crate) struct Span {
 pub(crate) struct Cut {
     pub(crate) name: Snapshot,
     pub(crate) configuration: Vec<u8>,
-    position: Position,
+    pub(crate) position: Place,
     /// [`Index::end`] after its record, whose entries were mostly written before.
     offset: u64,
 }
@@ -87,7 +87,7 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    pub(crate) fn push(&mut self, position: Position, record: usize, bytes: u64, summary: Summary) {
+    pub(crate) fn push(&mut self, position: Place, record: usize, bytes: u64, summary: Summary) {
         if summary.replaces().is_some() {
             self.spans.clear();
             self.cuts.clear();
@@ -124,7 +124,14 @@ impl Index {
     }
 
     pub(crate) fn cut(&self, index: LogIndex) -> Option<&Cut> {
-        self.cuts().rev().find(|cut| cut.name.last.index == index)
+        let cut = self.cut_until(index);
+        cut.filter(|cut| cut.name.last.index == index)
+    }
+
+    /// The last cut at or before `index`. A small window is cut thousands of times per snapshot.
+    fn cut_until(&self, index: LogIndex) -> Option<&Cut> {
+        let count = (self.cuts).partition_point(|cut| cut.name.last.index <= index);
+        self.cuts.get(count.checked_sub(1)?)
     }
 
     /// The entry that the log on disk follows.
@@ -134,14 +141,13 @@ impl Index {
 
     /// The bytes on disk from the last cut at or before `index` on.
     pub(crate) fn bytes_since(&self, index: LogIndex) -> u64 {
-        let cut = self.cuts().rev().find(|cut| cut.name.last.index <= index);
-        cut.or(self.cuts.front())
-            .map_or(0, |cut| self.end - cut.offset)
+        let cut = self.cut_until(index).or(self.cuts.front());
+        cut.map_or(0, |cut| self.end - cut.offset)
     }
 
     /// Forgets all before the last cut at or before `index`, and says where the journal then begins.
-    pub(crate) fn drop_until(&mut self, index: LogIndex) -> Option<Position> {
-        let kept = self.cuts().rev().find(|cut| cut.name.last.index <= index)?;
+    pub(crate) fn drop_until(&mut self, index: LogIndex) -> Option<Place> {
+        let kept = self.cut_until(index)?;
         let (start, position) = (kept.name.last.index, kept.position);
         if start == self.start().index {
             return None;

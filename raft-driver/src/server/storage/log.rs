@@ -2,12 +2,13 @@
 
 use std::mem;
 
-use node_io::journal::{BLOCK_BYTES, Batch, Options, Position};
+use node_io::journal::{BLOCK_BYTES, Batch, Options};
 use node_io::{Error, Journal};
 use raft_core::Ticket;
 
 use super::Storage;
 use super::index::Summary;
+use super::stream::Place;
 use crate::server::Machine;
 
 /// The journal's stream for all records, as in [`Files`](crate::Files).
@@ -23,21 +24,22 @@ pub(crate) struct Append {
     pub(crate) summary: Summary,
     pub(crate) bytes: u64,
     /// Where it was written.
-    pub(crate) position: Option<Position>,
+    pub(crate) position: Option<Place>,
 }
 
 /// Work that no entry waits for.
 #[derive(Clone, Copy, PartialEq, Default)]
 pub(crate) struct Chores {
-    pub(crate) drop_before: Option<Position>,
+    pub(crate) drop_before: Option<Place>,
     /// With `drop_before`: the log that is expected until the next snapshot.
     pub(crate) cycle_bytes: u64,
     pub(crate) release_space: bool,
 }
 
 pub(crate) struct Log {
-    pub(crate) journal: Journal<Storage>,
-    batch: Batch,
+    /// `None` on a host of many groups, which writes the records of all its replicas in one job.
+    pub(crate) journal: Option<Journal<Storage>>,
+    pub(crate) batch: Batch,
     pub(crate) append: Option<Append>,
     pub(crate) chores: Chores,
     /// The last write has needed the reserve.
@@ -45,7 +47,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    pub(crate) fn new(journal: Journal<Storage>) -> Self {
+    pub(crate) fn new(journal: Option<Journal<Storage>>) -> Self {
         Log {
             journal,
             batch: Batch::new(),
@@ -77,17 +79,19 @@ impl Log {
     }
 
     pub(crate) fn run(&mut self) -> Result<(), Error> {
+        let shared = Error::Misuse("only the host writes a shared journal");
+        let journal = self.journal.as_mut().ok_or(shared)?;
         let chores = mem::take(&mut self.chores);
-        if let Some(position) = chores.drop_before {
+        if let Some(Place::Batch(position)) = chores.drop_before {
             // The log grows back to this length in any case, and new segments are written twice.
             let spare_bytes = chores
                 .cycle_bytes
                 .saturating_add(Options::new().spare_bytes);
-            self.journal.set_spare_bytes(spare_bytes);
-            self.journal.drop_before(position)?;
+            journal.set_spare_bytes(spare_bytes);
+            journal.drop_before(position)?;
         }
         if chores.release_space {
-            self.journal.release_space();
+            journal.release_space();
         }
         self.was_full = false;
         let Some(append) = &mut self.append else {
@@ -97,13 +101,13 @@ impl Log {
             Some(_) => Journal::replace,
             None => Journal::append,
         };
-        let mut written = write(&mut self.journal, &mut self.batch);
+        let mut written = write(journal, &mut self.batch);
         if written.as_ref().is_err_and(Error::is_full) {
             self.was_full = true;
-            self.journal.release_space();
-            written = write(&mut self.journal, &mut self.batch);
+            journal.release_space();
+            written = write(journal, &mut self.batch);
         }
-        append.position = Some(written?);
+        append.position = Some(Place::Batch(written?));
         Ok(())
     }
 }

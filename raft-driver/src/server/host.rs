@@ -1,0 +1,64 @@
+//! Many Raft groups in one process, with one directory, one port, one journal and a fixed number of
+//! threads.
+//!
+//! Start a [`Host`] on each machine with a [`Builder`]. Then create groups at any of them, and use
+//! each through the same [`Handle`](super::Handle) as a node of its own.
+//!
+//! ```
+//! use raft_driver::server::host::{Host, Placement};
+//! use raft_driver::server::{Context, InMemory};
+//!
+//! #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+//! struct Counter(u64);
+//!
+//! impl InMemory for Counter {
+//!     type Command = u64;
+//!     type Answer = u64;
+//!     fn apply(&mut self, amount: u64, _: &Context) -> u64 {
+//!         self.0 = self.0.saturating_add(amount);
+//!         self.0
+//!     }
+//! }
+//!
+//! # let directory = tempfile::tempdir()?;
+//! let host = Host::builder("counters", 1, &directory)
+//!     .kind("counter", |_| Ok(Counter::default()))
+//!     .bootstrap(&[(1, "127.0.0.1:0")])?; // a real cluster lists three or more
+//! # let host = host.with_timeout(std::time::Duration::from_secs(600));
+//! host.create::<Counter>("visits", Placement::any(1)).wait()?;
+//! assert_eq!(host.group::<Counter>("visits")?.execute(&5).wait()?, 5);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # How it works
+//!
+//! Each replica is the sans-IO machine of a [node](super), and gives out the same jobs. One loop
+//! serves those that have work, writes all their records with one sync, and passes their other jobs
+//! to pools of threads. A *catalog*, which is a group too, says which host has which replica. A group
+//! that is idle stops its heartbeats and frees its buffers, and the hosts watch each other in its place.
+
+mod backup;
+mod board;
+mod builder;
+pub(super) mod catalog;
+mod files;
+mod handle;
+mod journal;
+mod links;
+pub(crate) mod node;
+mod peers;
+mod placement;
+mod pool;
+mod requests;
+mod runtime;
+mod setup;
+mod status;
+mod table;
+pub(crate) mod task;
+mod view;
+
+pub use builder::Builder;
+pub use handle::{GroupError, Host};
+pub use placement::Placement;
+pub use setup::Replica;
+pub use status::{Group, Peer, Status};

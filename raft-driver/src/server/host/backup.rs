@@ -1,0 +1,147 @@
+//! Backups of all groups on a host: a directory with a file `GROUP.KIND.backup` for each.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use std::{fs, io, mem};
+
+use super::{Host, Placement};
+use crate::network::lock;
+use crate::server::applier::Look;
+use crate::server::call::{Reply, Slot};
+use crate::server::handle::failed;
+use crate::server::prelude::*;
+use crate::server::shared::{Mail, Request, Shared};
+use crate::server::{Call, Error};
+
+const ENDING: &str = ".backup";
+
+/// One call for many groups. It ends when the last of them has dropped it.
+struct Tally {
+    slot: Arc<Slot<Vec<String>>>,
+    /// The groups that have succeeded, and the first that has failed.
+    results: Mutex<(Vec<String>, Option<Error>)>,
+}
+
+impl Tally {
+    fn new() -> (Arc<Self>, Call<Vec<String>>) {
+        let (slot, results) = (Slot::new(None), Mutex::default());
+        let call = slot.call();
+        (Arc::new(Tally { slot, results }), call)
+    }
+
+    /// The reply for one group. It calls `then` when that has ended.
+    fn reply(self: &Arc<Self>, name: String, then: impl FnOnce() + Send + 'static) -> Reply {
+        let tally = Arc::clone(self);
+        let note = move |result: Result<(), Error>| {
+            tally.note(name, result);
+            then();
+        };
+        Slot::with_callback(None, Box::new(note))
+    }
+
+    fn note(&self, name: String, result: Result<(), Error>) {
+        let mut results = lock(&self.results);
+        let error = match result {
+            Ok(()) => return results.0.push(name),
+            Err(Error::Backup(why)) => Error::Backup(why),
+            Err(Error::Stopped(stop)) => {
+                Error::Invalid(format!("the group {name:?} has stopped: {stop}"))
+            }
+            Err(error) => error,
+        };
+        results.1.get_or_insert(error);
+    }
+}
+
+impl Drop for Tally {
+    fn drop(&mut self) {
+        let (mut names, error) = mem::take(&mut *lock(&self.results));
+        names.sort_unstable();
+        self.slot.finish(error.map_or(Ok(names), Err));
+    }
+}
+
+/// Backs the groups up in turn, so that only one state is frozen.
+fn back_up(tally: &Arc<Tally>, mut left: Vec<(String, PathBuf, Arc<Shared>)>, timeout: Duration) {
+    while let Some((name, path, shared)) = left.pop() {
+        // Its call would fail at once, and the recursion must not get deep.
+        if shared.is_closed() {
+            let stop = shared.stop().unwrap_or(crate::server::Stop::Shutdown);
+            tally.note(name, Err(Error::Stopped(stop)));
+            continue;
+        }
+        let next = Arc::clone(tally);
+        let reply = tally.reply(name, move || back_up(&next, left, timeout));
+        return shared.post(Mail::Call(
+            Request::Read(Look::Backup(path)),
+            reply,
+            timeout,
+        ));
+    }
+}
+
+/// The group, the kind and the path of each backup in a directory.
+fn list(directory: &Path) -> io::Result<Vec<(String, String, String)>> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(std::path::absolute(directory)?)? {
+        let path = entry?.path();
+        let stem = path
+            .file_name()
+            .and_then(|it| it.to_str()?.strip_suffix(ENDING));
+        if let Some((name, kind)) = stem.and_then(|it| it.split_once('.')) {
+            let path = path.to_str().ok_or(io::ErrorKind::InvalidFilename)?;
+            found.push((name.into(), kind.into(), path.into()));
+        }
+    }
+    found.sort_unstable();
+    Ok(found)
+}
+
+impl Host {
+    /// Writes a [backup](crate::server::Handle::backup) of each group that has a member here into an
+    /// existing directory, as `GROUP.KIND.backup`, and returns their names. If one fails, the others
+    /// are still written. With more hosts than a group has members, call it on each host.
+    ///
+    /// **The files are not of one moment.** Each has all that its group had acknowledged before the
+    /// call, but a later command may be in one file while an earlier one is missing from another.
+    pub fn backup(&self, directory: impl AsRef<Path>) -> Call<Vec<String>> {
+        let (directory, (tally, call)) = (directory.as_ref(), Tally::new());
+        let groups = lock(&self.board.groups);
+        let formed = groups.iter().rev().filter(|(_, it)| it.is_formed);
+        let here = formed.filter_map(|(name, it)| {
+            let path = directory.join(format!("{name}.{}{ENDING}", it.kind));
+            Some((name.clone(), path, it.shared.clone()?))
+        });
+        let here = here.collect();
+        drop(groups);
+        back_up(&tally, here, self.timeout);
+        call
+    }
+
+    /// Creates a group from each file `GROUP.KIND.backup` in a directory on this machine, and returns
+    /// their names. Each gets a new id and a member on this host, so a [`rebalance`](Self::rebalance)
+    /// may follow. A group that exists is an error, unless it has begun with a file of the same path.
+    /// If one fails, the others are still created. Keep the files until the call has succeeded.
+    pub fn restore(&self, directory: impl AsRef<Path>, placement: &Placement) -> Call<Vec<String>> {
+        let (directory, (tally, call)) = (directory.as_ref(), Tally::new());
+        let found = match list(directory) {
+            Ok(found) if found.is_empty() => Err(format!("it has no file GROUP.KIND{ENDING}")),
+            found => found.map_err(|error| error.to_string()),
+        };
+        let found = match found {
+            Ok(found) => found,
+            Err(why) => return failed(Error::Invalid(format!("{directory:?}: {why}"))),
+        };
+        for (name, kind, path) in found {
+            let command = match self.setup.kinds.iter().any(|it| it.name == kind) {
+                true => self.creation(&name, &kind, placement.clone(), Some(path)),
+                false => Err(format!(
+                    "{path:?} is of a kind that this host does not have"
+                )),
+            };
+            self.post(command, tally.reply(name, || {}));
+        }
+        call
+    }
+}

@@ -1,0 +1,213 @@
+//! Starts a host.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::{fmt, io};
+
+use quorum::NodeId;
+
+use super::catalog::HOSTS_MAX;
+use super::setup::{Kind, Setup, check_name};
+use super::{Host, Replica, runtime};
+use crate::data::Data;
+use crate::network::unlisted;
+use crate::server::builder::wrong;
+use crate::server::prelude::*;
+use crate::server::{self, Settings, StateMachine};
+
+const LOG_BYTES_MIN: u64 = 256 << 10;
+const THREADS_MAX: usize = 256;
+
+/// Describes a host, and starts it. With a directory that has data, both [`bootstrap`](Self::bootstrap)
+/// and [`join`](Self::join) are a restart, so a host keeps its command line.
+///
+/// Starting blocks until the journal is read. The replicas are then opened in the background, and
+/// their calls wait for that, at most until their deadlines.
+#[must_use]
+pub struct Builder {
+    /// For all that a host has in common with a node.
+    node: server::Builder,
+    kinds: Vec<Kind>,
+    memory_bytes_max: usize,
+    log_bytes_max: u64,
+    threads: usize,
+}
+
+impl Builder {
+    pub(super) fn new(name: &str, id: u64, directory: &Path) -> Self {
+        Builder {
+            node: server::Builder::new(name, id, directory),
+            kinds: Vec::new(),
+            memory_bytes_max: 512 << 20,
+            log_bytes_max: 256 << 20,
+            threads: 2,
+        }
+    }
+
+    fn map(self, change: impl FnOnce(server::Builder) -> server::Builder) -> Self {
+        let node = change(self.node);
+        Builder { node, ..self }
+    }
+
+    /// See [`server::Builder::listen`].
+    pub fn listen(self, address: impl ToString) -> Self {
+        self.map(|node| node.listen(address))
+    }
+
+    /// See [`server::Builder::announce`].
+    pub fn announce(self, address: impl ToString) -> Self {
+        self.map(|node| node.announce(address))
+    }
+
+    /// See [`server::Builder::tls`]. The certificate of host 3 in the cluster `orders` has the DNS
+    /// name `node-3.hosts-orders`. Feature `tls`.
+    #[cfg(feature = "tls")]
+    pub fn tls(
+        self,
+        certificate: impl Into<std::path::PathBuf>,
+        key: impl Into<std::path::PathBuf>,
+        authority: impl Into<std::path::PathBuf>,
+    ) -> Self {
+        self.map(|node| node.tls(certificate, key, authority))
+    }
+
+    /// See [`server::Builder::insecure`].
+    pub fn insecure(self) -> Self {
+        self.map(server::Builder::insecure)
+    }
+
+    /// Sets the timeouts and limits of each group. [`queue_bytes_max`](Settings::queue_bytes_max) is
+    /// for all groups together, and [`window_bytes`](Settings::window_bytes) is what a window may
+    /// grow to. The longest election timeout is at most 250 heartbeats.
+    pub fn settings(self, settings: Settings) -> Self {
+        self.map(|node| node.settings(settings))
+    }
+
+    /// Lets the host run groups whose state is an `S`. Give all hosts the same kinds, each with a type
+    /// of its own. The `name` is stored, and has 1 to 64 ASCII letters, digits, hyphens and underscores.
+    ///
+    /// `open` is called for each replica at each start, on a thread of the host. It returns an empty
+    /// state, or one that it has opened in the replica's [directory](Replica::directory). An error
+    /// stops only that replica.
+    pub fn kind<S: StateMachine>(
+        mut self,
+        name: &str,
+        open: impl Fn(&Replica) -> io::Result<S> + Send + Sync + 'static,
+    ) -> Self {
+        self.kinds.push(Kind::new(name, open));
+        self
+    }
+
+    /// The memory for the newest entries of all groups, beyond 8 KiB for each: 512 MiB by default.
+    /// Commands wait while it is used up. It is exceeded by what other hosts' leaders send, and by
+    /// one command, so that groups never wait for each other in a circle.
+    pub const fn memory_bytes_max(mut self, bytes: usize) -> Self {
+        self.memory_bytes_max = bytes;
+        self
+    }
+
+    /// Above this size of all logs together, the longest ones are replaced by snapshots, even if a
+    /// member lags. It is 256 MiB by default, and at least 256 KiB. The journal takes about twice
+    /// the size of the logs on disk, and a start reads it into memory.
+    pub const fn log_bytes_max(mut self, bytes: u64) -> Self {
+        self.log_bytes_max = bytes;
+        self
+    }
+
+    /// How many threads apply commands and serve reads: 2 by default, and at most 256. While all are
+    /// stuck in slow states, the host adds up to 32.
+    pub const fn apply_threads(mut self, threads: usize) -> Self {
+        self.threads = threads;
+        self
+    }
+
+    /// Starts one of the first hosts of a cluster. All of them get the same list of ids and
+    /// addresses, and the cluster is created once all of them are running.
+    ///
+    /// A host whose disk was lost is started in the same way, and gets its replicas back.
+    ///
+    /// # Errors
+    ///
+    /// The settings or the list are wrong, the host cannot listen, or its directory is in use,
+    /// damaged or another's. The text says what to do.
+    pub fn bootstrap(mut self, hosts: &[(u64, impl ToString)]) -> io::Result<Host> {
+        let (listed, id) = (self.node.addresses(hosts)?, self.node.id);
+        let own = listed.get(&id).ok_or_else(|| unlisted(id.value()))?;
+        self.node.announce.get_or_insert_with(|| own.clone());
+        self.start(listed)
+    }
+
+    /// Starts a host that joins a running cluster, of which it knows some `hosts`. It takes part once
+    /// [`Host::add_host`] has been called for it, at any host. It never creates a cluster.
+    ///
+    /// # Errors
+    ///
+    /// As [`bootstrap`](Self::bootstrap).
+    pub fn join(mut self, hosts: &[(u64, impl ToString)]) -> io::Result<Host> {
+        let mut listed = self.node.addresses(hosts)?;
+        self.node.announce = self.node.announce.or(listed.remove(&self.node.id));
+        match listed.is_empty() {
+            true => Err(wrong(
+                "a host that joins needs the address of another".into(),
+            )),
+            false => self.start(listed),
+        }
+    }
+
+    fn start(mut self, listed: BTreeMap<NodeId, String>) -> io::Result<Host> {
+        let (program, announce) = (self.node.program_of("hosts")?, self.node.announced()?);
+        let (directory, threads) = (self.node.directory.clone(), self.threads);
+        let network = self.node.network(&listed, &program, announce)?;
+        let mut setup = self.into_setup(listed)?;
+        // In that time each running host that knows this address dials it.
+        setup.listening_time = network.timeout;
+        let data = Data::open(&directory, &program, setup.id)?;
+        setup.directory = Some(directory);
+        runtime::start(setup, data, network, threads)
+    }
+
+    pub(crate) fn into_setup(self, listed: BTreeMap<NodeId, String>) -> io::Result<Setup> {
+        let settings = self.node.settings;
+        settings.check()?;
+        for (position, kind) in self.kinds.iter().enumerate() {
+            check_name("kind", &kind.name).map_err(wrong)?;
+            let is_alike = |it: &&Kind| it.name == kind.name || it.state == kind.state;
+            if let Some(other) = self.kinds.iter().take(position).find(is_alike) {
+                return Err(wrong(format!(
+                    "the kinds {:?} and {:?} need different names and types",
+                    other.name, kind.name
+                )));
+            }
+        }
+        let rule = if settings.election_timeout_max / 250 > settings.heartbeat_interval {
+            "the longest election timeout must be at most 250 heartbeat intervals".into()
+        } else if self.log_bytes_max < LOG_BYTES_MIN {
+            format!("log_bytes_max must be at least {LOG_BYTES_MIN}")
+        } else if !(1..=THREADS_MAX).contains(&self.threads) {
+            format!("apply_threads must be from 1 to {THREADS_MAX}")
+        } else if listed.len() > HOSTS_MAX {
+            format!("a cluster has at most {HOSTS_MAX} hosts")
+        } else {
+            return Ok(Setup {
+                id: self.node.id,
+                listed,
+                directory: None,
+                listening_time: settings.election_timeout_max,
+                settings,
+                memory_bytes_max: self.memory_bytes_max,
+                log_bytes_max: self.log_bytes_max,
+                kinds: self.kinds,
+            });
+        };
+        Err(wrong(format!("the settings are wrong: {rule}")))
+    }
+}
+
+impl fmt::Debug for Builder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kinds: Vec<&str> = self.kinds.iter().map(|it| it.name.as_str()).collect();
+        (f.debug_struct("Builder").field("node", &self.node))
+            .field("kinds", &kinds)
+            .finish_non_exhaustive()
+    }
+}

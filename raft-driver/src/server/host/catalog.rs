@@ -1,0 +1,417 @@
+//! The catalog: the hosts of a cluster, and each group's name, kind and placement.
+//!
+//! It is the state of a group of its own, with up to five members. Every host has a
+//! [copy](super::view) and runs exactly the replicas that its copy gives it. Commands are applied to
+//! both, so they must be deterministic, and their effect is part of the stored format.
+//!
+//! A *seat* is one incarnation of one member: its number names the replica's stream and files. Ids
+//! and seats come from one counter and are never used again, so nothing that is late can reach a
+//! later group or revive a replica. A host with another directory gets new seats. That may be a
+//! mistake, so until a group has replaced the member, the old directory can get its seat back.
+//!
+//! One seat *founds* a new group, and the others join it. The group takes no calls until the catalog
+//! has recorded it as *formed*, and from then on no seat may found it.
+
+mod placing;
+
+use std::collections::BTreeMap;
+
+use quorum::NodeId;
+use serde::{Deserialize, Serialize};
+
+use super::Placement;
+use crate::server::prelude::*;
+use crate::server::replica::hosted::Progress;
+
+/// The id of the catalog's own group. Its name is empty.
+pub(super) const CATALOG: u32 = 0;
+/// A member that moves needs a second seat, and a group has at most seven.
+pub(super) const MEMBERS_MAX: usize = 5;
+/// The whole catalog has to fit into one frame.
+const GROUPS_MAX: usize = 100_000;
+pub(super) const HOSTS_MAX: usize = 256;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Seat {
+    pub(super) host: u64,
+    pub(super) number: u32,
+    /// It is dropped once the group has removed its member.
+    pub(super) is_leaving: bool,
+    /// The directory and the seat of the incarnation that the group may still have.
+    former: Option<(u64, u32)>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Group {
+    pub(super) name: String,
+    pub(super) kind: String,
+    /// In the order in which they are to lead.
+    pub(crate) seats: Vec<Seat>,
+    /// Counts the changes of the seats.
+    pub(crate) epoch: u64,
+    /// The group's members are those of this epoch.
+    pub(crate) is_settled: bool,
+    /// The seat that may found the group, until it is formed.
+    pub(super) founder: Option<u32>,
+    /// The file on the founder's machine that the group begins with.
+    pub(super) backup: Option<String>,
+}
+
+impl Group {
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = NodeId> {
+        self.seats.iter().map(|seat| NodeId::new(seat.host))
+    }
+
+    pub(crate) fn staying(&self) -> impl Iterator<Item = NodeId> {
+        let staying = self.seats.iter().filter(|seat| !seat.is_leaving);
+        staying.map(|seat| NodeId::new(seat.host))
+    }
+
+    pub(crate) const fn is_formed(&self) -> bool {
+        self.founder.is_none()
+    }
+
+    pub(super) fn seat(&self, host: u64) -> Option<&Seat> {
+        self.seats.iter().find(|seat| seat.host == host)
+    }
+}
+
+/// The order of the variants is stored.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) enum Duty {
+    Serving,
+    /// It gets no seats.
+    Drained,
+    /// It is forgotten once it has no seats.
+    Removed,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Host {
+    pub(super) address: String,
+    /// The random id of its directory, once it has joined.
+    pub(super) disk: Option<u64>,
+    pub(super) duty: Duty,
+    /// Its seats: all, and of the users' groups those that stay and those that are to lead.
+    pub(super) seats: u32,
+    staying: u32,
+    leading: u32,
+}
+
+/// The order of the variants is stored.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) enum Command {
+    Create {
+        name: String,
+        kind: String,
+        placement: Placement,
+        /// The caller's host, and the file there.
+        backup: Option<(u64, String)>,
+        /// The hosts that the caller does not hear. They are chosen last.
+        down: Vec<u64>,
+    },
+    Destroy(String),
+    Move {
+        name: String,
+        from: u64,
+        to: u64,
+    },
+    /// It also changes the address, and ends a drain.
+    AddHost(u64, String),
+    Drain(u64, Duty),
+    /// A host has another directory than the `previous` one.
+    Register {
+        host: u64,
+        disk: u64,
+        previous: Option<u64>,
+    },
+    /// Groups with an epoch each, and how far they have got with it.
+    Report(Vec<(u32, u64, Progress)>),
+    Rebalance,
+    /// A group has removed the member in this seat, which had got the seat back too late.
+    Rejoin(u32, u32),
+}
+
+/// The address and the directory of each initial host.
+pub(super) type Genesis = BTreeMap<u64, (String, u64)>;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Catalog {
+    pub(super) cluster: u64,
+    /// From this a new member of the catalog's group makes its initial state.
+    pub(super) genesis: Genesis,
+    /// One, plus the commands that were accepted.
+    pub(super) version: u64,
+    /// The last id or seat.
+    counter: u32,
+    pub(super) hosts: BTreeMap<u64, Host>,
+    pub(super) groups: BTreeMap<u32, Group>,
+    names: BTreeMap<String, u32>,
+}
+
+/// The ids of the groups that a command has changed, or why it has changed nothing.
+type Applied = Result<Vec<u32>, String>;
+
+fn unknown_host(host: u64) -> String {
+    format!("host {host} is not in the cluster; call `add_host` first")
+}
+
+impl Catalog {
+    pub(super) fn new(cluster: u64, genesis: Genesis) -> Self {
+        let mut catalog = Catalog {
+            cluster,
+            genesis: genesis.clone(),
+            version: 1,
+            counter: 0,
+            hosts: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            names: BTreeMap::new(),
+        };
+        let first: Vec<u64> = genesis.keys().copied().take(MEMBERS_MAX).collect();
+        for (id, (address, disk)) in genesis {
+            catalog.add_host(id, address).disk = Some(disk);
+        }
+        let group = catalog.new_group(String::new(), String::new(), &first, None);
+        catalog.put(CATALOG, group);
+        catalog
+    }
+
+    pub(super) fn find(&self, name: &str) -> Option<(u32, &Group)> {
+        let id = *self.names.get(name)?;
+        Some((id, self.groups.get(&id)?))
+    }
+
+    pub(super) fn staying_seat(&self, id: u32, number: u32) -> Option<Seat> {
+        let mut seats = self.groups.get(&id)?.seats.iter().copied();
+        seats.find(|seat| seat.number == number && !seat.is_leaving)
+    }
+
+    pub(super) fn apply(&mut self, command: &Command) -> Applied {
+        // One command takes a few numbers for each group at most.
+        if self.counter > u32::MAX / 2 && !matches!(command, Command::Report(_)) {
+            return Err(
+                "the cluster has used up its ids; restore its groups into a new one".into(),
+            );
+        }
+        let changed = match command {
+            Command::Create {
+                name,
+                kind,
+                placement,
+                backup,
+                down,
+            } => self.create(name, kind, placement, backup.as_ref(), down)?,
+            Command::Destroy(name) => {
+                let id = self.find(name).map(|(id, _)| id);
+                id.inspect(|id| drop(self.take(*id))).into_iter().collect()
+            }
+            Command::Move { name, from, to } => self.move_member(name, *from, *to)?,
+            Command::AddHost(id, address) => {
+                if self.hosts.len() >= HOSTS_MAX && !self.hosts.contains_key(id) {
+                    return Err(format!("a cluster has at most {HOSTS_MAX} hosts"));
+                }
+                self.add_host(*id, address.clone());
+                Vec::new()
+            }
+            Command::Drain(host, duty) => {
+                // It may fail at any of the groups.
+                let mut changed = self.clone();
+                let ids = changed.drain(*host, *duty)?;
+                *self = changed;
+                ids
+            }
+            Command::Register {
+                host,
+                disk,
+                previous,
+            } => self.register(*host, *disk, *previous)?,
+            Command::Report(all) => (all.iter())
+                .filter_map(|(id, epoch, progress)| self.report(*id, *epoch, *progress))
+                .collect(),
+            Command::Rebalance => self.rebalance(),
+            Command::Rejoin(id, number) => match self.staying_seat(*id, *number) {
+                Some(seat) => self.renew(*id, seat.host).into(),
+                None => Vec::new(),
+            },
+        };
+        (self.hosts).retain(|_, host| host.duty != Duty::Removed || host.seats > 0);
+        self.version += 1;
+        Ok(changed)
+    }
+
+    fn add_host(&mut self, id: u64, address: String) -> &mut Host {
+        let host = self.hosts.entry(id).or_insert(Host {
+            address: String::new(),
+            disk: None,
+            duty: Duty::Serving,
+            seats: 0,
+            staying: 0,
+            leading: 0,
+        });
+        (host.address, host.duty) = (address, Duty::Serving);
+        host
+    }
+
+    const fn draw(&mut self) -> u32 {
+        self.counter += 1;
+        self.counter
+    }
+
+    const fn new_seat(&mut self, host: u64) -> Seat {
+        Seat {
+            host,
+            number: self.draw(),
+            is_leaving: false,
+            former: None,
+        }
+    }
+
+    fn new_group(
+        &mut self,
+        name: String,
+        kind: String,
+        hosts: &[u64],
+        backup: Option<String>,
+    ) -> Group {
+        let seats: Vec<Seat> = hosts.iter().map(|host| self.new_seat(*host)).collect();
+        Group {
+            name,
+            kind,
+            founder: seats.first().map(|seat| seat.number),
+            seats,
+            epoch: 1,
+            is_settled: false,
+            backup,
+        }
+    }
+
+    fn count(&mut self, group: &Group, step: i32) {
+        let is_users = !group.name.is_empty();
+        let leader = group
+            .staying()
+            .next()
+            .filter(|_| is_users)
+            .map(NodeId::value);
+        for seat in &group.seats {
+            if let Some(host) = self.hosts.get_mut(&seat.host) {
+                let add = |count: &mut u32, holds: bool| {
+                    *count = count.saturating_add_signed(step * i32::from(holds));
+                };
+                add(&mut host.seats, true);
+                add(&mut host.staying, is_users && !seat.is_leaving);
+                add(&mut host.leading, leader == Some(seat.host));
+            }
+        }
+    }
+
+    fn put(&mut self, id: u32, group: Group) {
+        self.count(&group, 1);
+        if id != CATALOG {
+            self.names.insert(group.name.clone(), id);
+        }
+        self.groups.insert(id, group);
+    }
+
+    fn take(&mut self, id: u32) -> Option<Group> {
+        let group = self.groups.remove(&id)?;
+        self.count(&group, -1);
+        self.names.remove(&group.name);
+        Some(group)
+    }
+
+    /// Changes a group's seats, and returns the ids that it had and has. A group that is not formed
+    /// has no data and may have lost its founder, so it begins again under a new id.
+    fn reseat(&mut self, id: u32, change: impl FnOnce(&mut Self, &mut Vec<Seat>)) -> [u32; 2] {
+        let (mut new_id, Some(mut group)) = (id, self.take(id)) else {
+            return [id; 2];
+        };
+        change(self, &mut group.seats);
+        (group.epoch, group.is_settled) = (group.epoch + 1, false);
+        if !group.is_formed() && id != CATALOG {
+            let hosts: Vec<u64> = group.staying().map(NodeId::value).collect();
+            new_id = self.draw();
+            group = self.new_group(group.name, group.kind, &hosts, group.backup);
+        }
+        self.put(new_id, group);
+        [id, new_id]
+    }
+
+    fn create(
+        &mut self,
+        name: &str,
+        kind: &str,
+        placement: &Placement,
+        backup: Option<&(u64, String)>,
+        down: &[u64],
+    ) -> Applied {
+        let (founder, backup) = backup.cloned().unzip();
+        match self.find(name) {
+            Some((_, group)) if group.kind != kind => {
+                let kind = &group.kind;
+                return Err(format!(
+                    "the group {name:?} exists, and is of the kind {kind:?}"
+                ));
+            }
+            Some((_, group)) if backup.is_some() && group.backup != backup => {
+                return Err(format!(
+                    "the group {name:?} exists, and has not begun with this backup; destroy it first"
+                ));
+            }
+            Some(_) => return Ok(Vec::new()),
+            None if self.names.len() >= GROUPS_MAX => {
+                return Err(format!("a cluster has at most {GROUPS_MAX} groups"));
+            }
+            None => {}
+        }
+        let hosts = self.place(placement, founder, down)?;
+        let id = self.draw();
+        let group = self.new_group(name.into(), kind.into(), &hosts, backup);
+        self.put(id, group);
+        Ok(vec![id])
+    }
+
+    fn register(&mut self, id: u64, disk: u64, previous: Option<u64>) -> Applied {
+        let host = self.hosts.get_mut(&id).ok_or_else(|| unknown_host(id))?;
+        if host.disk != previous {
+            return Ok(Vec::new());
+        }
+        host.disk = Some(disk);
+        let mut changed = Vec::new();
+        for group in self.groups_on(id) {
+            changed.extend(self.reseat(group, |catalog, seats| {
+                for seat in seats.iter_mut().filter(|seat| seat.host == id) {
+                    (seat.number, seat.former) = match seat.former {
+                        Some((former, number)) if former == disk => (number, None),
+                        former => (catalog.draw(), former.or(previous.zip(Some(seat.number)))),
+                    };
+                }
+            }));
+        }
+        let has_room = |it: &Group| it.seats.len() < MEMBERS_MAX && it.seat(id).is_none();
+        if self.is_serving(id) && self.groups.get(&CATALOG).is_some_and(has_room) {
+            changed.extend(self.reseat(CATALOG, |it, seats| seats.push(it.new_seat(id))));
+        }
+        Ok(changed)
+    }
+
+    /// Gives a member a new seat on the same host, so that it joins with an empty replica.
+    fn renew(&mut self, id: u32, host: u64) -> [u32; 2] {
+        self.reseat(id, |catalog, seats| {
+            let own = seats.iter_mut().filter(|seat| seat.host == host);
+            own.for_each(|seat| seat.number = catalog.draw());
+        })
+    }
+
+    fn report(&mut self, id: u32, epoch: u64, progress: Progress) -> Option<u32> {
+        self.groups.get(&id).filter(|it| it.epoch == epoch)?;
+        let mut group = self.take(id)?;
+        group.founder = None;
+        if progress == Progress::Settled {
+            group.seats.retain(|seat| !seat.is_leaving);
+            group.seats.iter_mut().for_each(|seat| seat.former = None);
+            group.is_settled = true;
+        }
+        self.put(id, group);
+        Some(id)
+    }
+}

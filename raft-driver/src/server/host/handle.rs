@@ -1,0 +1,270 @@
+//! The calls of a running host.
+
+use std::any::{self, TypeId};
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use super::board::Board;
+use super::catalog::{Command, Duty};
+use super::setup::{Setup, check_name};
+use super::{Builder, Group, Placement, Status};
+use crate::book::is_address;
+use crate::network::lock;
+use crate::server::call::{Reply, Slot};
+use crate::server::handle::failed;
+use crate::server::prelude::*;
+use crate::server::runtime::Running;
+use crate::server::{Call, Error, Handle, StateMachine, Stop};
+
+/// A running host. Any host takes any change, and clones can be shared by tasks and threads.
+///
+/// A change is committed in the catalog, and then carried out whether or not its call still waits.
+/// Each can be repeated safely, so after [`Error::Unknown`] or [`Error::Incomplete`] make the same
+/// call again. [`Error::Invalid`] says why the catalog has refused one.
+///
+/// Dropping the last clone and the last handle of its groups [shuts the host down](Self::shutdown),
+/// and blocks until that is done.
+#[doc(alias("NodeHost", "MultiRaft", "multi_raft", "shard"))]
+#[derive(Clone)]
+pub struct Host {
+    running: Arc<Running>,
+    pub(super) setup: Arc<Setup>,
+    pub(super) board: Arc<Board>,
+    pub(super) timeout: Duration,
+}
+
+/// Why a host has no handle for a group.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum GroupError {
+    /// This host knows no such group. One that another host has just created appears soon.
+    Unknown,
+    /// The group has no member here. Send the request to one of these hosts.
+    NotHere {
+        /// The ids of its hosts, the one that usually leads first.
+        hosts: Vec<u64>,
+    },
+    /// The group's state is not of the type that was asked for.
+    WrongKind {
+        /// The name of its kind.
+        kind: String,
+    },
+}
+
+impl fmt::Display for GroupError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            GroupError::Unknown => f.write_str("there is no such group, or it is not formed yet"),
+            GroupError::NotHere { hosts } => write!(f, "the group is on the hosts {hosts:?}"),
+            GroupError::WrongKind { kind } => {
+                write!(
+                    f,
+                    "the group is of the kind {kind:?}; ask for that kind's type"
+                )
+            }
+        }
+    }
+}
+
+impl std::error::Error for GroupError {}
+
+impl Host {
+    /// Describes a host with this id and data directory. The cluster's `name` is as for a
+    /// [node](crate::protocol::Builder::new).
+    pub fn builder(name: &str, id: u64, directory: impl AsRef<Path>) -> Builder {
+        Builder::new(name, id, directory.as_ref())
+    }
+
+    pub(crate) fn new(
+        setup: Arc<Setup>,
+        board: Arc<Board>,
+        thread: Option<JoinHandle<()>>,
+    ) -> Self {
+        let running = Running {
+            shared: Arc::clone(&board.life),
+            is_address,
+            thread,
+            host: None,
+        };
+        Host {
+            running: Arc::new(running),
+            timeout: setup.settings.call_timeout,
+            setup,
+            board,
+        }
+    }
+
+    /// The same host with this deadline for its calls, and for those of the handles that it gives.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        let mut host = self.clone();
+        host.timeout = timeout;
+        host
+    }
+
+    /// Creates a group of the [kind](Builder::kind) whose state is an `S`, unless it exists. It ends
+    /// when the group takes calls. The `name` has 1 to 64 ASCII letters, digits, hyphens and
+    /// underscores. Keep many of these calls in flight to create many groups quickly.
+    pub fn create<S: StateMachine>(&self, name: &str, placement: Placement) -> Call<()> {
+        let Some(kind) = self.kind_of::<S>() else {
+            let name = any::type_name::<S>();
+            let why = format!("this host has no kind for {name}; add one with `Builder::kind`");
+            return failed(Error::Invalid(why));
+        };
+        self.call(self.creation(name, kind, placement, None))
+    }
+
+    /// A handle for this host's member of a group. Getting one is cheap, so ask again for each
+    /// request: a handle fails with [`Stop::Gone`] once its group has left or was destroyed.
+    ///
+    /// The hosts choose the members and the leader, so the handle refuses calls that change those.
+    /// Its `shutdown` stops this member until the host is restarted.
+    ///
+    /// # Errors
+    ///
+    /// The group is unknown, on other hosts, or of another kind.
+    pub fn group<S: StateMachine>(&self, name: &str) -> Result<Handle<S>, GroupError> {
+        let groups = lock(&self.board.groups);
+        // A command must not be acknowledged while a host that has lost it could found the group again.
+        let listing = groups.get(name).filter(|it| it.is_formed);
+        let listing = listing.ok_or(GroupError::Unknown)?;
+        if self.kind_of::<S>() != Some(&listing.kind) {
+            let kind = listing.kind.clone();
+            return Err(GroupError::WrongKind { kind });
+        }
+        let shared = listing.shared.clone().ok_or_else(|| GroupError::NotHere {
+            hosts: listing.hosts.clone(),
+        })?;
+        let running = Running::hosted(shared, self.running.clone());
+        let settings = self.setup.settings.clone().call_timeout(self.timeout);
+        Ok(Handle::new(running, &settings))
+    }
+
+    /// Destroys a group, if it exists. Each host deletes its data when it learns of that, and until
+    /// then may still serve it. A later group of the same name has nothing to do with this one.
+    pub fn destroy(&self, name: &str) -> Call<()> {
+        self.call(check_name("group", name).map(|()| Command::Destroy(name.into())))
+    }
+
+    /// Moves a group's member to another host, while the group takes calls. The old member is removed
+    /// once all others have caught up, and `from` need not be running.
+    ///
+    /// If `from` and `to` are the same, that member is deleted and then copied from the others. That
+    /// cures one that has lost entries or has diverged. Such a call has an effect each time.
+    pub fn move_member(&self, name: &str, from: u64, to: u64) -> Call<()> {
+        let name = check_name("group", name).map(|()| name.into());
+        self.call(name.map(|name| Command::Move { name, from, to }))
+    }
+
+    /// Adds a host, and ends when it has joined. Start it with [`Builder::join`], before or after this
+    /// call. It gets new groups, and existing ones by a [`rebalance`](Self::rebalance). For a known
+    /// host the call changes the address, and ends a drain.
+    pub fn add_host(&self, id: u64, address: &str) -> Call<()> {
+        self.call(match is_address(address) {
+            true => Ok(Command::AddHost(id, address.into())),
+            false => Err(format!("the address {address:?} is not host:port")),
+        })
+    }
+
+    /// Moves all members from a host to those with the fewest, and gives it no new ones. It is refused
+    /// if some group would find no host. It works for a host that is down.
+    pub fn drain(&self, id: u64) -> Call<()> {
+        self.call(Ok(Command::Drain(id, Duty::Drained)))
+    }
+
+    /// [Drains](Self::drain) a host, and then forgets it. To replace a host, add the new one first.
+    #[doc(alias = "replace")]
+    pub fn remove_host(&self, id: u64) -> Call<()> {
+        self.call(Ok(Command::Drain(id, Duty::Removed)))
+    }
+
+    /// Moves members and leaderships, at most one of each in a group, so that all hosts have about as
+    /// many. It counts groups, and does not weigh them.
+    pub fn rebalance(&self) -> Call<()> {
+        self.call(Ok(Command::Rebalance))
+    }
+
+    /// The host's status, which may be one heartbeat interval old.
+    #[must_use]
+    pub fn status(&self) -> Status {
+        lock(&self.board.status).clone()
+    }
+
+    /// All groups of the cluster, by name. It takes time in proportion to their number.
+    #[must_use]
+    pub fn groups(&self) -> Vec<Group> {
+        let groups = lock(&self.board.groups);
+        let groups = groups.iter().map(|(name, listing)| Group {
+            name: name.clone(),
+            kind: listing.kind.clone(),
+            hosts: listing.hosts.clone(),
+            is_settled: listing.is_settled,
+            status: listing.shared.as_ref().map(|shared| shared.status()),
+        });
+        groups.collect()
+    }
+
+    /// Stops the host gracefully: each replica [shuts down](Handle::shutdown) and hands its leadership
+    /// over. The call ends when the port and the directory are free and all states are dropped.
+    pub fn shutdown(&self) -> Call<()> {
+        self.board.life.shutdown()
+    }
+
+    /// Waits, without a deadline, until the whole host has stopped, and says why. A failure of its
+    /// journal or its network stops it, and one of a group does not.
+    pub fn stopped(&self) -> Call<Stop> {
+        self.board.life.stopped()
+    }
+
+    fn kind_of<S: StateMachine>(&self) -> Option<&str> {
+        let kind = self
+            .setup
+            .kinds
+            .iter()
+            .find(|it| it.state == TypeId::of::<S>());
+        kind.map(|it| it.name.as_str())
+    }
+
+    pub(super) fn creation(
+        &self,
+        name: &str,
+        kind: &str,
+        placement: Placement,
+        backup: Option<String>,
+    ) -> Result<Command, String> {
+        check_name("group", name).and_then(|()| placement.check())?;
+        Ok(Command::Create {
+            name: name.into(),
+            kind: kind.into(),
+            placement,
+            backup: backup.map(|path| (self.setup.id.value(), path)),
+            down: Vec::new(),
+        })
+    }
+
+    fn call(&self, command: Result<Command, String>) -> Call<()> {
+        let Some(charge) = self.board.life.charge(0) else {
+            return failed(Error::Busy);
+        };
+        let slot = Slot::new(Some(charge));
+        let call = slot.call();
+        self.post(command, slot);
+        call
+    }
+
+    pub(super) fn post(&self, command: Result<Command, String>, reply: Reply) {
+        match command {
+            Ok(command) => self.board.post_call(command, reply, self.timeout),
+            Err(why) => reply.fail(Error::Invalid(why)),
+        }
+    }
+}
+
+impl fmt::Debug for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Host").field(&self.status()).finish()
+    }
+}

@@ -1,0 +1,163 @@
+//! Carries the frames of all groups, and the hosts' own messages, over one link to each host.
+//!
+//! ```text
+//! 32 | cluster 8 | group 4 | a replica's frame
+//! 33 | cluster 8, or zero  | a message, by postcard
+//! ```
+//!
+//! A short frame overtakes the long ones of other groups, but not those of its own. And a link is
+//! busy only for the groups that have filled it. So a transfer delays only its own group.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
+use quorum::NodeId;
+use serde::{Deserialize, Serialize};
+
+use super::catalog::Command;
+use super::peers::Heartbeat;
+use super::view::{Answer, Update};
+use crate::network::Link;
+use crate::server::prelude::*;
+
+const FRAME: u8 = 32;
+const MESSAGE: u8 = 33;
+/// What precedes a replica's frame.
+pub(super) const HEADER_BYTES: usize = 13;
+const SHORT_BYTES_MAX: usize = 4 << 10;
+/// With this backlog a link is busy for each group that has more than [`SHARE_BYTES`] of it.
+const BACKLOG_BYTES_MAX: usize = 1 << 20;
+const SHARE_BYTES: usize = 64 << 10;
+
+/// The order of the variants is stored. A message may grow at its end.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Message {
+    Heartbeat(Heartbeat),
+    /// Asks for the catalog after a version.
+    Pull(u64),
+    Update(Update),
+    /// For a member of the catalog's group: the sender's start, a number, and a command.
+    Request(u64, u64, Command),
+    Answer(u64, u64, Answer),
+}
+
+pub(super) enum Packet<'a> {
+    Frame(u32, &'a [u8]),
+    Message(Message),
+}
+
+impl<'a> Packet<'a> {
+    /// With the sender's cluster, if it has one.
+    pub(super) fn read(bytes: &'a [u8]) -> Option<(Option<u64>, Self)> {
+        let (&[kind, cluster @ ..], rest) = bytes.split_first_chunk::<9>()?;
+        let packet = match kind {
+            FRAME => {
+                let (group, frame) = rest.split_first_chunk()?;
+                Packet::Frame(u32::from_le_bytes(*group), frame)
+            }
+            MESSAGE => Packet::Message(postcard::from_bytes(rest).ok()?),
+            _ => return None,
+        };
+        Some((
+            Some(u64::from_le_bytes(cluster)).filter(|it| *it != 0),
+            packet,
+        ))
+    }
+}
+
+/// What one group has in the queue of a link: where that ends, and at most how much it is.
+pub(super) struct Flight {
+    to: NodeId,
+    end: u64,
+    bytes: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Links {
+    pub(super) cluster: Option<u64>,
+    /// For each link, the bytes so far that could not overtake.
+    queued: BTreeMap<NodeId, u64>,
+    buffer: Vec<u8>,
+}
+
+impl Links {
+    fn begin(&mut self, kind: u8) {
+        self.buffer.clear();
+        self.buffer.shrink_to(BACKLOG_BYTES_MAX);
+        self.buffer.push(kind);
+        (self.buffer).extend(self.cluster.unwrap_or(0).to_le_bytes());
+    }
+
+    /// Sends the buffer behind the link's queue, and returns where that now ends.
+    fn enqueue(&mut self, link: &mut dyn Link, to: NodeId) -> u64 {
+        link.send(to, &self.buffer);
+        let end = self.queued.entry(to).or_default();
+        // The transport adds a length.
+        *end += self.buffer.len() as u64 + 4;
+        *end
+    }
+
+    pub(super) fn send(&mut self, link: &mut dyn Link, to: NodeId, message: &Message) {
+        self.begin(MESSAGE);
+        // A message has no part that postcard cannot write.
+        let buffer = std::mem::take(&mut self.buffer);
+        self.buffer = postcard::to_extend(message, buffer).unwrap_or_default();
+        match self.buffer.len() <= SHORT_BYTES_MAX {
+            true => link.send_urgent(to, &self.buffer),
+            false => drop(self.enqueue(link, to)),
+        }
+    }
+}
+
+/// The links as one replica sees them.
+pub(super) struct GroupLink<'a> {
+    pub(super) link: &'a mut dyn Link,
+    pub(super) links: &'a mut Links,
+    pub(super) group: u32,
+    pub(super) flights: &'a mut Vec<Flight>,
+    /// The replica was told to wait, and no event tells it when there is room again.
+    pub(super) was_busy: Cell<bool>,
+}
+
+impl GroupLink<'_> {
+    fn wrap(&mut self, frame: &[u8]) {
+        self.links.begin(FRAME);
+        self.links.buffer.extend(self.group.to_le_bytes());
+        self.links.buffer.extend_from_slice(frame);
+    }
+}
+
+impl Link for GroupLink<'_> {
+    fn send(&mut self, to: NodeId, frame: &[u8]) {
+        let before = self.backlog(to);
+        if before == 0 && frame.len() <= SHORT_BYTES_MAX {
+            return self.send_urgent(to, frame);
+        }
+        self.wrap(frame);
+        let (end, bytes) = (self.links.enqueue(self.link, to), before + frame.len());
+        self.flights.retain(|flight| flight.to != to);
+        self.flights.push(Flight { to, end, bytes });
+    }
+
+    fn send_urgent(&mut self, to: NodeId, frame: &[u8]) {
+        self.wrap(frame);
+        self.link.send_urgent(to, &self.links.buffer);
+    }
+
+    fn is_busy(&self, to: NodeId) -> bool {
+        let own = self.backlog(to);
+        let is_busy = (own > 0 && self.link.is_busy(to))
+            || (own > SHARE_BYTES && self.link.backlog(to) >= BACKLOG_BYTES_MAX);
+        self.was_busy.set(self.was_busy.get() | is_busy);
+        is_busy
+    }
+
+    fn backlog(&self, to: NodeId) -> usize {
+        let Some(flight) = self.flights.iter().find(|flight| flight.to == to) else {
+            return 0;
+        };
+        let behind = self.links.queued.get(&to).map_or(0, |end| end - flight.end);
+        let behind = usize::try_from(behind).unwrap_or(usize::MAX);
+        (self.link.backlog(to).saturating_sub(behind)).min(flight.bytes)
+    }
+}

@@ -1,0 +1,142 @@
+//! Runs a host on threads, with a directory and a network. One thread runs the loop, which never
+//! touches the disk or a state. Each [lane](Lane) of tasks has a pool.
+
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::{self, Duration, SystemTime};
+
+use clocks::Instant;
+
+use super::Host;
+use super::node::Node;
+use super::pool::Pool;
+use super::setup::Setup;
+use super::task::Lane;
+use crate::data::Data;
+use crate::network::{self, Inbound, Network};
+use crate::server::Stop;
+use crate::server::prelude::*;
+use crate::server::runtime::spawn;
+use crate::server::storage::Storage;
+
+/// How many threads replace those that hang in a state's code, and those that write or read files.
+const HUNG_THREADS_MAX: usize = 32;
+const FILE_THREADS: (usize, usize) = (1, 8);
+
+/// Starts a host whose directory is locked.
+pub(super) fn start(
+    setup: Setup,
+    mut data: Data,
+    network: network::Setup,
+    threads: usize,
+) -> io::Result<Host> {
+    let (setup, storage) = (Arc::new(setup), Storage::new(data.folder.clone()));
+    let node = Node::open(Arc::clone(&setup), storage, node_io::random()?);
+    let node = node.map_err(|error| data.within(error))?;
+    data.note_group(node.cluster())?;
+    let (network, board) = (Network::open(network, &data)?, Arc::clone(node.board()));
+    board.set_waker(network.waker());
+    let event_loop = Loop {
+        pools: [
+            Pool::new("journal", (1, 1), &board),
+            Pool::new("apply", (threads, threads + HUNG_THREADS_MAX), &board),
+            Pool::new("save", FILE_THREADS, &board),
+            Pool::new("transfer", FILE_THREADS, &board),
+        ],
+        node,
+        network,
+        data,
+        began: time::Instant::now(),
+        inbound: Inbound::default(),
+    };
+    let thread = spawn("host", move || event_loop.run())?;
+    Ok(Host::new(setup, board, Some(thread)))
+}
+
+struct Loop {
+    node: Node,
+    network: Network,
+    data: Data,
+    pools: [Pool; 4],
+    began: time::Instant,
+    inbound: Inbound,
+}
+
+fn network_error(error: io::Error) -> Stop {
+    Stop::Network(error.to_string())
+}
+
+impl Loop {
+    fn turn(&mut self) -> Result<(), Stop> {
+        let began = self.began;
+        let clock = || Instant::ZERO.saturating_add(began.elapsed().into());
+        self.node.set_wall_clock(clock(), SystemTime::now());
+        self.node.collect();
+        self.node.serve(&clock, &mut self.network)?;
+        if let (Some(hosts), Some(cluster)) = (self.node.poll_hosts(), self.node.cluster()) {
+            // It writes only once in the life of a directory.
+            self.data.note_group(Some(cluster)).map_err(Stop::storage)?;
+            self.network.follow_hosts(cluster, &hosts);
+        }
+        self.network.flush();
+        let [journal, apply, save, transfer] = &mut self.pools;
+        while let Some(task) = self.node.poll_task() {
+            match task.lane() {
+                Lane::Journal => journal.new.push(task),
+                Lane::Apply => apply.new.push(task),
+                Lane::Save => save.new.push(task),
+                Lane::Transfer => transfer.new.push(task),
+            }
+        }
+        let (now, mut due) = (clock(), self.node.poll_timeout());
+        for pool in &mut self.pools {
+            let failed = |error| Stop::Internal(format!("a thread cannot be started: {error}"));
+            pool.serve(now).map_err(failed)?;
+            due = due.min(pool.poll_timeout());
+        }
+        let timeout = match due > now && self.node.board().fall_asleep() {
+            true => due.saturating_since(now).into(),
+            false => Duration::ZERO,
+        };
+        (self.network.wait(timeout, &mut self.inbound)).map_err(network_error)?;
+        if let Some(stop) = self.network.stop() {
+            return Err(network_error(self.data.note_stop(stop)));
+        }
+        let now = clock();
+        for &(peer, _) in &self.inbound.contacts {
+            self.node.handle_contact(now, peer);
+        }
+        for (from, packet) in self.inbound.iter() {
+            (self.node).handle_packet(now, from, packet, &mut self.network);
+        }
+        for &peer in &self.inbound.down {
+            self.node.handle_peer_down(now, peer);
+        }
+        self.inbound.clear();
+        Ok(())
+    }
+
+    fn run(mut self) {
+        let turns = AssertUnwindSafe(|| {
+            loop {
+                if let Err(stop) = self.turn() {
+                    return stop;
+                }
+            }
+        });
+        let stop = match catch_unwind(turns).unwrap_or_else(|panic| Stop::panicked(&*panic)) {
+            Stop::Storage(kind, why) => {
+                Stop::Storage(kind, self.data.within(io::Error::other(why)).to_string())
+            }
+            stop => stop,
+        };
+        let life = Arc::clone(&self.node.board().life);
+        self.node.halt(&stop);
+        drop(self.network);
+        self.pools.into_iter().for_each(Pool::finish);
+        self.node.finish();
+        drop(self.data);
+        life.finish();
+    }
+}

@@ -1,0 +1,130 @@
+//! What a host is started with, and the directories that it keeps for states on disk.
+
+use std::any::TypeId;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+use quorum::NodeId;
+
+use crate::server::applier::{App, Format};
+use crate::server::prelude::*;
+use crate::server::typed::Typed;
+use crate::server::{Settings, StateMachine};
+
+/// The replica for which a [kind](super::Builder::kind) opens a state.
+#[derive(Debug)]
+pub struct Replica {
+    pub(super) group: String,
+    pub(super) host: u64,
+    pub(super) number: u32,
+    pub(super) directory: PathBuf,
+}
+
+impl Replica {
+    /// The name of its group.
+    #[must_use]
+    pub fn group(&self) -> &str {
+        &self.group
+    }
+
+    /// The id of its host.
+    #[must_use]
+    pub const fn host(&self) -> u64 {
+        self.host
+    }
+
+    /// A number that it keeps through restarts, and that no other replica of the cluster ever has.
+    /// A group that is created again, or that returns to this host, must begin with an empty state.
+    #[must_use]
+    pub const fn number(&self) -> u32 {
+        self.number
+    }
+
+    /// A directory for a state on disk, which is created by this call. It belongs to this replica
+    /// alone, and the host removes it with the replica, after the state was dropped.
+    ///
+    /// # Errors
+    ///
+    /// It cannot be created, or the host is a simulated one.
+    pub fn directory(&self) -> io::Result<&Path> {
+        if self.directory.as_os_str().is_empty() {
+            return Err(io::Error::other("a simulated host has no directories"));
+        }
+        // It creates the directory durably.
+        node_io::Folder::open(&self.directory).map(|_| &*self.directory)
+    }
+}
+
+type Open = Box<dyn Fn(&Replica) -> io::Result<Box<dyn App>> + Send + Sync>;
+
+pub(crate) struct Kind {
+    pub(super) name: String,
+    pub(super) state: TypeId,
+    pub(super) open: Open,
+    pub(super) format: Format,
+}
+
+impl Kind {
+    pub(super) fn new<S: StateMachine>(
+        name: &str,
+        open: impl Fn(&Replica) -> io::Result<S> + Send + Sync + 'static,
+    ) -> Self {
+        Kind {
+            name: name.into(),
+            state: TypeId::of::<S>(),
+            open: Box::new(move |replica| Ok(Box::new(Typed::new(open(replica)?)))),
+            format: Typed::<S>::FORMAT,
+        }
+    }
+}
+
+pub(crate) struct Setup {
+    pub(crate) id: NodeId,
+    /// The initial hosts, or for a host that joins some other ones.
+    pub(crate) listed: BTreeMap<NodeId, String>,
+    /// `None` in a simulation.
+    pub(crate) directory: Option<PathBuf>,
+    pub(crate) settings: Settings,
+    /// How long a host that would create the cluster listens for a running one.
+    pub(super) listening_time: Duration,
+    pub(super) memory_bytes_max: usize,
+    pub(super) log_bytes_max: u64,
+    pub(super) kinds: Vec<Kind>,
+}
+
+/// Names appear in logs, metrics and the names of backups.
+pub(super) fn check_name(what: &str, name: &str) -> Result<(), String> {
+    let is_plain = |it: u8| it.is_ascii_alphanumeric() || b"-_".contains(&it);
+    match (1..=64).contains(&name.len()) && name.bytes().all(is_plain) {
+        true => Ok(()),
+        false => Err(format!(
+            "the name {name:?} of a {what} is not 1 to 64 ASCII letters, digits, hyphens and \
+             underscores"
+        )),
+    }
+}
+
+impl Setup {
+    fn states(&self) -> Option<PathBuf> {
+        Some(self.directory.as_ref()?.join("states"))
+    }
+
+    pub(super) fn directory_of(&self, seat: u32) -> PathBuf {
+        (self.states()).map_or_else(PathBuf::new, |it| it.join(seat.to_string()))
+    }
+
+    pub(super) fn seats_with_directories(&self) -> Vec<u32> {
+        let entries = self.states().and_then(|it| fs::read_dir(it).ok());
+        let names = entries.into_iter().flatten().flatten();
+        (names.filter_map(|it| it.file_name().to_str()?.parse().ok())).collect()
+    }
+
+    /// What is left is removed at the next start.
+    pub(super) fn remove_directory(&self, seat: u32) {
+        if self.directory.is_some() {
+            let _ = fs::remove_dir_all(self.directory_of(seat));
+        }
+    }
+}

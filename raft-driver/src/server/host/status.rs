@@ -1,0 +1,165 @@
+//! A host's status. That of a group is a node's.
+
+use std::fmt::Write as _;
+
+use raft_core::GroupId;
+
+use crate::server::prelude::*;
+use crate::server::{self, Stop};
+
+/// A host at one moment. Its size does not depend on the number of groups.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Status {
+    /// This host.
+    pub id: u64,
+    /// The random id of its cluster. It has none until all initial hosts run, or it reaches one.
+    pub cluster: Option<GroupId>,
+    /// Whether the catalog lists it with this directory. If that stays false, call
+    /// [`add_host`](super::Host::add_host), and check that most hosts with the catalog are up.
+    pub has_joined: bool,
+    /// Whether the cluster's bootstrap has ended.
+    pub is_formed: bool,
+    /// Whether all members of the catalog's own group vote, and none is moving.
+    pub is_settled: bool,
+    /// The version of its copy of the catalog, which grows with each change.
+    pub version: u64,
+    /// Its member of the catalog's group, if it has one. This says why changes do not go through.
+    pub catalog: Option<server::Status>,
+    /// Why it has stopped, if it has.
+    pub stop: Option<Stop>,
+    /// All hosts, by id.
+    pub hosts: Vec<Peer>,
+    /// The groups in the cluster.
+    pub groups: usize,
+    /// The groups that have a member here.
+    pub replicas: usize,
+    /// Those of them that are open and have not stopped. [`groups`](super::Host::groups) has the reasons.
+    pub running: usize,
+    /// Those that lead.
+    pub leading: usize,
+    /// Those that are idle, and cost no time.
+    pub asleep: usize,
+    /// What counts against [`memory_bytes_max`](super::Builder::memory_bytes_max).
+    pub window_bytes: u64,
+    /// What counts against [`log_bytes_max`](super::Builder::log_bytes_max).
+    pub log_bytes: u64,
+    /// The size of the journal, which a start has to read.
+    pub journal_bytes: u64,
+    /// The writes to the journal since the start, each with one sync.
+    pub journal_writes: u64,
+    /// The bytes of those writes.
+    pub journal_written_bytes: u64,
+    /// The part of them that only moved old records, so that the journal could shrink.
+    pub journal_copied_bytes: u64,
+}
+
+/// A host of the cluster, as this one sees it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Peer {
+    /// Its id.
+    pub id: u64,
+    /// The address with which it was added.
+    pub address: String,
+    /// The random id of its directory, once it has joined. It changes with an empty directory.
+    pub incarnation: Option<u64>,
+    /// Whether it was heard within the shortest election timeout, and is neither shutting down nor
+    /// waiting that long for its disk.
+    pub is_up: bool,
+    /// Whether it is drained or being removed.
+    pub is_drained: bool,
+    /// Whether it has a member of the catalog. Changes need a majority of those.
+    pub has_catalog: bool,
+    /// The groups that have a member there.
+    pub replicas: usize,
+}
+
+/// A group of the cluster, as one host sees it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Group {
+    /// Its name.
+    pub name: String,
+    /// The name of its [kind](super::Builder::kind).
+    pub kind: String,
+    /// The hosts of its members, in the order in which they lead. Those that it is leaving come last.
+    pub hosts: Vec<u64>,
+    /// Whether all its members vote, and none is moving.
+    pub is_settled: bool,
+    /// Its member on this host, if it has one.
+    pub status: Option<server::Status>,
+}
+
+impl Status {
+    pub(super) fn new(id: u64) -> Self {
+        Status {
+            id,
+            ..Self::default()
+        }
+    }
+
+    /// Whether the host takes part in its cluster, for a readiness probe. Single groups may not be ready.
+    #[must_use]
+    pub const fn is_ready(&self) -> bool {
+        self.has_joined && self.is_formed && self.stop.is_none()
+    }
+
+    /// The numbers in the text format of Prometheus, with names that begin with `raft_host_`.
+    #[must_use]
+    pub fn to_prometheus(&self) -> String {
+        let counts = [
+            (
+                "ready",
+                "Whether the host takes part.",
+                self.is_ready().into(),
+            ),
+            ("groups", "The groups of the cluster.", self.groups),
+            ("replicas", "The groups with a member here.", self.replicas),
+            ("replicas_running", "The members that run.", self.running),
+            ("replicas_leading", "The members that lead.", self.leading),
+            ("replicas_asleep", "The members that are idle.", self.asleep),
+        ];
+        let (written, copied) = (self.journal_written_bytes, self.journal_copied_bytes);
+        let sizes = [
+            ("window_bytes", "The memory for entries.", self.window_bytes),
+            ("log_bytes", "The size of all logs.", self.log_bytes),
+            (
+                "journal_bytes",
+                "The size of the journal.",
+                self.journal_bytes,
+            ),
+            (
+                "journal_writes_total",
+                "Writes and syncs.",
+                self.journal_writes,
+            ),
+            ("journal_written_bytes_total", "Bytes written.", written),
+            (
+                "journal_copied_bytes_total",
+                "Bytes of moved records.",
+                copied,
+            ),
+        ];
+        let counts = counts.map(|(name, help, value)| (name, help, value as u64));
+        let mut text = String::new();
+        for (name, help, value) in counts.into_iter().chain(sizes) {
+            let kind = if name.ends_with("_total") {
+                "counter"
+            } else {
+                "gauge"
+            };
+            let name = format!("raft_host_{name}");
+            // Writing to a string does not fail.
+            let _ = writeln!(
+                text,
+                "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}"
+            );
+        }
+        text += "# HELP raft_host_up Whether a host is up.\n# TYPE raft_host_up gauge\n";
+        for Peer { id, is_up, .. } in &self.hosts {
+            let _ = writeln!(text, "raft_host_up{{host=\"{id}\"}} {}", u8::from(*is_up));
+        }
+        text
+    }
+}

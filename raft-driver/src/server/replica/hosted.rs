@@ -1,0 +1,267 @@
+//! A replica on a host of many groups: it borrows the host's buffers, and sleeps while its group is
+//! [quiet](raft_core::ConfigBuilder::quiet_after).
+//!
+//! A sleeping replica has no timer, no review and no buffers. It watches no member, so its host has
+//! to [wake](Hosted::wake) it when another host fails or returns.
+
+mod placement;
+mod window;
+
+use std::io;
+use std::mem;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use clocks::{Duration, Instant};
+use quorum::NodeId;
+
+use super::Replica;
+use super::open::{Found, Parts, unusable};
+use crate::network::Link;
+use crate::protocol::Server as _;
+use crate::server::job::Job;
+use crate::server::prelude::*;
+use crate::server::shared::{Mail, Request, Shared};
+use crate::server::storage::Storage;
+use crate::server::storage::index::{Index, Summary};
+use crate::server::storage::stream::{OVERHEAD_BYTES, Place, Records, Stream};
+use crate::server::{Machine, Stop};
+pub(crate) use placement::Progress;
+use placement::Steering;
+pub(crate) use window::Budget;
+use window::Window;
+
+/// What a host lends to the replica whose turn it is.
+pub(crate) struct Turn<'a> {
+    /// By the host's clock.
+    pub(crate) now: Instant,
+    /// The wall clock when the host's clock was zero.
+    pub(crate) wall: SystemTime,
+    pub(crate) link: &'a mut dyn Link,
+    pub(crate) frame: &'a mut Vec<u8>,
+    pub(crate) budget: &'a mut Budget,
+}
+
+pub(crate) struct Hosted {
+    replica: Replica,
+    stream: Stream,
+    /// The host's clock when the replica's began.
+    began: Duration,
+    window: Window,
+    steering: Steering,
+    was_quiet: bool,
+    is_asleep: bool,
+}
+
+impl Found {
+    /// Reads a stream, and says how large a window its last records have got.
+    fn read_stream(
+        stream: Stream,
+        storage: &Storage,
+        shared: Arc<Shared>,
+    ) -> io::Result<(Self, usize)> {
+        let engine = crate::Machine::engine();
+        let (mut index, mut tail) = (Index::default(), Vec::new());
+        for number in stream.numbers() {
+            let record = stream.read(number)?;
+            let summary = (engine.decode)(&record).map(|it| Summary::of(&it));
+            match &summary {
+                Some(Summary { full: Some(_), .. }) => tail.clear(),
+                // It was dropped, and is only still on the disk.
+                Some(_) if tail.is_empty() && number + 1 < stream.numbers().end => continue,
+                Some(_) | None => {}
+            }
+            let bytes = record.len() as u64 + OVERHEAD_BYTES;
+            (summary.into_iter()).for_each(|it| index.push(Place::Number(number), 0, bytes, it));
+            tail.push(record);
+        }
+        let bytes = Window::bytes_to_restore(tail.iter().map(Vec::len).sum());
+        let mut recovered = (engine.open)(vec![0; bytes]).map_err(unusable)?;
+        (tail.iter().try_for_each(|it| recovered.replay(it))).map_err(unusable)?;
+        let found = Found {
+            journal: Records::Stream(stream, storage.clone()),
+            index,
+            engine,
+            recovered,
+            shared: Some(shared),
+        };
+        Ok((found, bytes))
+    }
+}
+
+impl Hosted {
+    /// Builds a replica from its stream and its files. It blocks, and runs the state's code.
+    pub(crate) fn open(
+        parts: Parts,
+        (stream, storage): (Stream, &Storage),
+        shared: Arc<Shared>,
+        (seat, seed): (u32, u64),
+    ) -> io::Result<Box<Self>> {
+        let (found, bytes) = Found::read_stream(stream.clone(), storage, shared)?;
+        let window = Window::new(seat, bytes, parts.settings.window());
+        let mut replica = Replica::open(parts, storage, found, seed)?;
+        replica.outgoing.takes_turns = true;
+        replica.store.drop_unindexed();
+        Ok(Box::new(Hosted {
+            replica,
+            stream,
+            began: Duration::ZERO,
+            window,
+            steering: Steering::default(),
+            was_quiet: false,
+            is_asleep: false,
+        }))
+    }
+
+    /// For a host on real time, before the first turn.
+    pub(crate) fn limit_run_time(&mut self) {
+        self.replica.limit_run_time();
+    }
+
+    /// Starts the replica's clock.
+    pub(crate) fn begin(&mut self, now: Instant, budget: &mut Budget) {
+        self.began = now.saturating_since(Instant::ZERO);
+        self.window.enter(budget);
+    }
+
+    pub(crate) fn raft(&self) -> Option<&Machine> {
+        self.replica.raft()
+    }
+
+    pub(crate) const fn is_asleep(&self) -> bool {
+        self.is_asleep
+    }
+
+    /// The bytes of its records in the journal. It takes time in proportion to their number.
+    pub(crate) fn log_bytes(&self) -> u64 {
+        self.stream
+            .table()
+            .locations
+            .iter()
+            .map(|it| it.bytes)
+            .sum()
+    }
+
+    /// Precedes each input. Returns the replica's own time.
+    fn prepare(&mut self, now: Instant) -> Instant {
+        let (now, replica) = (now.saturating_sub(self.began), &mut self.replica);
+        let is_quiet = replica.raft().is_some_and(Machine::is_quiet);
+        if let Some((from, until)) = replica.env.quiet.as_mut().filter(|_| is_quiet) {
+            (*from, *until) = (if self.was_quiet { *from } else { now }, now);
+            replica.reads.note_quiet(now);
+        }
+        (self.was_quiet, self.is_asleep, replica.env.now) = (is_quiet, false, now);
+        now
+    }
+
+    pub(crate) fn handle_mail(&mut self, now: Instant, mail: Mail) -> Result<(), Stop> {
+        // Forwarding wakes no follower, and this one must notice if its leader does not answer.
+        let needs_leader = matches!(
+            mail,
+            Mail::Commands(..) | Mail::Call(Request::Command(_) | Request::Verify, ..)
+        );
+        let woken = if needs_leader { self.wake(now) } else { Ok(()) };
+        let now = self.prepare(now);
+        self.replica.handle_mail(now, mail).and(woken)
+    }
+
+    pub(crate) fn handle_frame(
+        &mut self,
+        turn: Turn<'_>,
+        from: NodeId,
+        frame: &[u8],
+    ) -> Result<(), Stop> {
+        let now = self.prepare(turn.now);
+        (self.window).make_room(&mut self.replica, frame.len(), turn.budget);
+        mem::swap(&mut self.replica.env.frame, turn.frame);
+        let handled = self.replica.handle_frame(now, from, frame, turn.link);
+        mem::swap(&mut self.replica.env.frame, turn.frame);
+        handled
+    }
+
+    /// Ends the quiet. A follower then campaigns unless it hears its leader.
+    pub(crate) fn wake(&mut self, now: Instant) -> Result<(), Stop> {
+        let now = self.prepare(now);
+        let raft = self.replica.machine.raft_mut();
+        (raft.filter(|it| it.is_quiet())).map_or(Ok(()), |raft| Ok(raft.wake(now)?))
+    }
+
+    /// The process of a host seems to have ended.
+    pub(crate) fn handle_peer_down(&mut self, now: Instant, peer: NodeId) {
+        let now = self.prepare(now);
+        self.replica.handle_peer_down(now, peer);
+    }
+
+    /// Drops as much of the log as a snapshot allows, whatever a member that lags still needs.
+    pub(crate) fn shed_log(&mut self) {
+        if let Some(raft) = self.replica.machine.raft() {
+            self.replica.store.shed(raft.delivered());
+        }
+    }
+
+    /// Does all pending work, and returns when the next turn is due, by the host's clock.
+    pub(crate) fn serve(&mut self, turn: Turn<'_>) -> Result<Instant, Stop> {
+        let (now, replica) = (self.prepare(turn.now), &mut self.replica);
+        let wall = turn.wall.checked_add(self.began.into());
+        replica.set_wall_clock(Instant::ZERO, wall.unwrap_or(turn.wall));
+        let reviews = now >= replica.report.next_review;
+        if reviews {
+            // The probes of all followers together must leave an election timeout without a read.
+            let members = replica.raft().map_or(0, |raft| raft.members().count());
+            replica.reads.probe_delay = replica.env.election_max.saturating_mul(2 * members as u64);
+        }
+        self.window.fit(replica, turn.budget);
+        mem::swap(&mut replica.env.frame, turn.frame);
+        let served = replica.serve(now, turn.link);
+        mem::swap(&mut replica.env.frame, turn.frame);
+        served?;
+        self.is_asleep = reviews && self.fall_asleep();
+        Ok(match self.is_asleep {
+            true => Instant::MAX,
+            false => self.replica.poll_timeout().saturating_add(self.began),
+        })
+    }
+
+    /// Frees the buffers, and says whether the status is final and nothing else needs a timer.
+    fn fall_asleep(&mut self) -> bool {
+        let replica = &mut self.replica;
+        // A group of one has no heartbeats to stop.
+        let is_alone = |raft: &Machine| raft.is_established() && raft.members().count() == 1;
+        let is_quiet = |raft: &Machine| {
+            (raft.is_quiet() || (is_alone(raft) && self.window.is_idle(&replica.env)))
+                && raft.delivered() == raft.last().index
+        };
+        let is_idle = replica.machine.raft().is_some_and(is_quiet)
+            && replica.report.next_review > replica.env.now
+            && replica.env.jobs.is_empty()
+            && replica.deadlines.is_empty()
+            && replica.health.alarms.is_empty()
+            && replica.closing.is_none()
+            && self.window.is_smallest()
+            && replica.waiting().is_none()
+            && replica.proposals.trim()
+            && replica.applying.trim()
+            && replica.outgoing.trim()
+            && replica.store.trim();
+        if is_idle {
+            replica.deadlines.trim();
+            replica.env.shared.trim();
+            replica.env.message = Vec::new();
+        }
+        is_idle
+    }
+
+    pub(crate) fn poll_job(&mut self) -> Option<Job> {
+        self.replica.poll_job()
+    }
+
+    /// Ends all calls, and returns what the replica has of the host's. After a panic that may be the
+    /// buffer for frames.
+    pub(crate) fn halt(&mut self, stop: &Stop, frame: &mut Vec<u8>, budget: &mut Budget) {
+        if frame.is_empty() {
+            mem::swap(&mut self.replica.env.frame, frame);
+        }
+        self.window.leave(budget);
+        self.replica.halt(stop);
+    }
+}

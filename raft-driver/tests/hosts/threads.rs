@@ -1,0 +1,123 @@
+//! Hosts with real threads, sockets and directories.
+
+use std::fs;
+use std::path::Path;
+use std::sync::{Arc, Mutex, mpsc};
+use std::time::Duration;
+
+use raft_driver::server::host::{Builder, Host, Placement};
+use raft_driver::server::{self, Context, InMemory, Settings};
+
+use super::world::{Ledger, SETTINGS, names, push, with_kinds};
+use crate::common::{addresses, wait_for};
+
+/// The deadline only guards against a hang.
+const PATIENT: Settings = SETTINGS.call_timeout(Duration::from_secs(120));
+
+fn builder(root: &Path, id: u64) -> Builder {
+    let builder = Host::builder("test", id, root.join(id.to_string()));
+    with_kinds(builder.settings(PATIENT), &Arc::default())
+}
+
+#[test]
+fn a_host_is_replaced_under_load_and_nothing_is_lost() {
+    let (root, all, names) = (tempfile::tempdir().unwrap(), addresses(4), names(6));
+    let start = |id| builder(root.path(), id).bootstrap(&all[..3]).unwrap();
+    let [first, second, third] = [1, 2, 3].map(start);
+    let create = |name: &String| first.create::<Ledger>(name, Placement::any(3));
+    (names.iter().map(create).collect::<Vec<_>>().into_iter()).for_each(|it| it.wait().unwrap());
+    wait_for(|| first.groups().iter().all(|it| it.is_settled).then_some(()));
+    drop(third);
+    let fourth = builder(root.path(), 4).join(&all).unwrap();
+    first.add_host(4, &all[3].1).wait().unwrap();
+    let (removal, mut rounds) = (second.remove_host(3), 0);
+    while rounds < 3 || !removal.is_finished() {
+        rounds += 1;
+        let execute = |name: &String| {
+            let group = first.group::<Ledger>(name).unwrap();
+            group.execute_once(rounds.to_string(), &push(rounds, 3000))
+        };
+        for call in names.iter().map(execute).collect::<Vec<_>>() {
+            call.wait().unwrap();
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    removal.wait().unwrap();
+    drop((first, second, fourth));
+
+    let (_second, fourth) = (start(2), builder(root.path(), 4).join(&all).unwrap());
+    for name in &names {
+        let read = fourth
+            .group::<Ledger>(name)
+            .unwrap()
+            .read(|it| it.data.numbers.clone());
+        assert_eq!(read.wait(), Ok((1..=rounds).collect()));
+    }
+}
+
+#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+struct Nothing;
+
+impl InMemory for Nothing {
+    type Command = ();
+    type Answer = ();
+    fn apply(&mut self, (): (), _: &Context) {}
+}
+
+#[test]
+fn threads_that_hang_in_states_are_replaced_and_a_destroyed_state_loses_its_directory() {
+    let (root, directories) = (
+        tempfile::tempdir().unwrap(),
+        Arc::new(Mutex::new(Vec::new())),
+    );
+    let opened = Arc::clone(&directories);
+    let builder = builder(root.path(), 1)
+        .apply_threads(1)
+        .kind("nothing", move |replica| {
+            fs::write(replica.directory()?.join("data"), replica.group())?;
+            opened.lock().unwrap().push(replica.directory()?.to_owned());
+            Ok(Nothing)
+        });
+    let host = builder.bootstrap(&addresses(1)).unwrap();
+    let group = |name: &str| {
+        host.create::<Nothing>(name, Placement::any(1))
+            .wait()
+            .unwrap();
+        host.group::<Nothing>(name).unwrap()
+    };
+    let hang = |name| {
+        let ((release, released), (entered, inside)) = (mpsc::channel::<()>(), mpsc::channel());
+        let read = group(name).read(move |_| entered.send(()).map(|()| released.recv()));
+        wait_for(|| inside.try_recv().ok());
+        (release, read)
+    };
+    let hung = ["a", "b", "c"].map(hang);
+    group("d").execute(&()).wait().unwrap();
+
+    let (old, directory) = (group("a"), directories.lock().unwrap()[0].clone());
+    host.destroy("a").wait().unwrap();
+    assert!(directory.join("data").exists(), "its state is still in use");
+    drop(hung);
+    old.stopped().wait().unwrap();
+    assert!(!directory.exists());
+}
+
+#[test]
+fn wrong_settings_and_the_directory_of_a_node_are_refused() {
+    let (root, alone) = (tempfile::tempdir().unwrap(), addresses(1));
+    let node = server::Builder::new("test", 1, root.path().join("1"));
+    drop(node.bootstrap(&alone, Nothing).unwrap());
+    let slow = Settings::new().heartbeat_interval(Duration::from_millis(1));
+    let builder = || builder(root.path(), 1);
+    for (builder, part) in [
+        (builder(), "cluster-test"),
+        (builder().kind("memory", |_| Ok(Nothing)), "different names"),
+        (builder().kind("a.b", |_| Ok(Nothing)), "1 to 64"),
+        (builder().apply_threads(0), "apply_threads"),
+        (builder().log_bytes_max(1), "log_bytes_max"),
+        (builder().settings(slow), "250 heartbeat"),
+    ] {
+        let error = builder.bootstrap(&alone).unwrap_err().to_string();
+        assert!(error.contains(part), "{error}");
+    }
+}
