@@ -1,7 +1,8 @@
-//! What the three services share: the command line, the life cycle of the process, the admin
+//! What the services share: the command line, the life cycle of the process, the admin
 //! routes, and the HTTP status of each error. Copy it with the service that you start from.
 
 mod admin;
+mod hosts;
 mod http;
 mod options;
 
@@ -11,12 +12,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use axum::{Router, middleware};
-use raft_driver::server::{Handle, StateMachine};
+use raft_driver::server::{Call, Handle, StateMachine, Stop};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing_subscriber::EnvFilter;
 
+pub use hosts::run_host;
 pub use http::{Consistency, Failure, execute};
 pub use options::Options;
 
@@ -39,6 +41,13 @@ pub fn run<S: StateMachine>(
     open: impl FnOnce() -> Result<S>,
     routes: impl FnOnce(Handle<S>) -> Routes,
 ) -> ExitCode {
+    main(options, || match options.inspect {
+        true => options.print_survivor(),
+        false => serve(options, open, routes),
+    })
+}
+
+fn main(options: &Options, run: impl FnOnce() -> Result<()>) -> ExitCode {
     tracing_subscriber::fmt()
         .with_env_filter(EnvFilter::try_from_default_env().unwrap_or_else(|_| "info".into()))
         .with_ansi(io::stderr().is_terminal())
@@ -50,11 +59,7 @@ pub fn run<S: StateMachine>(
             process::exit(1);
         });
     }
-    let result = match options.inspect {
-        true => options.print_survivor(),
-        false => serve(options, open, routes),
-    };
-    result.map_or_else(
+    run().map_or_else(
         |error| {
             eprintln!("error: {error:#}");
             ExitCode::FAILURE
@@ -70,37 +75,54 @@ async fn serve<S: StateMachine>(
     routes: impl FnOnce(Handle<S>) -> Routes,
 ) -> Result<()> {
     let terminated = termination()?;
-    // The ports come first, so that a mistake in them leaves the directory untouched.
-    let clients = listen("--http", &options.http).await?;
-    let operators = listen("--admin", &options.admin).await?;
+    let ports = Ports::open(options).await?;
     let node = options.start(open()?)?;
-
-    let routes = routes(node.clone());
-    let admin = admin::routes(node.clone(), options.backup_dir.clone()).merge(routes.admin);
-    let (closing, mut servers) = (watch::Sender::new(()), JoinSet::new());
-    for (listener, router) in [(clients, routes.clients), (operators, admin)] {
-        let router = router.layer(middleware::map_request(http::refuse_browsers));
-        let mut closing = closing.subscribe();
-        let closed = async move { drop(closing.changed().await) };
-        let server = axum::serve(listener, router).with_graceful_shutdown(closed);
-        servers.spawn(server.into_future());
-    }
-
-    let stop = tokio::select! {
-        () = terminated => None,
-        stop = node.stopped() => Some(stop?),
-    };
-    drop(closing);
-    if tokio::time::timeout(DRAIN_TIMEOUT, servers.join_all())
-        .await
-        .is_err()
-    {
-        tracing::warn!("some HTTP requests have not ended in {DRAIN_TIMEOUT:?}, and are cut off");
-    }
-    match stop {
+    let mut routes = routes(node.clone());
+    routes.admin = admin::routes(node.clone(), options.backup_dir.clone()).merge(routes.admin);
+    match ports.serve(routes, terminated, node.stopped()).await? {
         Some(stop) => Err(stop).context("the node has stopped"),
         // A leader transfers its leadership first.
         None => Ok(node.shutdown().await?),
+    }
+}
+
+/// For clients and for operators. They come first, so that a mistake in them leaves the directory
+/// untouched.
+struct Ports(TcpListener, TcpListener);
+
+impl Ports {
+    async fn open(options: &Options) -> Result<Self> {
+        let clients = listen("--http", &options.http).await?;
+        Ok(Ports(clients, listen("--admin", &options.admin).await?))
+    }
+
+    /// Serves until a signal or a stop, and then lets the requests in flight end.
+    async fn serve(
+        self,
+        routes: Routes,
+        terminated: impl Future<Output = ()>,
+        stopped: Call<Stop>,
+    ) -> Result<Option<Stop>> {
+        let (closing, mut servers) = (watch::Sender::new(()), JoinSet::new());
+        for (listener, router) in [(self.0, routes.clients), (self.1, routes.admin)] {
+            let router = router.layer(middleware::map_request(http::refuse_browsers));
+            let mut closing = closing.subscribe();
+            let closed = async move { drop(closing.changed().await) };
+            let server = axum::serve(listener, router).with_graceful_shutdown(closed);
+            servers.spawn(server.into_future());
+        }
+        let stop = tokio::select! {
+            () = terminated => None,
+            stop = stopped => Some(stop?),
+        };
+        drop(closing);
+        let drained = tokio::time::timeout(DRAIN_TIMEOUT, servers.join_all());
+        if drained.await.is_err() {
+            tracing::warn!(
+                "some HTTP requests have not ended in {DRAIN_TIMEOUT:?}, and are cut off"
+            );
+        }
+        Ok(stop)
     }
 }
 

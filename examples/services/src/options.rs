@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use clap::{ArgGroup, Args, ValueEnum};
 use raft_driver::protocol::{Builder, Server};
 use raft_driver::raft_core::GroupId;
+use raft_driver::server::host::{self, Host};
 use raft_driver::server::{Handle, Settings, StateMachine};
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -132,6 +133,38 @@ impl Options {
             (None, Some(lost)) => builder.recover(lost, state),
             (None, None) if self.join.is_empty() => builder.bootstrap(&self.bootstrap, state),
             (None, None) => builder.join(&self.join, state),
+        }?)
+    }
+
+    pub(crate) fn start_host(
+        &self,
+        kinds: impl FnOnce(host::Builder) -> host::Builder,
+    ) -> Result<Host> {
+        let is_for_nodes = self.is_restored() || self.inspect || self.backup_dir.is_some();
+        ensure!(
+            !is_for_nodes && matches!(self.protocol, Protocol::Raft),
+            "--restore, --recover, --inspect, --backup-dir and Paxos are for services of one group"
+        );
+        let id = self.id.context("--id is missing")?;
+        let mut builder = kinds(Host::builder(&self.cluster, id, &self.dir));
+        if let Some(address) = &self.listen {
+            builder = builder.listen(address);
+        }
+        if let Some(address) = &self.announce {
+            builder = builder.announce(address);
+        }
+        if let [certificate, key, authority] = &self.tls[..] {
+            builder = builder.tls(certificate, key, authority);
+        }
+        if self.insecure {
+            builder = builder.insecure();
+        }
+        if let Some(bytes) = self.snapshot_log_bytes {
+            builder = builder.settings(Settings::new().snapshot_log_bytes_min(bytes));
+        }
+        Ok(match self.join.is_empty() {
+            true => builder.bootstrap(&self.bootstrap),
+            false => builder.join(&self.join),
         }?)
     }
 

@@ -21,3 +21,7 @@ service-locks --id 1 --dir locks --listen 127.0.0.1:7001 --http 127.0.0.1:8001 \
   --admin 127.0.0.1:9001 --bootstrap 1=127.0.0.1:7001 &
 ready 1
 @run locks/printer
+stop
+
+@run service-counters --id
+eventually prints 1 curl 127.0.0.1:8014/counters/visits
