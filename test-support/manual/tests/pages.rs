@@ -145,6 +145,24 @@ mod membership {
     include!(concat!(env!("OUT_DIR"), "/membership.rs"));
 }
 
+mod many_groups {
+    include!(concat!(env!("OUT_DIR"), "/many-groups.rs"));
+
+    #[test]
+    fn counters_survive_the_replacement_of_a_dead_host() {
+        let mut hosts = raft_driver::testing::Hosts::new(3, 0, |id| builder(id, "".as_ref()));
+        let host = hosts.host(1);
+        hosts.block_on(create_shards(&host)).unwrap();
+        assert_eq!(hosts.block_on(count(&host, "visits", "a")).unwrap(), 1);
+        hosts.kill(2);
+        hosts.restart(4);
+        hosts.block_on(replace(&host, 2, 4, "host-4:1")).unwrap();
+        hosts.kill(1);
+        let host = hosts.host(4);
+        assert_eq!(hosts.block_on(count(&host, "visits", "b")).unwrap(), 2);
+    }
+}
+
 mod debugging {
     include!(concat!(env!("OUT_DIR"), "/debugging.rs"));
 }
