@@ -6,6 +6,7 @@
 
 mod child;
 mod cluster;
+mod groups;
 mod instructions;
 mod large;
 mod latency;
@@ -23,8 +24,8 @@ use cluster::Driver;
 use latency::{ANSWER, REQUEST_BYTES};
 
 const USAGE: &str = "usage: driver-bench DIRECTORY [--megabytes N] [ROW...]\n\
-    Measures on the disk of DIRECTORY, with a state of N MB (1000) for the last three rows.\n\
-    Rows, by default all: instructions latency system-calls follower written restart catch-up";
+    Measures on the disk of DIRECTORY, with a state of N MB (1000) for three of the rows.\n\
+    Rows, by default all: instructions latency system-calls follower written restart catch-up groups";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Row {
@@ -35,9 +36,10 @@ enum Row {
     Written,
     Restart,
     CatchUp,
+    Groups,
 }
 
-const ROWS: [(&str, Row); 7] = [
+const ROWS: [(&str, Row); 8] = [
     ("instructions", Row::Instructions),
     ("latency", Row::Latency),
     ("system-calls", Row::SystemCalls),
@@ -45,6 +47,7 @@ const ROWS: [(&str, Row); 7] = [
     ("written", Row::Written),
     ("restart", Row::Restart),
     ("catch-up", Row::CatchUp),
+    ("groups", Row::Groups),
 ];
 
 fn main() -> Result<()> {
@@ -56,6 +59,7 @@ fn main() -> Result<()> {
             instructions::run_cell(name, in_flight.parse()?, commands.parse()?)
         }
         [child::FLAG, "node", driver, ref rest @ ..] => node::run(driver, rest),
+        [child::FLAG, "host", ref rest @ ..] => groups::child::run(rest),
         [child::FLAG, "resp", directory, id, client, ref seeds @ ..] => {
             resp_server::run(directory, id.parse()?, client, seeds)
         }
@@ -112,7 +116,12 @@ fn measure(directory: &Path, rows: &[Row], megabytes: u64) -> Result<()> {
         match row {
             Row::Instructions => child::require("valgrind", "valgrind")?,
             Row::SystemCalls => child::require("perf", "linux-perf")?,
-            Row::Latency | Row::Follower | Row::Written | Row::Restart | Row::CatchUp => {}
+            Row::Latency
+            | Row::Follower
+            | Row::Written
+            | Row::Restart
+            | Row::CatchUp
+            | Row::Groups => {}
         }
     }
     let has_any = |these: &[Row]| these.iter().any(|row| rows.contains(row));
@@ -130,6 +139,9 @@ fn measure(directory: &Path, rows: &[Row], megabytes: u64) -> Result<()> {
     }
     if has_any(&[Row::Written]) {
         large::measure(Driver::Paxos, directory, &[Row::Written], megabytes)?;
+    }
+    if has_any(&[Row::Groups]) {
+        groups::measure(directory)?;
     }
     Ok(())
 }
