@@ -17,6 +17,7 @@ const PROGRAMS: [&str; 8] = [
     "service-kv",
     "service-redb",
     "service-locks",
+    "service-counters",
 ];
 
 /// The harness's exit code if no cell has failed, but some could not run.

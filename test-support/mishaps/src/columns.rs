@@ -3,6 +3,7 @@
 //! To add a server, implement [`Program`] in a new module and add a line to [`COLUMNS`]. A server
 //! that speaks RESP takes its `write` and `read` from [`redis`].
 
+mod counters;
 mod examples;
 mod files;
 mod kv;
@@ -56,6 +57,7 @@ pub(crate) const COLUMNS: &[Column] = &[
     examples::KV,
     examples::REDB,
     examples::LOCKS,
+    counters::COLUMN,
 ];
 
 pub(crate) struct Column {

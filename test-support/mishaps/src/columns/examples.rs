@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
@@ -59,33 +59,49 @@ enum Data {
 /// A program, what it stores, and further flags.
 struct Example(PathBuf, Data, &'static [&'static str]);
 
+/// With the flags that all services have.
+pub(super) fn command(program: &Path, node: &Node) -> Command {
+    let own = node.contact;
+    let mut command = Command::new(program);
+    command.arg("--dir").arg(&node.directory);
+    command.args([format!("--id={}", own.id), format!("--listen={}", own.peer)]);
+    command.args([
+        format!("--http={}", own.client),
+        format!("--admin={}", own.metrics),
+    ]);
+    command.arg("--exit-with-stdin");
+    if let Some(it) = &node.identity {
+        command.arg("--tls");
+        command.args([&it.certificate, &it.key, &it.authority]);
+    }
+    let (flag, members) = match &node.entry {
+        Entry::Listed(members) => ("--bootstrap", members.clone()),
+        Entry::Alone => ("--bootstrap", vec![own]),
+        Entry::Joins(member) => ("--join", vec![*member]),
+    };
+    let flag = |it: &Contact| format!("{flag}={}={}", it.id, it.peer);
+    command.args(members.iter().map(flag));
+    command
+}
+
+pub(super) fn ports(node: &Node) -> Vec<Port> {
+    let own = node.contact;
+    vec![
+        Port::Tcp(own.peer),
+        Port::Clients(own.client),
+        Port::Clients(own.metrics),
+    ]
+}
+
 impl Program for Example {
     fn start(&self, node: &Node) -> Result<()> {
-        let own = node.contact;
-        let mut command = Command::new(&self.0);
-        command.arg("--dir").arg(&node.directory).args(self.2);
-        command.args([format!("--id={}", own.id), format!("--listen={}", own.peer)]);
-        command.args([
-            format!("--http={}", own.client),
-            format!("--admin={}", own.metrics),
-        ]);
+        let mut command = command(&self.0, node);
         // A small log, so that even locks fill it soon.
         command.args(node.settings(&["--snapshot-log-bytes=1048576"], self));
-        command.arg("--exit-with-stdin");
-        if let Some(it) = &node.identity {
-            command.arg("--tls");
-            command.args([&it.certificate, &it.key, &it.authority]);
-        }
         if let Data::Locks = self.1 {
             command.arg(format!("--lease-ms-max={LEASE_MS}"));
         }
-        let (flag, members) = match &node.entry {
-            Entry::Listed(members) => ("--bootstrap", members.clone()),
-            Entry::Alone => ("--bootstrap", vec![own]),
-            Entry::Joins(member) => ("--join", vec![*member]),
-        };
-        let flag = |it: &Contact| format!("{flag}={}={}", it.id, it.peer);
-        node.spawn(command.args(members.iter().map(flag)))
+        node.spawn(command.args(self.2))
     }
 
     fn add(&self, member: Contact, new: Contact) -> Result<()> {
@@ -175,12 +191,7 @@ impl Program for Example {
     }
 
     fn ports(&self, node: &Node) -> Result<Vec<Port>> {
-        let own = node.contact;
-        Ok(vec![
-            Port::Tcp(own.peer),
-            Port::Clients(own.client),
-            Port::Clients(own.metrics),
-        ])
+        Ok(ports(node))
     }
 }
 
@@ -210,7 +221,7 @@ impl Example {
     }
 }
 
-fn ask(node: &Node, request: &str) -> Result<Value> {
+pub(super) fn ask(node: &Node, request: &str) -> Result<Value> {
     let mut client = Client::connect(node.contact.metrics, REQUEST_TIMEOUT)?;
     client.send(request, &[], "")?.json()
 }
