@@ -313,14 +313,17 @@ pub trait Protocol {
 
     /// At the leader: appends encoded commands of its term, all or none, and returns the id of the
     /// first. It may refuse any run, whose commands are then [proposed](Self::propose) singly.
+    #[doc(hidden)]
     fn propose_run(&mut self, _run: &[u8]) -> Option<EntryId> {
         None
     }
     /// Any number of the encoded entries that [`poll_committed`](Self::poll_committed) passes next.
+    #[doc(hidden)]
     fn committed_run(&self) -> &[u8] {
         &[]
     }
     /// Counts the entries of that run up to `last` as delivered.
+    #[doc(hidden)]
     fn skip_committed(&mut self, _last: LogIndex) {}
 
     /// The id of the last delivered entry.

@@ -66,6 +66,19 @@ fn commands_that_another_leader_has_committed_are_not_sent_again() {
 }
 
 #[test]
+fn commands_before_a_single_proposal_are_not_sent_again() {
+    let mut scene = Scene::plain(3);
+    scene.cluster.cut(2, 1);
+    scene.cluster.cut(3, 1);
+    let calls = submit_together(&mut scene, 1, 30 * SECOND);
+    // Its entry follows theirs, and is proposed singly.
+    drop(scene.cluster.handle(1).verify());
+    replace_leader(&mut scene);
+    scene.cluster.heal();
+    assert_own_answers(&mut scene, calls);
+}
+
+#[test]
 fn commands_that_a_snapshot_may_contain_are_not_sent_again() {
     let settings = Settings::new().window_bytes(64 << 10);
     let mut scene = Scene::new(3, settings, Oracle::default());

@@ -420,10 +420,10 @@ impl Proposals {
         let is_due = |id: EntryId| id.index <= last.index || id.term < last.term;
         if self.bundles.first().is_some_and(is_due) {
             while let Some(commands) = self.bundles.split_first() {
-                for (id, bytes, reply) in commands {
-                    self.wait_for(id, Proposal { bytes, reply });
-                }
+                let singly = |(id, bytes, reply)| (id, Proposal { bytes, reply });
+                self.proposed.extend(commands.into_iter().map(singly));
             }
+            (self.proposed.make_contiguous()).sort_by_key(|(id, _)| id.index);
         }
     }
 

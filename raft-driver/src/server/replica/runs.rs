@@ -103,6 +103,10 @@ pub(super) fn deliver(
         return false;
     };
     let first = EntryId::new(raft.delivered().next(), term);
+    // Check this before the scan, which would otherwise be repeated for each entry of the run.
+    if !proposals.bundles.agrees_with(first) {
+        return false;
+    }
     let count_max = proposals.first_awaited().since(first.index);
     let (left_min, has_envelopes) = (
         run.len().saturating_sub(applying.room_bytes()),
@@ -117,7 +121,7 @@ pub(super) fn deliver(
     {
         (count, rest) = (count + 1, after);
     }
-    if count == 0 || !proposals.bundles.agrees_with(first) {
+    if count == 0 {
         return false;
     }
     let (batch, last) = (&mut applying.batch, first.index.plus(count - 1));
