@@ -85,7 +85,8 @@ enum {
     QUORATE_ERR_TOKEN = -10,
     QUORATE_ERR_TIME = -11,
     QUORATE_ERR_NOT_READY = -12,
-    /* Results for `done`. Only after QUORATE_ERR_UNKNOWN can the call have taken effect. */
+    /* Results for `done`; quorate_execute also returns the first. Only after QUORATE_ERR_UNKNOWN
+     * can the call have taken effect. */
     QUORATE_ERR_TOO_LARGE = -13,
     QUORATE_ERR_UNKNOWN = -14,
     QUORATE_ERR_STOPPED = -15,
@@ -95,12 +96,12 @@ enum {
      * quorate_next_event, quorate_cancel, quorate_forget and quorate_deinit. */
     QUORATE_ERR_FLASH = -18,
     QUORATE_ERR_DAMAGED = -19,
-    QUORATE_ERR_FOREIGN = -20,
+    QUORATE_ERR_FOREIGN = -20, /* Also a resized range. quorate_forget does not clear it. */
     QUORATE_ERR_RANGE = -21,
     QUORATE_ERR_ROLLED_BACK = -22,
     QUORATE_ERR_SUPERSEDED = -23,
     QUORATE_ERR_DUPLICATE_ID = -24,
-    QUORATE_ERR_UNREADABLE = -25,
+    QUORATE_ERR_UNREADABLE = -25, /* Also a changed `id`, or a failed quorate_app_upgrade. */
     QUORATE_ERR_CONFIG = -26,
     QUORATE_ERR_FAULT = -27
 };
@@ -121,10 +122,11 @@ enum { QUORATE_NOBODY = 255 };
 enum {
     QUORATE_EVENT_LEADER_CHANGED = 1,    /* `node` leads, or QUORATE_NOBODY is known to. */
     QUORATE_EVENT_MEMBERS_CHANGED = 2,
-    /* This node stays out until quorate_forget. A leader that removes itself gets only `done`. */
+    /* This node stays out, and its calls wait, until you erase it or restart it with
+     * quorate_forget. A leader that removes itself gets only `done`. */
     QUORATE_EVENT_REMOVED = 3,
-    QUORATE_EVENT_WAITING_FOR_SEED = 4,  /* The first start needs `node` too. */
-    QUORATE_EVENT_UNAUTHENTIC = 5,       /* A frame from `node` is damaged, or has another key. */
+    QUORATE_EVENT_WAITING_FOR_SEED = 4,  /* A first start needs all seeds, and joining needs one. */
+    QUORATE_EVENT_UNAUTHENTIC = 5,       /* A frame has another key or sender, or is damaged. */
     QUORATE_EVENT_ADMISSION_REFUSED = 6, /* `node` cannot join; the group may be full. */
     QUORATE_EVENT_SNAPSHOT_REFUSED = 7,  /* It is damaged, or this node needs newer firmware. */
     QUORATE_EVENT_LINK_FAILED = 8,       /* A message was lost, as when `send` fails. */
@@ -142,7 +144,8 @@ typedef struct {
 } quorate_node;
 
 /* Fill it with quorate_preset, or leave it zero for Ethernet. If you set it yourself, allow ten round
- * trips with their flash writes and erases for an election timeout, and two heartbeats or more. */
+ * trips with their flash writes and erases for an election timeout, and two heartbeats or more. Set
+ * the first three fields, with heartbeat_ms < election_min_ms < election_max_ms. */
 typedef struct {
     uint32_t election_min_ms, election_max_ms, heartbeat_ms;
     uint32_t quiet_ms;         /* A group that is idle for this long sends nothing. 0 means never. */
@@ -152,7 +155,8 @@ typedef struct {
 
 typedef struct {
     uint32_t sizes;                  /* QUORATE_SIZES */
-    uint32_t flash_start, flash_end; /* Whole pages that nothing else uses. Never change them. */
+    /* Whole pages that nothing else uses, at least two; the end is exclusive. Never change them. */
+    uint32_t flash_start, flash_end;
     quorate_timers timers;
     uint8_t id;                      /* 0 to 254, and different on each board. */
     uint8_t seed_count;              /* 1 to QUORATE_MEMBERS. */
@@ -179,7 +183,9 @@ typedef struct {
      * you may call quorate_peek and quorate_status. */
     void (*done)(void *context, uint32_t token, int result, uint32_t answer);
 
-    uint8_t seeds[QUORATE_MEMBERS];  /* The first members' ids, the same on all boards, for good. */
+    /* The first members' ids, the same on all boards, for good. List them all: a board joins only
+     * through a running seed, and a sole seed with erased flash starts a second group. */
+    uint8_t seeds[QUORATE_MEMBERS];
 } quorate_config;
 
 typedef struct {
@@ -189,7 +195,9 @@ typedef struct {
     uint8_t role;             /* QUORATE_FOLLOWER, QUORATE_CANDIDATE or QUORATE_LEADER. */
     uint8_t leader;           /* An id, or QUORATE_NOBODY. */
     uint8_t is_voter;         /* After replacing a board, wait for this before the next. */
-    uint8_t is_current;       /* The state has all that was acknowledged before this start. */
+    /* The state has all that was acknowledged before this start. It stays 1 when the node is cut
+     * off or removed; only quorate_read shows that the state is fresh. */
+    uint8_t is_current;
     /* All members run this QUORATE_STATE_VERSION or a later one, and none is on trial. A dead
      * member keeps it 0 until you remove it. With version 0 it is always 1. */
     uint8_t is_group_updated;
@@ -213,7 +221,10 @@ QUORATE_ASSERT_(event, sizeof(quorate_event) == 12);
  * The state has QUORATE_STATE_BYTES and starts as zeros. Both pointers are aligned to 8. The bytes
  * are stored and sent as they are, so they hold no pointers and no uninitialised padding. The effect
  * must follow from the state and the command alone. Commands are applied again after a restart, so
- * drive outputs from quorate_peek while `is_current`, and not from here. */
+ * drive outputs from quorate_peek while `is_current`, and not from here.
+ *
+ * It also gets the commands of newer firmware, if they fit QUORATE_COMMAND_BYTES, and cannot refuse
+ * them. A board that ignores one keeps a different state, even after its update. */
 uint32_t quorate_app_apply(void *state, const void *command, size_t len);
 
 /* YOU DEFINE THIS if QUORATE_STATE_VERSION is above 0. It converts the unaligned state of an earlier
@@ -231,7 +242,8 @@ int quorate_app_upgrade(void *state, uint8_t version, const void *old, size_t le
  *
  * Snapshots keep that format until `is_group_updated`, so that old boards can catch up and a
  * bootloader can revert. The new format is written earlier, and for good, if you return 0 or if
- * quorate_app_upgrade would not give the same state back. */
+ * quorate_app_upgrade would not give the same state back. That happens even on trial, and nothing
+ * reports it: the reverted firmware stops with QUORATE_ERR_UNREADABLE. */
 size_t quorate_app_downgrade(const void *state, uint8_t *version, void *old);
 
 /* Chooses the timers for a link and a number of boards. Give all boards the same. */
@@ -264,7 +276,8 @@ int quorate_transfer_leadership(quorate_node *node, uint32_t token);
 /* Gives up a call, without `done`. It may still take effect. */
 int quorate_cancel(quorate_node *node, uint32_t token);
 
-/* Copies the first `len` bytes of this node's state, which may be stale. */
+/* Copies the first `len` bytes of this node's state, which may be stale. It is
+ * QUORATE_ERR_NOT_READY before the first poll. */
 int quorate_peek(quorate_node *node, void *state, size_t len);
 
 /* `info_bytes` is sizeof(quorate_info). */
@@ -279,11 +292,13 @@ int quorate_confirm_update(quorate_node *node);
 
 /* A node with an `old_key` uses only that, until this is called or it hears a frame with the new
  * key. Then it refuses the old key for good, and so does each node that hears it. Call it at any
- * board once all have the new key and none can revert. Until then the old key opens the group. */
+ * board once all have the new key and none can revert, which it does not check. Until then the old
+ * key opens the group. */
 int quorate_retire_old_key(quorate_node *node);
 
 /* Has the next poll delete the node's log and votes, and join as a new member. It works before the
- * first poll, and after the node has stopped. Do it to one board at a time, while a majority runs. */
+ * first poll, and after the node has stopped. A removed node has not stopped, so deinit and init it
+ * first. Do it to one board at a time, while a majority runs. */
 int quorate_forget(quorate_node *node);
 
 /* Ends the node, which is as safe as a power cut, and zeroes its memory, the keys included. */
