@@ -32,7 +32,7 @@ impl<C: Command, const N: usize> Slot<C, N> {
             answered: MemberSet::single(me),
             agreed: MemberSet::single(me),
             union: *deps,
-            wait: Wait::ForWrite,
+            wait: Wait::Write,
         };
         Step::Store(others::<N>(me))
     }

@@ -372,7 +372,7 @@ impl<C: Command, const N: usize, const W: usize, const K: usize> Egalitarian<C, 
                 continue;
             };
             if let Role::PreAccepting { wait, .. } = &mut slot.role {
-                *wait = Wait::ForMajority(self.clock.now());
+                *wait = Wait::Majority(self.clock.now());
             } else if slot.phase == Phase::Decided {
                 slot.phase = Phase::Committed;
                 let number = slot.number;

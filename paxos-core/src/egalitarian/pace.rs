@@ -8,7 +8,7 @@ use core::hash::{Hash, Hasher};
 
 use clocks::{Duration, Instant};
 
-/// The timing of an owner's `PreAccept`.
+/// What an owner's `PreAccept` waits for.
 ///
 /// A corrected clock can leave these times far in the future. The periodic timer then ends the
 /// wait, as it does whenever it is earlier.
@@ -16,11 +16,11 @@ use clocks::{Duration, Instant};
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 pub(super) enum Wait {
     /// The proposal is not durable yet.
-    ForWrite,
+    Write,
     /// The proposal became durable, and so could be sent, at this time.
-    ForMajority(Instant),
+    Majority(Instant),
     /// A majority has replied. The slow path begins at this time.
-    ForFastQuorum(Instant),
+    FastQuorum(Instant),
 }
 
 impl Wait {
@@ -28,10 +28,10 @@ impl Wait {
     /// distance reply within that, and it adds at most a quarter to the slow path's round trips.
     #[inline]
     pub(super) const fn on_majority(&mut self, now: Instant) {
-        if let Self::ForMajority(sent) = *self {
+        if let Self::Majority(sent) = *self {
             // Rounded up, so that a coarse clock has to tick before the wait ends.
             let wait = Duration::from_micros(now.saturating_since(sent).as_micros() / 2 + 1);
-            *self = Self::ForFastQuorum(now.saturating_add(wait));
+            *self = Self::FastQuorum(now.saturating_add(wait));
         }
     }
 }

@@ -67,7 +67,7 @@ impl<const N: usize> Role<N> {
     pub(super) const fn slow_path_at(&self) -> Option<Instant> {
         match self {
             Self::PreAccepting {
-                wait: Wait::ForFastQuorum(deadline),
+                wait: Wait::FastQuorum(deadline),
                 ..
             } => Some(*deadline),
             _ => None,

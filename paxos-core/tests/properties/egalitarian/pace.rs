@@ -6,7 +6,6 @@ use paxos_core::clocks::{Duration, Instant};
 use paxos_core::egalitarian::{Counters, Instance, Outcome};
 
 use super::group::{Group, Packet, TIMEOUT};
-use super::machine::Op;
 
 const NEAR: Duration = Duration::from_millis(1);
 
