@@ -165,6 +165,14 @@ impl<const N: usize> Admission<N> {
         self.pace.back_off(backoff);
     }
 
+    /// Also sends the requests to this leader, in case no seed is left in its group.
+    #[cfg(feature = "runner")]
+    pub(crate) fn note_leader(&mut self, leader: NodeId) {
+        if !self.seeds.contains(&leader) {
+            self.leader = leader;
+        }
+    }
+
     /// Replaces the seeds with the initial members that this node stored at bootstrap, if any.
     pub(crate) fn resume_founding(&mut self, founders: &[NodeId]) {
         if !founders.is_empty() {

@@ -49,6 +49,7 @@ mod keys;
 mod membership;
 mod migration;
 mod network;
+mod outbox;
 mod preset;
 mod repeats;
 mod replay;
@@ -120,6 +121,9 @@ impl<'a> Settings<'a> {
     ///
     /// `seeds` are the initial members, the same on all nodes, as in
     /// [`Origin::Seeds`](crate::Origin::Seeds). A node that is not among them joins their group.
+    /// List all first boards: a sole seed with erased storage starts a second group. Once the group
+    /// exists, an update may replace them with its current members.
+    ///
     /// `key` is random, secret, and used only by this group. `entropy` is new at each call, from
     /// the chip's random number generator: after the flash was erased or restored, it is what keeps
     /// nonces from repeating.
@@ -151,7 +155,8 @@ impl<'a> Settings<'a> {
     }
 
     /// Says that the bootloader can still revert to firmware of this [`StateMachine::VERSION`]. The
-    /// group counts this node as of that version until [`Handle::confirm_update`].
+    /// group counts this node as of that version until [`Handle::confirm_update`]. Meanwhile it
+    /// stops with [`Error::NoDowngrade`] if it cannot convert its state to that version.
     pub const fn on_trial(mut self, previous_version: u8) -> Self {
         self.trial = Maybe::Some(previous_version);
         self
@@ -264,9 +269,7 @@ pub fn new<
 ) {
     resources.shared.snapshot_bytes_max.set(SNAPSHOT);
     resources.shared.old_key.set(keys::OldKey::Retired);
-    if S::VERSION > 0 {
-        resources.shared.trial.set(settings.trial);
-    }
+    resources.shared.trial.set(settings.trial);
     let [first, second] = &resources.calls;
     let handle = Handle {
         shared: &resources.shared,

@@ -77,6 +77,11 @@ where
         self.admission.deadline(self.raft()).is_some()
     }
 
+    /// Lets a blank node ask this leader for admission.
+    pub(crate) fn note_leader(&mut self, leader: NodeId) {
+        self.admission.note_leader(leader);
+    }
+
     /// Takes the node that last requested admission from this leader, and the result.
     pub(crate) const fn poll_admission(&mut self) -> Option<(NodeId, Result<(), ChangeError>)> {
         self.admitted.take()

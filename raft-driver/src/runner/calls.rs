@@ -41,6 +41,8 @@ pub(super) struct Shared<S> {
     pub(super) state: RefCell<Maybe<S>>,
     pub(super) status: Cell<Maybe<Status>>,
     pub(super) is_voter: Cell<bool>,
+    pub(super) is_removed: Cell<bool>,
+    pub(super) is_majority_lost: Cell<bool>,
     /// Whether a read or a command has succeeded since the node started.
     pub(super) is_current: Cell<bool>,
     pub(super) is_group_updated: Cell<bool>,
@@ -54,6 +56,8 @@ pub(super) struct Shared<S> {
     pub(super) skipped: Cell<LogIndex>,
     /// Whether the last `run` has returned an error.
     pub(super) has_failed: Cell<bool>,
+    /// Whether a handle has asked `run` to return.
+    pub(super) must_stop: Cell<bool>,
     /// The ticket of the latest call, and that of the oldest call waiting for a slot (zero if
     /// none).
     pub(super) latest_ticket: Cell<u64>,
@@ -71,6 +75,8 @@ impl<S: StateMachine> Shared<S> {
             state: RefCell::new(Maybe::None),
             status: Cell::new(Maybe::None),
             is_voter: Cell::new(false),
+            is_removed: Cell::new(false),
+            is_majority_lost: Cell::new(false),
             is_current: Cell::new(false),
             is_group_updated: Cell::new(false),
             trial: Cell::new(Maybe::None),
@@ -79,6 +85,7 @@ impl<S: StateMachine> Shared<S> {
             snapshot_bytes_max: Cell::new(0),
             skipped: Cell::new(LogIndex::ZERO),
             has_failed: Cell::new(false),
+            must_stop: Cell::new(false),
             latest_ticket: Cell::new(0),
             first_ticket: Cell::new(0),
             has_work: Cell::new(false),
@@ -90,6 +97,14 @@ impl<S: StateMachine> Shared<S> {
 
     pub(super) fn skipped(&self) -> Option<LogIndex> {
         Some(self.skipped.get()).filter(|index| *index != LogIndex::ZERO)
+    }
+
+    /// Sets a flag that callers may wait for.
+    #[inline(never)]
+    pub(super) fn publish(&self, flag: &Cell<bool>, value: bool) {
+        if flag.replace(value) != value {
+            self.wake_callers();
+        }
     }
 
     /// Publishes the wear of the flash, and reports an event if the number of bad pages has grown.

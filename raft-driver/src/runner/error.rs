@@ -31,6 +31,9 @@ pub enum CallError {
     /// The log is full, and no snapshot can replace it, because the state does not fit `SNAPSHOT`.
     /// The command had no effect. Raise `SNAPSHOT` and `WINDOW` on all nodes.
     StateTooLarge,
+    /// The firmware [is on trial](super::Settings::on_trial), and a revert would not survive the
+    /// call. It had no effect. Confirm the update first.
+    OnTrial,
 }
 
 impl fmt::Display for CallError {
@@ -42,6 +45,7 @@ impl fmt::Display for CallError {
             Self::Stopped => "the node has stopped; see the error of `run`",
             Self::NotAMember => "the node is not a member",
             Self::NoOtherVoter => "no other voter could take over; let another node join first",
+            Self::OnTrial => "the firmware is on trial; confirm the update first",
             Self::StateTooLarge => {
                 "the state does not fit SNAPSHOT, and the log is full; raise SNAPSHOT and WINDOW"
             }
@@ -68,6 +72,9 @@ pub enum Error<D, L> {
     /// A peer remembers a later state of this node than its storage holds: the storage is an older
     /// copy, or two nodes have this id. The storage is marked, so every start returns this error
     /// until [`forget`](super::Runner::forget) is called.
+    ///
+    /// A sole seed also gets it if it was erased, has started a second group, and hears the leader
+    /// of the first. Add the other members to its seeds before you call `forget`.
     RolledBack,
     /// The link has failed permanently, or does not fit the settings. [`links::Error::StartReused`]
     /// that two running nodes have this id. Either of them may be the one that stops.
@@ -102,12 +109,19 @@ pub enum Error<D, L> {
         /// The longest message that it carries.
         bytes_max: usize,
     },
+    /// The firmware [is on trial](super::Settings::on_trial), and `downgrade` gives no state of the
+    /// previous version that fits `SNAPSHOT` and that `upgrade` reads. The journal keeps the old
+    /// format, so revert, and correct the two.
+    NoDowngrade,
+    /// [`Handle::stop`](super::Handle::stop) was called.
+    Stopped,
 }
 
 impl<D, L> From<Failure<()>> for Error<D, L> {
     fn from(failure: Failure<()>) -> Self {
         match failure {
             Failure::Snapshot => Self::UnreadableState,
+            Failure::Disk(()) => Self::NoDowngrade,
             failure => Self::Node(failure),
         }
     }
@@ -122,9 +136,14 @@ impl<D: fmt::Display, L: fmt::Debug> fmt::Display for Error<D, L> {
                  `migrate`",
             ),
             Self::RolledBack => f.write_str(
-                "the storage is an older copy, or two nodes have this id; check the id, and call \
-                 `forget`",
+                "the storage is an older copy, two nodes have this id, or the only seed was erased; \
+                 check the id and the seeds, and call `forget`",
             ),
+            Self::NoDowngrade => f.write_str(
+                "the state cannot be stored for the previous firmware; revert, and correct \
+                 `downgrade` and `upgrade`",
+            ),
+            Self::Stopped => f.write_str("`stop` was called"),
             Self::Superseded => f.write_str(
                 "another board has replaced this one under its id; if that board is gone, erase \
                  this one's journal or call `forget`",
@@ -214,6 +233,10 @@ pub enum Event {
     /// The flash driver keeps failing, so the node restarts after a pause. Commands in flight end
     /// in [`CallError::Unknown`].
     FlashFailed,
+    /// The firmware [is on trial](super::Settings::on_trial), but stores a snapshot that the
+    /// previous one cannot read: its leader sent it, or `downgrade` would lose a field. Confirm the
+    /// update, or erase the journal after a revert.
+    CannotRevert,
 }
 
 impl fmt::Display for Event {
@@ -250,6 +273,9 @@ impl fmt::Display for Event {
                 "bad pages in the flash: {}; plan to replace the board",
                 wear.bad_pages
             ),
+            Self::CannotRevert => {
+                f.write_str("the previous firmware can no longer read the journal; do not revert")
+            }
             Self::FlashFailed => f.write_str("the flash driver keeps failing; the node restarts"),
         }
     }

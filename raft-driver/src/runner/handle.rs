@@ -158,11 +158,21 @@ impl<'a, S: StateMachine> Handle<'a, S> {
 
     /// Whether the state has every command that was acknowledged anywhere before this node last
     /// started. That takes a leader. It stays true until the node stops, even if the node is cut off
-    /// and falls behind. Feature `reads`.
+    /// and falls behind, unless you call [`expire_current`](Self::expire_current). Feature `reads`.
     #[cfg(feature = "reads")]
     #[must_use]
     pub fn is_current(&self) -> bool {
         self.shared.is_current.get()
+    }
+
+    /// If this node knows no leader, makes [`is_current`](Self::is_current) false until it has
+    /// caught up with one again. A quiescent node does not notice that it is cut off. Feature
+    /// `reads`.
+    #[cfg(feature = "reads")]
+    pub fn expire_current(&self) {
+        if self.status().is_none_or(|status| status.leader.is_none()) {
+            self.shared.is_current.set(false);
+        }
     }
 
     /// The role, term, leader and commit index, while the node runs and knows its group.
@@ -177,6 +187,27 @@ impl<'a, S: StateMachine> Handle<'a, S> {
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.shared.is_voter.get()
+    }
+
+    /// Whether this node knows that it was removed. To rejoin, [`stop`](Self::stop) it, call
+    /// [`forget`](super::Runner::forget), and run it again.
+    #[must_use]
+    pub fn is_removed(&self) -> bool {
+        self.shared.is_removed.get()
+    }
+
+    /// Whether this member has known no leader for 20 election timeouts. Then a majority is off,
+    /// erased or out of its reach. [`wait_for`](Self::wait_for) looks again when it changes.
+    #[must_use]
+    pub fn is_majority_lost(&self) -> bool {
+        self.shared.is_majority_lost.get()
+    }
+
+    /// Makes the current `run` return [`Error::Stopped`](super::Error::Stopped). Unlike dropping
+    /// its future, that lets a flash operation finish.
+    pub fn stop(&self) {
+        self.shared.must_stop.set(true);
+        self.shared.wake_runner();
     }
 
     /// The erases and the bad pages of the flash, as of the node's last write.

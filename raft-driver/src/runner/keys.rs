@@ -17,7 +17,7 @@ use super::membership::Raft;
 use super::run::OVERHEAD_BYTES_MAX;
 use super::starts::StartRecord;
 use super::storage::{Open, Records};
-use super::{Handle, Runner, StateMachine, Storage};
+use super::{CallError, Handle, Runner, StateMachine, Storage};
 use crate::Stored;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,8 +35,16 @@ impl<S: StateMachine> Handle<'_, S> {
     /// Permanently stops using and accepting [the old key](Runner::with_old_key). Every node that
     /// hears from this one does the same. A node that lacks the new key is excluded until it gets
     /// it.
-    pub fn retire_old_key(&self) {
+    ///
+    /// # Errors
+    ///
+    /// [`CallError::OnTrial`]. The trials of other nodes are not checked.
+    pub fn retire_old_key(&self) -> Result<(), CallError> {
+        if self.trial().is_some() {
+            return Err(CallError::OnTrial);
+        }
         retire(self.shared);
+        Ok(())
     }
 
     /// Whether this node refuses [the old key](Runner::with_old_key), and will after a reset. It is

@@ -15,7 +15,7 @@ use raft_core::error::ChangeError;
 use raft_core::{Change, GroupId, Identity, Incarnation, Standing};
 
 use super::CallError;
-use super::network::Outbox;
+use super::outbox::Outbox;
 use crate::message::DriverMessage;
 
 pub(super) type Raft<'a, const MEMBERS: usize> = raft_core::Raft<&'a mut [u8], MEMBERS>;
@@ -159,6 +159,13 @@ pub(super) fn check_growth<const MEMBERS: usize>(
 pub(super) fn incarnation<const N: usize>(raft: &Raft<'_, N>, node: NodeId) -> Option<Incarnation> {
     let seat = raft.members().find(|seat| seat.identity.node == node)?;
     Some(seat.identity.incarnation)
+}
+
+/// Whether a committed configuration lacks this incarnation.
+pub(super) fn is_left_out<const N: usize>(raft: &Raft<'_, N>) -> bool {
+    let own = raft.identity();
+    incarnation(raft, own.node) != Some(own.incarnation)
+        && raft.configuration_index() <= raft.commit()
 }
 
 /// A voter other than `except`. The leader picks the one that responded most recently.

@@ -15,6 +15,7 @@ use quorum::NodeId;
 use raft_core::error::ChangeError::StickinessTooShort;
 
 use super::calls::{Client, Kind, Maybe, Stage};
+use super::outbox::Outbox;
 use super::repeats::{self, Peer};
 use super::reports::Reports;
 use super::staging::Staging;
@@ -60,50 +61,6 @@ impl<'n, C, const MEMBERS: usize> Places<'n, C, MEMBERS> {
 impl<C, const MEMBERS: usize> AsMut<[Place<C>]> for Places<'_, C, MEMBERS> {
     fn as_mut(&mut self) -> &mut [Place<C>] {
         self.0.as_flattened_mut()
-    }
-}
-
-/// The outgoing messages of one turn, each prefixed with its receiver and length. A message that
-/// does not fit is dropped, and the node retransmits it.
-pub(super) struct Outbox<'a> {
-    room: &'a mut [u8],
-    len: usize,
-}
-
-impl<'a> Outbox<'a> {
-    pub(super) fn new(room: &'a mut [u8]) -> Self {
-        Self { room, len: 0 }
-    }
-
-    #[inline(never)]
-    pub(super) fn push(&mut self, to: NodeId, message: &[u8]) -> Option<()> {
-        let (receiver, rest) = self.room.get_mut(self.len..)?.split_first_chunk_mut()?;
-        let (len, rest) = rest.split_first_chunk_mut()?;
-        *receiver = to.value().to_le_bytes();
-        *len = u16::try_from(message.len()).ok()?.to_le_bytes();
-        let body = rest.get_mut(..message.len())?;
-        body.iter_mut()
-            .zip(message)
-            .for_each(|(to, from)| *to = *from);
-        self.len += receiver.len() + len.len() + message.len();
-        Some(())
-    }
-
-    /// Whether the longest frame still fits. Before sealing, it takes at most half of the buffer.
-    fn has_room_for_frame(&self) -> bool {
-        self.len <= self.room.len() / 2
-    }
-
-    pub(super) fn drain(&mut self) -> impl Iterator<Item = (NodeId, &[u8])> {
-        let len = core::mem::take(&mut self.len);
-        let mut rest = self.room.get(..len).unwrap_or_default();
-        core::iter::from_fn(move || {
-            let (to, later) = rest.split_first_chunk()?;
-            let (len, later) = later.split_first_chunk()?;
-            let (message, later) = later.split_at_checked(u16::from_le_bytes(*len).into())?;
-            rest = later;
-            Some((NodeId::new(u64::from_le_bytes(*to)), message))
-        })
     }
 }
 
@@ -220,12 +177,15 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         if let Some(notice) = node.poll_notice() {
             handle.shared.report(Event::Notice(notice));
         }
+        // A follower learns of its removal from an event, and keeps the old configuration.
+        let is_removed = leader.is_none()
+            && !node.is_joining()
+            && (handle.shared.is_removed.get() || node.raft().is_some_and(membership::is_left_out));
+        handle.shared.is_removed.set(is_removed);
         let is_voter = node.raft().is_some_and(|raft| {
             raft.is_voter() && !raft.is_joint() && raft.configuration_index() <= raft.commit()
         });
-        if handle.shared.is_voter.replace(is_voter) != is_voter {
-            handle.shared.wake_callers();
-        }
+        (handle.shared).publish(&handle.shared.is_voter, is_voter && !is_removed);
         let status = node.raft().map(|raft| raft.status());
         handle
             .shared
@@ -266,6 +226,28 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         })
     }
 
+    /// An erased board joins the leader that it hears. A sole seed has started a group by then.
+    #[inline(never)]
+    fn notice_old_group(
+        &mut self,
+        (from, message): (NodeId, &[u8]),
+        seeds: &[NodeId],
+    ) -> Result<(), Failure<()>> {
+        let group = || superseded::leaders_group(message);
+        match self.node.raft() {
+            None if group().is_some() => self.node.note_leader(from),
+            Some(raft)
+                if seeds == [raft.identity().node]
+                    && group().is_some_and(|it| it != raft.group())
+                    && raft.members().count() == 1 =>
+            {
+                return Err(Failure::Amnesia);
+            }
+            None | Some(_) => {}
+        }
+        Ok(())
+    }
+
     /// Returns only when the node or the link has failed, or the link needs a higher start number.
     pub(super) async fn run<D: Storage, L: Link>(
         &mut self,
@@ -287,6 +269,9 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
         loop {
             if let Some(index) = shared.skipped() {
                 return Err(Error::UnreadableCommand { index });
+            }
+            if shared.must_stop.get() {
+                return Err(Error::Stopped);
             }
             if let Some(raft) = self.node.raft() {
                 link.set_incarnation(raft.identity().incarnation.value(), was_blank);
@@ -333,6 +318,9 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             if message.is_some_and(|message| self.compare_incarnations(link, message)) {
                 return Err(Error::Superseded);
             }
+            if let Some(message) = message {
+                self.notice_old_group(message, settings.seeds)?;
+            }
             if let (Some(raft), Some(it)) = (self.node.raft(), message)
                 && let Err(reason) = membership::check_growth(raft, it, assumed, &mut held)
             {
@@ -354,6 +342,7 @@ impl<'a, S: StateMachine, T: Timer, const FRAME: usize, const MEMBERS: usize>
             if let Some((node, result)) = self.node.poll_admission() {
                 reports.note_admission(node, result, now);
             }
+            reports.watch_leader(now);
             if self.node.raft().is_none() {
                 let is_heard = |seed| seed == settings.node || link.sessions().is_connected(seed);
                 reports.wait_for(
@@ -421,6 +410,9 @@ fn take<'a, S: StateMachine>(
     let (client, (stage, result)) = match output {
         Output::Send { to, bytes } => return outbox.push(to, bytes).unwrap_or(()),
         Output::Event(event) => {
+            if matches!(event, raft_core::Event::Removed) {
+                shared.is_removed.set(true);
+            }
             for call in calls {
                 if let (raft_core::Event::Removed, Kind::Membership(request), Stage::Refused) =
                     (event, call.kind.get(), call.stage.get())

@@ -19,7 +19,7 @@
 
 use quorum::NodeId;
 
-use super::network::Outbox;
+use super::outbox::Outbox;
 use crate::disk::low_half;
 use crate::state::fnv1a;
 

@@ -6,7 +6,7 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::error::ChangeError;
 
-use super::calls::Shared;
+use super::calls::{Maybe, Shared};
 use super::{Event, StateMachine};
 
 /// In election timeouts: the minimum interval between two events of a kind, and how long a wait for
@@ -24,6 +24,8 @@ pub(super) struct Reports<'a, S> {
     refused: Option<(NodeId, Instant)>,
     /// When the newcomer in `refused` last asked to join.
     asked: Instant,
+    /// When the majority counts as lost, while this member knows no leader.
+    lost_at: Option<Instant>,
 }
 
 impl<'a, S: StateMachine> Reports<'a, S> {
@@ -36,6 +38,7 @@ impl<'a, S: StateMachine> Reports<'a, S> {
             waiting_from: now.saturating_add(election_timeout.saturating_mul(GRACE)),
             refused: None,
             asked: Instant::ZERO,
+            lost_at: None,
         }
     }
 
@@ -90,6 +93,17 @@ impl<'a, S: StateMachine> Reports<'a, S> {
             *from = now.saturating_add(self.pause);
             self.shared.report(Event::AdmissionRefused { node, reason });
         }
+    }
+
+    /// Publishes whether this member has known no leader for long. Its campaigns keep it awake.
+    #[inline(never)]
+    pub(super) fn watch_leader(&mut self, now: Instant) {
+        let (shared, end) = (self.shared, now.saturating_add(self.pause));
+        let is_leaderless = matches!(shared.status.get(), Maybe::Some(it) if it.leader.is_none())
+            && !shared.is_removed.get();
+        self.lost_at = is_leaderless.then(|| self.lost_at.unwrap_or(end));
+        let is_lost = self.lost_at.is_some_and(|at| at <= now);
+        shared.publish(&shared.is_majority_lost, is_lost);
     }
 
     /// Reports the seeds that a node without a group has not heard from.

@@ -13,7 +13,8 @@ use links::sealed::{OVERHEAD_BYTES, Sealed, Start};
 use links::{Link, Timer};
 
 use super::calls::Maybe;
-use super::network::{Network, Node, Outbox, Places};
+use super::network::{Network, Node, Places};
+use super::outbox::Outbox;
 use super::replay::Replay;
 use super::staging::{Bytes, Job, Staged, Staging};
 use super::starts::{StartRecord, Starts};
@@ -86,6 +87,7 @@ where
     pub async fn run(&mut self) -> Error<D::Error, L::DriverError> {
         let shared = self.handle.shared;
         shared.has_failed.set(false);
+        shared.must_stop.set(false);
         let (mut was_blank, mut is_superseded, mut restarts) = (false, false, 0);
         let mut retries = 0;
         loop {
@@ -328,6 +330,8 @@ impl<S: StateMachine> Drop for Running<'_, S> {
         }
         shared.status.set(Maybe::None);
         shared.is_voter.set(false);
+        shared.is_removed.set(false);
+        shared.is_majority_lost.set(false);
         shared.is_current.set(false);
         if S::VERSION > 0 {
             shared.is_group_updated.set(false);

@@ -11,11 +11,11 @@ use core::cell::{Cell, RefCell};
 
 use raft_core::{EntryId, Snapshot};
 
-use super::StateMachine;
 use super::calls::{Maybe, Shared};
 use super::starts::StartRecord;
 use super::state::{Lent, downgrade, encode, install, is_readable};
 use super::storage::Records;
+use super::{Event, StateMachine};
 use crate::disk::low_half;
 use crate::flash::{RECORD, SNAPSHOT};
 use crate::state::fnv1a;
@@ -167,6 +167,11 @@ impl<'a, S: StateMachine> Staging<'a, S> {
         Some(Lent(Some(self.shared)))
     }
 
+    /// Whether the bootloader can revert to firmware that cannot read this version.
+    fn breaks_revert(&self, version: u8) -> bool {
+        S::VERSION > 0 && matches!(self.shared.trial.get(), Maybe::Some(old) if old < version)
+    }
+
     fn stage(&mut self, parts: &[&[u8]], rewrite: Option<&Snapshot>) -> Option<Job> {
         let mut record = self.staged.record.try_borrow_mut().ok()?;
         record.len = 0;
@@ -184,6 +189,9 @@ impl<'a, S: StateMachine> Staging<'a, S> {
             let bytes = if of.size == 0 { &[] } else { fresh? };
             self.staged.named.try_borrow_mut().ok()?.put(0, bytes)?;
             self.named = *of;
+            if bytes.first().is_some_and(|it| self.breaks_revert(*it)) {
+                self.shared.report(Event::CannotRevert);
+            }
         }
         Some(Job::Rewrite)
     }
@@ -196,7 +204,7 @@ impl<'a, S: StateMachine> Staging<'a, S> {
 }
 
 impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
-    /// The storage reports its errors to the runner, which drops the node.
+    /// A failed downgrade on trial. The storage reports its own errors to the runner.
     type Error = ();
 
     /// The runner has replayed the records.
@@ -237,7 +245,10 @@ impl<'a, S: StateMachine> Disk<Lent<'a, S>> for Staging<'a, S> {
             && !self.shared.is_group_updated.get()
             && self.with(&self.named, |bytes| bytes.first().copied()) != Some(S::VERSION)
         {
-            downgrade(state, self.fresh);
+            let version = downgrade(state, self.fresh).unwrap_or(S::VERSION);
+            if self.breaks_revert(version) {
+                return Err(());
+            }
         }
         let of = name(last, self.fresh.as_slice());
         self.complete(of);

@@ -48,7 +48,9 @@ pub trait StateMachine: Default + Serialize + DeserializeOwned {
     ///
     /// Snapshots keep that format until [all members are updated](super::Handle::is_group_updated),
     /// so that old members can read them and a bootloader can revert. The new format is written
-    /// earlier only if this returns `None`, or `upgrade` would not give the same state back.
+    /// earlier only if this returns `None`, or `upgrade` would not give the same state back. On
+    /// trial, the first stops the node instead, and the second is
+    /// [reported](super::Event::CannotRevert).
     fn downgrade(&self) -> Option<(u8, impl Serialize)> {
         None::<(u8, ())>
     }
@@ -66,19 +68,21 @@ pub(super) fn encode(value: &impl Serialize, buffer: &mut [u8]) -> postcard::Res
 }
 
 /// Replaces the snapshot of `state` in `snapshot` with one of the previous version, unless that
-/// would lose something. Not inlined, like [`is_readable`].
+/// would lose something. Returns that version, if the conversions work at all. Not inlined, like
+/// [`is_readable`].
 #[inline(never)]
-pub(super) fn downgrade<S: StateMachine>(state: &S, snapshot: &mut Bytes) -> Option<()> {
+pub(super) fn downgrade<S: StateMachine>(state: &S, snapshot: &mut Bytes) -> Option<u8> {
     let previous = state.downgrade()?;
     let hash = fnv1a(None, snapshot.as_slice());
-    let is_lossless = snapshot.encode(&previous).is_ok()
-        && decode_snapshot::<S>(snapshot.as_slice())
-            .is_some_and(|again| snapshot.encode(&(S::VERSION, &again)).is_ok())
+    let encoded = snapshot.encode(&previous).ok();
+    let again = encoded.and_then(|()| decode_snapshot::<S>(snapshot.as_slice()));
+    let is_lossless = (again.as_ref()).is_some_and(|it| snapshot.encode(&(S::VERSION, it)).is_ok())
         && fnv1a(None, snapshot.as_slice()) == hash;
     match is_lossless {
-        true => snapshot.encode(&previous).ok(),
-        false => snapshot.encode(&(S::VERSION, state)).ok(),
+        true => snapshot.encode(&previous).ok()?,
+        false => snapshot.encode(&(S::VERSION, state)).ok()?,
     }
+    again.map(|_| previous.0)
 }
 
 /// Whether a snapshot of the state would not fit `SNAPSHOT`. It is measured, because a follower

@@ -14,10 +14,10 @@
 //! because its own configuration is later than that commit index.
 
 use quorum::NodeId;
-use raft_core::{GroupId, Incarnation, LogIndex, wire};
+use raft_core::{Body, GroupId, Incarnation, LogIndex, wire};
 
 use super::membership::{Raft, incarnation};
-use super::network::Outbox;
+use super::outbox::Outbox;
 
 const SUPERSEDED: u8 = 10;
 
@@ -47,6 +47,14 @@ pub(super) fn is_proved<const MEMBERS: usize>(raft: &Raft<'_, MEMBERS>, message:
             && member != raft.identity().incarnation
             && commit >= raft.configuration_index()
     })
+}
+
+/// The sender's group, if only a leader sends this message. An erased board learns from it that a
+/// running group counts its id as a member.
+#[inline(never)]
+pub(super) fn leaders_group(message: &[u8]) -> Option<GroupId> {
+    let frame = wire::decode(message).ok()?;
+    matches!(frame.body, Body::Append(_) | Body::Chunk(_)).then_some(frame.group)
 }
 
 fn encode(group: GroupId, member: Incarnation, commit: LogIndex) -> [u8; 21] {

@@ -18,7 +18,7 @@ use quorum::NodeId;
 
 use super::calls::{Maybe, Shared};
 use super::membership::{Raft, incarnation};
-use super::network::Outbox;
+use super::outbox::Outbox;
 use super::{Handle, StateMachine};
 
 const VERSION: u8 = 12;
@@ -36,6 +36,12 @@ impl<S: StateMachine> Handle<'_, S> {
     #[must_use]
     pub fn is_group_updated(&self) -> bool {
         S::VERSION == 0 || self.shared.is_group_updated.get()
+    }
+
+    /// The version to which the bootloader can revert, during [a trial](super::Settings::on_trial).
+    #[must_use]
+    pub fn trial(&self) -> Option<u8> {
+        self.shared.trial.get().into_option()
     }
 
     /// Ends [the trial](super::Settings::on_trial). Call it once the bootloader can no longer
@@ -117,9 +123,7 @@ impl<const MEMBERS: usize> Versions<MEMBERS> {
             let pause = election_timeout.saturating_mul(1 << doublings);
             self.tell_at = Some(now.saturating_add(pause));
         }
-        if shared.is_group_updated.replace(is_updated) != is_updated {
-            shared.wake_callers();
-        }
+        shared.publish(&shared.is_group_updated, is_updated);
     }
 
     fn entry(&mut self, node: NodeId, start: u32) -> Option<&mut Heard> {

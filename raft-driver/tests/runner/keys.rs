@@ -97,7 +97,9 @@ fn rotation_keeps_the_leader_and_shuts_a_stolen_board_out() {
         let thief = start(&mut sim, stolen, &KEY, None);
         sim.commit(thief, 1);
         let term = nodes[leader].status().unwrap().term;
-        nodes[[leader, other][seed as usize % 2]].retire_old_key();
+        nodes[[leader, other][seed as usize % 2]]
+            .retire_old_key()
+            .unwrap();
         wait_until_retired(&mut sim, &[nodes[leader], nodes[other]]);
         let (first, known) = (sim.ether.sent.borrow().len(), sim.tally.count.get());
         sim.keep_busy(stolen, thief);
@@ -137,7 +139,7 @@ fn board_that_was_away_retires_the_key_at_its_first_contact_with_a_quiescent_gro
     let (other, away) = ((leader + 1) % 3, (leader + 2) % 3);
     sim.run(20_000);
     sim.cut_power(away);
-    nodes[other].retire_old_key();
+    nodes[other].retire_old_key().unwrap();
     wait_until_retired(&mut sim, &[nodes[leader], nodes[other]]);
     sim.run(20_000);
     let node = start_rotating(&mut sim, away);
@@ -150,7 +152,7 @@ fn later_firmware_skips_the_mark_and_can_rotate_again() {
     let mut sim = simulation(1);
     let mut nodes = [0, 1, 2].map(|board| start_rotating(&mut sim, board));
     sim.commit(nodes[0], 1);
-    nodes[0].retire_old_key();
+    nodes[0].retire_old_key().unwrap();
     wait_until_retired(&mut sim, &nodes);
     sim.cut_power(0);
     let mut records = Vec::new();
@@ -186,7 +188,7 @@ fn power_cut_at_every_word_of_a_retirement_loses_nothing_and_a_reported_one_hold
         let nodes = [0, 1, 2].map(|board| start_rotating(&mut sim, board));
         sim.commit(nodes[0], 1);
         sim.chips[0].cells().fault = Some((step, kinds[step % kinds.len()]));
-        nodes[0].retire_old_key();
+        nodes[0].retire_old_key().unwrap();
         assert!(sim.run_until(5000, |sim| sim.is_torn(0) || nodes[0].is_old_key_retired()));
         let (is_torn, was_reported) = (sim.is_torn(0), nodes[0].is_old_key_retired());
         sim.chips[0].cells().fault = None;

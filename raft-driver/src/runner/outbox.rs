@@ -1,0 +1,47 @@
+//! The messages that wait for the link.
+
+use quorum::NodeId;
+
+/// The outgoing messages of one turn, each prefixed with its receiver and length. A message that
+/// does not fit is dropped, and the node retransmits it.
+pub(super) struct Outbox<'a> {
+    room: &'a mut [u8],
+    pub(super) len: usize,
+}
+
+impl<'a> Outbox<'a> {
+    pub(super) fn new(room: &'a mut [u8]) -> Self {
+        Self { room, len: 0 }
+    }
+
+    #[inline(never)]
+    pub(super) fn push(&mut self, to: NodeId, message: &[u8]) -> Option<()> {
+        let (receiver, rest) = self.room.get_mut(self.len..)?.split_first_chunk_mut()?;
+        let (len, rest) = rest.split_first_chunk_mut()?;
+        *receiver = to.value().to_le_bytes();
+        *len = u16::try_from(message.len()).ok()?.to_le_bytes();
+        let body = rest.get_mut(..message.len())?;
+        body.iter_mut()
+            .zip(message)
+            .for_each(|(to, from)| *to = *from);
+        self.len += receiver.len() + len.len() + message.len();
+        Some(())
+    }
+
+    /// Whether the longest frame still fits. Before sealing, it takes at most half of the buffer.
+    pub(super) fn has_room_for_frame(&self) -> bool {
+        self.len <= self.room.len() / 2
+    }
+
+    pub(super) fn drain(&mut self) -> impl Iterator<Item = (NodeId, &[u8])> {
+        let len = core::mem::take(&mut self.len);
+        let mut rest = self.room.get(..len).unwrap_or_default();
+        core::iter::from_fn(move || {
+            let (to, later) = rest.split_first_chunk()?;
+            let (len, later) = later.split_first_chunk()?;
+            let (message, later) = later.split_at_checked(u16::from_le_bytes(*len).into())?;
+            rest = later;
+            Some((NodeId::new(u64::from_le_bytes(*to)), message))
+        })
+    }
+}
