@@ -98,7 +98,8 @@ target_link_libraries(quorate INTERFACE ${library})
 if(ESP_PLATFORM)
   # The linker must take the program's functions even if they come before the library.
   target_link_libraries(${COMPONENT_LIB} INTERFACE quorate
-                        "-u quorate_app_apply" "-u quorate_app_upgrade" "-u quorate_app_downgrade")
+                        "-u quorate_app_apply" "-u quorate_app_command_version"
+                        "-u quorate_app_upgrade" "-u quorate_app_downgrade")
 elseif(DEFINED ZEPHYR_CURRENT_MODULE_DIR)
   zephyr_link_libraries(quorate)
 elseif(target MATCHES linux)

@@ -56,7 +56,7 @@ extern "C" {
 #define QUORATE_NODE_BYTES                                                                       \
     (2 * QUORATE_WINDOW_BYTES + 3 * QUORATE_STATE_BYTES + 4 * QUORATE_COMMAND_BYTES +            \
      7 * QUORATE_FRAME_BYTES + QUORATE_MEMBERS * (576 + 16 * sizeof(void *)) +                   \
-     4400 + 300 * sizeof(void *) + (QUORATE_MTU_BYTES < QUORATE_FRAME_BYTES) *                   \
+     4464 + 300 * sizeof(void *) + (QUORATE_MTU_BYTES < QUORATE_FRAME_BYTES) *                   \
      (QUORATE_MEMBERS + 1) * (QUORATE_FRAME_BYTES + 128) +                                       \
      QUORATE_KEY_ROTATION * (2 * QUORATE_FRAME_BYTES + 512 + 64 * sizeof(void *)))
 #endif
@@ -85,6 +85,8 @@ enum {
     QUORATE_ERR_TOKEN = -10,
     QUORATE_ERR_TIME = -11,
     QUORATE_ERR_NOT_READY = -12,
+    QUORATE_ERR_LINK = -31,
+    QUORATE_ERR_ON_TRIAL = -32,
     /* Results for `done`; quorate_execute also returns the first. Only after QUORATE_ERR_UNKNOWN
      * can the call have taken effect. */
     QUORATE_ERR_TOO_LARGE = -13,
@@ -96,14 +98,17 @@ enum {
      * quorate_next_event, quorate_cancel, quorate_forget and quorate_deinit. */
     QUORATE_ERR_FLASH = -18,
     QUORATE_ERR_DAMAGED = -19,
-    QUORATE_ERR_FOREIGN = -20, /* Also a resized range. quorate_forget does not clear it. */
+    QUORATE_ERR_FOREIGN = -20, /* Also a resized range. */
     QUORATE_ERR_RANGE = -21,
     QUORATE_ERR_ROLLED_BACK = -22,
     QUORATE_ERR_SUPERSEDED = -23,
     QUORATE_ERR_DUPLICATE_ID = -24,
-    QUORATE_ERR_UNREADABLE = -25, /* Also a changed `id`, or a failed quorate_app_upgrade. */
+    QUORATE_ERR_UNREADABLE = -25,
     QUORATE_ERR_CONFIG = -26,
-    QUORATE_ERR_FAULT = -27
+    QUORATE_ERR_FAULT = -27,
+    QUORATE_ERR_PAGES = -28,
+    QUORATE_ERR_WRONG_ID = -29,
+    QUORATE_ERR_CONVERSION = -30
 };
 
 /* The kinds of link for quorate_preset, and what `rate` means for each. */
@@ -122,16 +127,17 @@ enum { QUORATE_NOBODY = 255 };
 enum {
     QUORATE_EVENT_LEADER_CHANGED = 1,    /* `node` leads, or QUORATE_NOBODY is known to. */
     QUORATE_EVENT_MEMBERS_CHANGED = 2,
-    /* This node stays out, and its calls wait, until you erase it or restart it with
-     * quorate_forget. A leader that removes itself gets only `done`. */
-    QUORATE_EVENT_REMOVED = 3,
+    QUORATE_EVENT_REMOVED = 3,           /* See `is_removed`. A leader gets only `done`. */
     QUORATE_EVENT_WAITING_FOR_SEED = 4,  /* A first start needs all seeds, and joining needs one. */
     QUORATE_EVENT_UNAUTHENTIC = 5,       /* A frame has another key or sender, or is damaged. */
     QUORATE_EVENT_ADMISSION_REFUSED = 6, /* `node` cannot join; the group may be full. */
     QUORATE_EVENT_SNAPSHOT_REFUSED = 7,  /* It is damaged, or this node needs newer firmware. */
     QUORATE_EVENT_LINK_FAILED = 8,       /* A message was lost, as when `send` fails. */
     QUORATE_EVENT_FLASH_FAILED = 9,      /* The node restarts itself after a pause. */
-    QUORATE_EVENT_FLASH_WORN = 10        /* `detail` pages are bad; plan to replace the board. */
+    QUORATE_EVENT_FLASH_WORN = 10,       /* `detail` pages are bad; plan to replace the board. */
+    QUORATE_EVENT_MAJORITY_LOST = 11,    /* `is_majority_lost` has become 1. */
+    QUORATE_EVENT_CANNOT_REVERT = 12,    /* The node is on trial, but had to store the new format. */
+    QUORATE_EVENT_RANGE_TOO_SMALL = 13   /* With QUORATE_ERR_RANGE: it needs `detail` bytes. */
 };
 
 /* The memory of a node. It points into itself, so never copy, move or restore it. */
@@ -168,7 +174,7 @@ typedef struct {
      * QUORATE_KEY_ROTATION, which takes 128 more bytes in each half of the flash's range. */
     const uint8_t *old_key;
 
-    /* Only quorate_poll calls back. A callback gets `context`, must return normally, and must not
+    /* Only quorate_poll calls these. A callback gets `context`, must return normally, and must not
      * keep its pointers, which may be unaligned. Those with a result return 0 for success. */
     void *context;
     /* `at` counts like flash_start. A read has any offset and length, a write whole words, and an
@@ -183,8 +189,8 @@ typedef struct {
      * you may call quorate_peek and quorate_status. */
     void (*done)(void *context, uint32_t token, int result, uint32_t answer);
 
-    /* The first members' ids, the same on all boards, for good. List them all: a board joins only
-     * through a running seed, and a sole seed with erased flash starts a second group. */
+    /* The ids of all first members, the same on each. A board with a new id joins through one that
+     * runs, so once the group exists, list its current members. One seed means a group of one. */
     uint8_t seeds[QUORATE_MEMBERS];
 } quorate_config;
 
@@ -195,14 +201,15 @@ typedef struct {
     uint8_t role;             /* QUORATE_FOLLOWER, QUORATE_CANDIDATE or QUORATE_LEADER. */
     uint8_t leader;           /* An id, or QUORATE_NOBODY. */
     uint8_t is_voter;         /* After replacing a board, wait for this before the next. */
-    /* The state has all that was acknowledged before this start. It stays 1 when the node is cut
-     * off or removed; only quorate_read shows that the state is fresh. */
+    /* The node has caught up with a leader, and still knows one. It is 0 in an election, and about an
+     * election timeout after the node is cut off. An idle group on batteries cannot notice that. */
     uint8_t is_current;
     /* All members run this QUORATE_STATE_VERSION or a later one, and none is on trial. A dead
      * member keeps it 0 until you remove it. With version 0 it is always 1. */
     uint8_t is_group_updated;
     uint8_t is_old_key_retired; /* The node refuses `old_key`, also after a reset, or has none. */
-    uint8_t reserved[2];
+    uint8_t is_removed;       /* The node stays out, and its calls wait, until quorate_forget. */
+    uint8_t is_majority_lost; /* No leader for 20 election timeouts: most are off, cut off or erased. */
 } quorate_info;
 
 typedef struct {
@@ -221,11 +228,14 @@ QUORATE_ASSERT_(event, sizeof(quorate_event) == 12);
  * The state has QUORATE_STATE_BYTES and starts as zeros. Both pointers are aligned to 8. The bytes
  * are stored and sent as they are, so they hold no pointers and no uninitialised padding. The effect
  * must follow from the state and the command alone. Commands are applied again after a restart, so
- * drive outputs from quorate_peek while `is_current`, and not from here.
- *
- * It also gets the commands of newer firmware, if they fit QUORATE_COMMAND_BYTES, and cannot refuse
- * them. A board that ignores one keeps a different state, even after its update. */
+ * drive outputs from quorate_peek while `is_current`, and not from here. */
 uint32_t quorate_app_apply(void *state, const void *command, size_t len);
+
+/* YOU DEFINE THIS if QUORATE_STATE_VERSION is above 0. quorate_execute calls it, and it returns the
+ * version that introduced the aligned command. Earlier firmware stops at that command with
+ * QUORATE_ERR_UNREADABLE until its update, so execute it only once `is_group_updated`. While this
+ * board could revert to such firmware, quorate_execute returns QUORATE_ERR_ON_TRIAL. */
+uint8_t quorate_app_command_version(const void *command, size_t len);
 
 /* YOU DEFINE THIS if QUORATE_STATE_VERSION is above 0. It converts the unaligned state of an earlier
  * version into `state`, which is zeroed, and returns 0. A state may grow, but not shrink.
@@ -241,9 +251,9 @@ int quorate_app_upgrade(void *state, uint8_t version, const void *old, size_t le
  * has this firmware's QUORATE_STATE_BYTES, and is zeroed and aligned to 8.
  *
  * Snapshots keep that format until `is_group_updated`, so that old boards can catch up and a
- * bootloader can revert. The new format is written earlier, and for good, if you return 0 or if
- * quorate_app_upgrade would not give the same state back. That happens even on trial, and nothing
- * reports it: the reverted firmware stops with QUORATE_ERR_UNREADABLE. */
+ * bootloader can revert. It must undo quorate_app_upgrade exactly, or the node stops with
+ * QUORATE_ERR_CONVERSION and keeps its journal. Return 0 to write the new format at once; on trial,
+ * that too stops the node. */
 size_t quorate_app_downgrade(const void *state, uint8_t *version, void *old);
 
 /* Chooses the timers for a link and a number of boards. Give all boards the same. */
@@ -292,13 +302,13 @@ int quorate_confirm_update(quorate_node *node);
 
 /* A node with an `old_key` uses only that, until this is called or it hears a frame with the new
  * key. Then it refuses the old key for good, and so does each node that hears it. Call it at any
- * board once all have the new key and none can revert, which it does not check. Until then the old
- * key opens the group. */
+ * board once all have the new key and none can revert. It is QUORATE_ERR_ON_TRIAL if this one can.
+ * Until then the old key opens the group. */
 int quorate_retire_old_key(quorate_node *node);
 
 /* Has the next poll delete the node's log and votes, and join as a new member. It works before the
- * first poll, and after the node has stopped. A removed node has not stopped, so deinit and init it
- * first. Do it to one board at a time, while a majority runs. */
+ * first poll, and once the node has stopped or `is_removed`, with no call in flight. If the range is
+ * wrong or damaged, it returns that error. Do it to one board at a time, while a majority runs. */
 int quorate_forget(quorate_node *node);
 
 /* Ends the node, which is as safe as a power cut, and zeroes its memory, the keys included. */

@@ -12,7 +12,6 @@ use core::ptr::NonNull;
 
 use raft_driver::Instant;
 
-use crate::Command;
 use crate::error::{self, Error};
 use crate::host::PACKET_BYTES;
 use crate::node::{Node, Phase, Request};
@@ -37,7 +36,7 @@ pub(crate) unsafe extern "C" fn quorate_preset(
 ) -> c_int {
     code(|| {
         let out = checked(out)?;
-        let timers = Timers::preset(link, rate, boards.into()).ok_or(Error::Timers)?;
+        let timers = Timers::preset(link, rate, boards.into()).ok_or(Error::Link)?;
         // SAFETY: it is checked, and so valid for its type.
         unsafe { out.write(timers) };
         Ok(())
@@ -120,8 +119,8 @@ pub(crate) unsafe extern "C" fn quorate_execute(
         let bytes = checked(command.cast::<u8>())?;
         // SAFETY: it is checked, and so valid for its length.
         let bytes = || unsafe { core::slice::from_raw_parts(bytes.as_ptr(), len) };
-        let command = (len <= COMMAND_BYTES).then(bytes).and_then(Command::new);
-        node.start(token, Request::Execute(command.ok_or(Error::TooLarge)?))
+        let bytes = (len <= COMMAND_BYTES).then(bytes).ok_or(Error::TooLarge)?;
+        node.start(token, Request::Execute(node.command(bytes)?))
     })
 }
 
@@ -223,8 +222,7 @@ pub(crate) unsafe extern "C" fn quorate_retire_old_key(node: *mut Node) -> c_int
     code(|| {
         // SAFETY: the memory is zeroed or was left by this library.
         let node = unsafe { Node::at(node, Phase::Outside) }?.check_running()?;
-        node.handle.retire_old_key();
-        Ok(())
+        Ok(node.handle.retire_old_key()?)
     })
 }
 

@@ -4,7 +4,10 @@ use core::ffi::{CStr, c_int};
 
 use raft_driver::Failure;
 use raft_driver::flashlog::{self, OpenError};
+use raft_driver::raft_core::error::RestoreError;
 use raft_driver::runner::{self, CallError};
+
+use crate::sizes::STATE_VERSION;
 
 macro_rules! errors {
     ($($name:ident = $code:literal, $text:literal;)*) => {
@@ -30,9 +33,9 @@ macro_rules! errors {
 errors! {
     Argument = -1, c"a pointer is null or misaligned, or a length or an id is out of range";
     Sizes = -2, c"pass each sizeof and QUORATE_SIZES, with the sizes of the library's build";
-    Ids = -3, c"give ids up to 254, and 1 to QUORATE_MEMBERS different seeds";
-    Secrets = -4, c"make the keys and the entropy random, not zero; an old key needs QUORATE_KEY_ROTATION";
-    Timers = -5, c"the link or its rate is unknown, or the timers are not in rising order";
+    Ids = -3, c"give ids up to 254, and 1 to QUORATE_MEMBERS different seeds; a group of several needs at least two";
+    Secrets = -4, c"make the keys and the entropy random, not all 0 or 0xff; an old key needs QUORATE_KEY_ROTATION";
+    Timers = -5, c"set 0 < heartbeat_ms < election_min_ms < election_max_ms, or call quorate_preset";
     NoNode = -6, c"the node is not initialised, or is a copy";
     Running = -7, c"the node is running; call quorate_deinit first";
     InCallback = -8, c"called from a callback; call it after quorate_poll has returned";
@@ -45,16 +48,21 @@ errors! {
     Stopped = -15, c"the node has stopped; see the result of quorate_poll";
     NotAMember = -16, c"the node is not a member";
     NoOtherVoter = -17, c"no other voter could take over; let another node join first";
-    Flash = -18, c"the flash callbacks keep failing";
+    Flash = -18, c"the flash callbacks keep failing; check that they return 0, and that the range has the driver's offsets";
     Damaged = -19, c"the journal is damaged; erase the range, or replace the board";
     Foreign = -20, c"the range holds other data; correct it, or erase it";
-    Range = -21, c"the range is too small, or not whole pages";
-    RolledBack = -22, c"the flash is an older copy; check the id, and call quorate_forget";
+    Range = -21, c"the range has too few good pages; QUORATE_EVENT_RANGE_TOO_SMALL has the bytes for a start";
+    RolledBack = -22, c"the flash is an older copy, or the only seed was erased; check the id and the seeds, and call quorate_forget";
     Superseded = -23, c"another board has taken this id; if it is gone, call quorate_forget";
     DuplicateId = -24, c"another running board has this id";
     Unreadable = -25, c"the state or the log is of another version or size; update the firmware";
     Config = -26, c"Raft refuses the timers or the sizes; use a preset, or raise the window and the frame";
     Fault = -27, c"Raft or the link has stopped; restart, and if that repeats, erase the range";
+    Pages = -28, c"flash_start and flash_end must enclose whole pages of QUORATE_FLASH_PAGE_BYTES";
+    WrongId = -29, c"the journal belongs to another id; restore that id, or call quorate_forget";
+    Conversion = -30, c"quorate_app_upgrade and quorate_app_downgrade must undo each other; or the state is of later firmware";
+    Link = -31, c"the link is unknown, or its rate is outside the range that quorate.h gives";
+    OnTrial = -32, c"a revert would not survive this; call quorate_confirm_update first";
 }
 
 impl From<CallError> for Error {
@@ -62,6 +70,7 @@ impl From<CallError> for Error {
         match error {
             CallError::TooLarge | CallError::StateTooLarge => Self::TooLarge,
             CallError::Stopped => Self::Stopped,
+            CallError::OnTrial => Self::OnTrial,
             CallError::NotAMember => Self::NotAMember,
             CallError::NoOtherVoter => Self::NoOtherVoter,
             _ => Self::Unknown,
@@ -74,7 +83,8 @@ impl<E> From<OpenError<E>> for Error {
         match error {
             OpenError::Journal(flashlog::Error::Flash(_)) => Self::Flash,
             OpenError::Journal(flashlog::Error::BufferTooShort(_)) => Self::Unreadable,
-            OpenError::Journal(flashlog::Error::Full) | OpenError::Unsupported(_) => Self::Range,
+            OpenError::Journal(flashlog::Error::Full) => Self::Range,
+            OpenError::Unsupported(_) => Self::Pages,
             OpenError::Foreign | OpenError::Geometry { .. } => Self::Foreign,
             _ => Self::Damaged,
         }
@@ -91,6 +101,10 @@ impl<E> From<runner::Error<OpenError<E>, ()>> for Error {
             Runner::RolledBack => Self::RolledBack,
             Runner::Superseded => Self::Superseded,
             Runner::Link(links::Error::StartReused { .. }) => Self::DuplicateId,
+            Runner::Node(Failure::Restore(RestoreError::ForeignRecord)) => Self::WrongId,
+            Runner::NoDowngrade | Runner::UnreadableState if const { STATE_VERSION != 0 } => {
+                Self::Conversion
+            }
             Runner::SnapshotTooLarge { .. }
             | Runner::UnreadableState
             | Runner::UnreadableCommand { .. }

@@ -28,7 +28,7 @@ use crate::sizes::{
     FRAME_BYTES, HAS_ROTATION, KEY_ROTATION, MEMBERS, NODE_BYTES, STATE_VERSION, WINDOW_BYTES,
 };
 use crate::state::SNAPSHOT_BYTES;
-use crate::types::{Config, Event};
+use crate::types::{Config, EVENT_MAJORITY_LOST, EVENT_RANGE_TOO_SMALL, Event};
 use crate::{Command, Resources, State};
 
 /// The runner yields once for each message, so this bounds the time that a poll takes.
@@ -66,7 +66,8 @@ enum Stage {
     Unpolled,
     Forgetting,
     Running,
-    Stopped(Error),
+    /// With the bytes that the range needs, until an event has told them.
+    Stopped(Error, usize),
 }
 
 pub(crate) enum Request {
@@ -83,6 +84,8 @@ pub(crate) struct Node {
     mark: usize,
     phase: Cell<Phase>,
     stage: Cell<Stage>,
+    /// Whether an event has told of the present loss of the majority.
+    is_loss_told: Cell<bool>,
     /// A call's room holds a future exactly while it has a token.
     tokens: [Cell<Option<u32>>; CALLS],
     pub(crate) handle: Handle<'static, State>,
@@ -185,12 +188,19 @@ where
     loop {
         let forgotten = match stage.replace(Stage::Running) {
             Stage::Forgetting => runner.borrow_mut().forget().await,
-            Stage::Unpolled | Stage::Running | Stage::Stopped(_) => Ok(()),
+            Stage::Unpolled | Stage::Running | Stage::Stopped(..) => Ok(()),
         };
-        stage.set(Stage::Stopped(match forgotten {
-            Ok(()) => runner.borrow_mut().run().await.into(),
-            Err(error) => error.into(),
-        }));
+        let error = match forgotten {
+            Ok(()) => runner.borrow_mut().run().await,
+            Err(error) => runner::Error::Storage(error),
+        };
+        match error {
+            _ if stage.get() == Stage::Forgetting => {}
+            runner::Error::RangeTooSmall { bytes_min } => {
+                stage.set(Stage::Stopped(Error::Range, bytes_min));
+            }
+            error => stage.set(Stage::Stopped(error.into(), 0)),
+        }
         poll_fn(|_| match stage.get() == Stage::Forgetting {
             true => Poll::Ready(()),
             false => Poll::Pending,
@@ -228,6 +238,7 @@ impl Node {
         unsafe {
             (&raw mut (*node).phase).write(Cell::new(Phase::Outside));
             (&raw mut (*node).stage).write(Cell::new(Stage::Unpolled));
+            (&raw mut (*node).is_loss_told).write(Cell::new(false));
             (&raw mut (*node).tokens).write([const { Cell::new(None) }; CALLS]);
             (&raw mut (*node).host).write(Host::new(callbacks, config.flash_end));
             (&raw mut (*node).key).write(config.key);
@@ -247,7 +258,7 @@ impl Node {
             let (id, seeds) = (NodeId::new(config.id.into()), &(*node).seeds);
             let seeds = seeds.get(..config.seed_count.into()).unwrap_or_default();
             let mut settings = Settings::new(id, seeds, &(*node).key, config.entropy);
-            if const { STATE_VERSION != 0 } && config.is_on_trial != 0 {
+            if config.is_on_trial != 0 {
                 settings = settings.on_trial(config.previous_version);
             }
             let (handle, runner) = runner::new(
@@ -310,7 +321,7 @@ impl Node {
 
     pub(crate) fn check_running(&self) -> Result<&Self, Error> {
         match self.stage.get() {
-            Stage::Stopped(error) => Err(error),
+            Stage::Stopped(error, _) => Err(error),
             Stage::Unpolled | Stage::Forgetting | Stage::Running => Ok(self),
         }
     }
@@ -333,6 +344,7 @@ impl Node {
         });
         // A node that pauses after a flash failure takes no frames, and must not block the next.
         host.arrived.set(None);
+        self.handle.expire_current();
         self.phase.set(Phase::Outside);
         Ok(if is_idle { host.deadline.get() } else { now })
     }
@@ -352,6 +364,22 @@ impl Node {
                 self.phase.set(Phase::Notifying);
                 self.host.done(token, result.map_err(Error::from));
             }
+        }
+    }
+
+    /// Refuses a command that the firmware of a revert does not know.
+    pub(crate) fn command(&self, bytes: &[u8]) -> Result<Command, Error> {
+        self.check_running()?;
+        // It asks the program for the command's version.
+        self.phase.set(Phase::Polling);
+        let command = Command::new(bytes);
+        self.phase.set(Phase::Outside);
+        let command = command.ok_or(Error::TooLarge)?;
+        match self.handle.trial() {
+            Some(old) if const { STATE_VERSION != 0 } && old < command.version => {
+                Err(Error::OnTrial)
+            }
+            _ => Ok(command),
         }
     }
 
@@ -395,18 +423,29 @@ impl Node {
                 return Some(event);
             }
         }
-        None
+        if let Stage::Stopped(error, bytes_min @ 1..) = self.stage.get() {
+            self.stage.set(Stage::Stopped(error, 0));
+            let bytes_min = bytes_min.try_into().unwrap_or(u32::MAX);
+            return Some(Event::new(EVENT_RANGE_TOO_SMALL, None, bytes_min));
+        }
+        let is_lost = self.handle.is_majority_lost();
+        let is_news = !self.is_loss_told.replace(is_lost) && is_lost;
+        is_news.then(|| Event::new(EVENT_MAJORITY_LOST, None, 0))
     }
 
-    /// A running node is refused, which spares the code that would drop the future of `run`.
     pub(crate) fn forget(&self) -> Result<(), Error> {
-        if self.stage.get() == Stage::Running {
-            return Err(Error::Running);
+        use Error::{Damaged, Foreign, Pages, Range};
+        match self.stage.get() {
+            Stage::Running if !self.handle.is_removed() => return Err(Error::Running),
+            // Forgetting needs a journal that opens.
+            Stage::Stopped(error @ (Damaged | Foreign | Pages | Range), _) => return Err(error),
+            Stage::Unpolled | Stage::Forgetting | Stage::Running | Stage::Stopped(..) => {}
         }
         if self.tokens.iter().any(|slot| slot.get().is_some()) {
             return Err(Error::Busy);
         }
         self.stage.set(Stage::Forgetting);
+        self.handle.stop();
         Ok(())
     }
 }

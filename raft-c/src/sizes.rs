@@ -48,7 +48,7 @@ pub(crate) const NODE_BYTES: usize = match option_env!("QUORATE_NODE_BYTES") {
             + 4 * COMMAND_BYTES
             + 7 * FRAME_BYTES
             + MEMBERS * (576 + 16 * size_of::<usize>())
-            + (4400 + 300 * size_of::<usize>())
+            + (4464 + 300 * size_of::<usize>())
             + IS_FRAGMENTED as usize * (MEMBERS + 1) * (FRAME_BYTES + 128)
             + HAS_ROTATION as usize * (2 * FRAME_BYTES + 512 + 64 * size_of::<usize>())
     }

@@ -6,13 +6,14 @@ use core::ffi::{c_int, c_void};
 use core::fmt;
 
 use raft_driver::runner::{self, StateMachine};
-use serde::de::{Error, Visitor};
+use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::sizes::{COMMAND_BYTES, FRAME_BYTES, MEMBERS, STATE_BYTES, STATE_VERSION, WINDOW_BYTES};
 
 unsafe extern "C" {
     fn quorate_app_apply(state: *mut c_void, command: *const c_void, len: usize) -> u32;
+    fn quorate_app_command_version(command: *const c_void, len: usize) -> u8;
     fn quorate_app_upgrade(
         state: *mut c_void,
         version: u8,
@@ -35,21 +36,36 @@ pub type Resources = runner::Resources<State, WINDOW_BYTES, SNAPSHOT_BYTES, FRAM
 pub struct State(pub [u8; STATE_BYTES]);
 
 /// The bytes that `quorate_app_apply` gets. They are stored and sent after their length.
+///
+/// The version that introduced the command follows, unless it is 0. Earlier firmware cannot read
+/// that, and so stops instead of applying a command that it does not know.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]
 #[repr(C, align(8))]
 pub struct Command {
     room: [u8; COMMAND_BYTES],
     len: usize,
+    pub(crate) version: u8,
 }
 
 impl Command {
     /// `None` if `bytes` is longer than [`COMMAND_BYTES`].
     #[must_use]
     pub fn new(bytes: &[u8]) -> Option<Self> {
+        let mut command = Self::of_version(bytes, 0)?;
+        if const { STATE_VERSION != 0 } {
+            let (bytes, len) = (command.room.as_ptr(), command.len);
+            // SAFETY: the pointer has the length and the alignment that the header promises.
+            let version = unsafe { quorate_app_command_version(bytes.cast(), len) };
+            command.version = version.min(State::VERSION);
+        }
+        Some(command)
+    }
+
+    fn of_version(bytes: &[u8], version: u8) -> Option<Self> {
         let (mut room, len) = ([0; COMMAND_BYTES], bytes.len());
         room.get_mut(..len)?.copy_from_slice(bytes);
-        Some(Self { room, len })
+        Some(Self { room, len, version })
     }
 }
 
@@ -81,10 +97,26 @@ impl StateMachine for State {
         // SAFETY: both pointers have the length and the alignment that the header promises.
         let result =
             unsafe { quorate_app_upgrade(new.cast(), version, old.as_ptr().cast(), old.len()) };
-        (result == 0).then_some(state)
+        (result == 0 && state.can_come_from(version, old)).then_some(state)
     }
 
     fn downgrade(&self) -> Option<(u8, impl Serialize)> {
+        self.previous()
+    }
+}
+
+impl State {
+    /// Checks the two conversions against each other, as soon as there is an old snapshot. Not
+    /// inlined, so that the second state takes stack only during this call.
+    #[inline(never)]
+    fn can_come_from(&self, version: u8, old: &[u8]) -> bool {
+        self.previous()
+            .is_none_or(|(previous, Prefix(bytes, len))| {
+                previous < Self::VERSION && (previous != version || bytes.0.get(..len) == Some(old))
+            })
+    }
+
+    fn previous(&self) -> Option<(u8, Prefix)> {
         if const { STATE_VERSION == 0 } {
             return None;
         }
@@ -115,7 +147,11 @@ impl Serialize for State {
 
 impl Serialize for Command {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(self.room.get(..self.len).unwrap_or_default())
+        let bytes = self.room.get(..self.len).unwrap_or_default();
+        match const { STATE_VERSION == 0 } || self.version == 0 {
+            true => serializer.serialize_bytes(bytes),
+            false => (bytes, self.version).serialize(serializer),
+        }
     }
 }
 
@@ -127,7 +163,29 @@ impl<'de> Deserialize<'de> for State {
 
 impl<'de> Deserialize<'de> for Command {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_bytes(FromBytes(Self::new))
+        if const { STATE_VERSION == 0 } {
+            return deserializer.deserialize_bytes(FromBytes(Self::new));
+        }
+        deserializer.deserialize_tuple(2, Versioned)
+    }
+}
+
+struct Versioned;
+
+impl<'de> Visitor<'de> for Versioned {
+    type Value = Command;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a command of this version or an earlier one")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<Command, A::Error> {
+        let bytes = parts.next_element::<&[u8]>()?;
+        // Postcard fails to read a byte only at the end of its input.
+        let version = parts.next_element().ok().flatten().unwrap_or(0);
+        let known = bytes.filter(|_| (0..=State::VERSION).contains(&version));
+        let command = known.and_then(|bytes| Command::of_version(bytes, version));
+        command.ok_or_else(|| Error::custom("the command is too long or too new"))
     }
 }
 

@@ -40,6 +40,9 @@ constants! {
     EVENT_LINK_FAILED: u32 = 8;
     EVENT_FLASH_FAILED: u32 = 9;
     EVENT_FLASH_WORN: u32 = 10;
+    EVENT_MAJORITY_LOST: u32 = 11;
+    EVENT_CANNOT_REVERT: u32 = 12;
+    EVENT_RANGE_TOO_SMALL: u32 = 13;
 }
 
 // The header asserts the same of its own types.
@@ -139,7 +142,9 @@ pub(crate) struct Config {
 impl Config {
     pub(crate) fn check(&self, old_key: Option<&[u8; 32]>) -> Result<(), Error> {
         let mut seeds = self.seeds.get(..self.seed_count.into()).unwrap_or_default();
-        if self.id == NOBODY || seeds.is_empty() {
+        // A sole seed cannot tell its first start from its replacement, so nothing joins it.
+        let has_sole_seed = matches!(seeds, [seed] if *seed != self.id);
+        if self.id == NOBODY || seeds.is_empty() || has_sole_seed {
             return Err(Error::Ids);
         }
         while let [seed, later @ ..] = seeds {
@@ -154,9 +159,11 @@ impl Config {
         if !(is_default || (1..min).contains(&timers.heartbeat_ms) && min < max) {
             return Err(Error::Timers);
         }
-        // Zeros are what a forgotten field holds.
-        let is_old_key_wrong = old_key.is_some_and(|key| !HAS_ROTATION || *key == [0; 32]);
-        if self.entropy == 0 || self.key == [0; 32] || is_old_key_wrong {
+        // A forgotten field holds zeros, and a page that was never programmed holds 0xff.
+        let is_blank =
+            |key: &[u8; 32]| matches!(key[0], 0 | 0xff) && key.iter().all(|it| *it == key[0]);
+        let is_old_key_wrong = old_key.is_some_and(|key| !HAS_ROTATION || is_blank(key));
+        if matches!(self.entropy, 0 | u64::MAX) || is_blank(&self.key) || is_old_key_wrong {
             return Err(Error::Secrets);
         }
         Ok(())
@@ -176,7 +183,8 @@ pub(crate) struct Info {
     pub(crate) is_current: u8,
     pub(crate) is_group_updated: u8,
     pub(crate) is_old_key_retired: u8,
-    pub(crate) reserved: [u8; 2],
+    pub(crate) is_removed: u8,
+    pub(crate) is_majority_lost: u8,
 }
 
 impl Info {
@@ -198,7 +206,8 @@ impl Info {
             is_current: handle.is_current().into(),
             is_group_updated: handle.is_group_updated().into(),
             is_old_key_retired: handle.is_old_key_retired().into(),
-            reserved: [0; 2],
+            is_removed: handle.is_removed().into(),
+            is_majority_lost: handle.is_majority_lost().into(),
         }
     }
 }
@@ -212,6 +221,11 @@ pub(crate) struct Event {
 }
 
 impl Event {
+    pub(crate) fn new(kind: u32, node: Option<NodeId>, detail: u32) -> Self {
+        let node = short_id(node).into();
+        Self { kind, node, detail }
+    }
+
     /// `None` for the events that a program need not act on.
     pub(crate) fn of(event: runner::Event) -> Option<Self> {
         use raft_core::Event as Raft;
@@ -227,10 +241,10 @@ impl Event {
             Runner::Link(_) => (EVENT_LINK_FAILED, None, 0),
             Runner::FlashFailed => (EVENT_FLASH_FAILED, None, 0),
             Runner::FlashWorn(wear) => (EVENT_FLASH_WORN, None, wear.bad_pages),
+            Runner::CannotRevert => (EVENT_CANNOT_REVERT, None, 0),
             _ => return None,
         };
-        let node = short_id(node).into();
-        Some(Self { kind, node, detail })
+        Some(Self::new(kind, node, detail))
     }
 }
 

@@ -1,11 +1,12 @@
 #include "boards.h"
 
-enum { QUEUE = 256, COMMANDS_MAX = 4096, REFUSED = -1, NEW_COMMAND = 9 };
+enum { QUEUE = 256, COMMANDS_MAX = 4096, REFUSED = -1 };
 
 board boards[BOARDS];
 uint64_t now_us;
 uint8_t loss;
-bool is_reentering, is_command_new, has_no_downgrade;
+bool is_reentering, is_command_new;
+enum bug conversion_bug;
 uint32_t acknowledged;
 struct reached reached;
 
@@ -50,6 +51,13 @@ static void reenter(uint32_t first) {
     reached.reentries++;
 }
 
+static bool is_new(const void *command, size_t len) { return len >= 8 && ((const uint32_t *)command)[1] == NEW_COMMAND; }
+
+uint8_t quorate_app_command_version(const void *command, size_t len) {
+    reenter(0);
+    return is_new(command, len);
+}
+
 /* All boards apply the same commands in the same order, each once, and none that was refused. */
 uint32_t quorate_app_apply(void *bytes, const void *command, size_t len) {
     state *it = bytes;
@@ -61,22 +69,23 @@ uint32_t quorate_app_apply(void *bytes, const void *command, size_t len) {
     CHECK(positions[id] == 0 || positions[id] == position);
     log_[position] = id, positions[id] = position;
     for (size_t at = 0; at < len; at++) it->hash = it->hash * 31 + ((const uint8_t *)command)[at];
-    if (len >= 8 && ((const uint32_t *)command)[1] == NEW_COMMAND) ((next_state *)bytes)->new_commands++;
+    if (is_new(command, len)) ((next_state *)bytes)->new_commands++;
     return it->count;
 }
 
 int quorate_app_upgrade(void *bytes, uint8_t version, const void *old, size_t len) {
     reenter(0);
     CHECK(version == 0 && len == sizeof(state));
-    __builtin_memcpy(bytes, old, len);
+    if (conversion_bug != NO_COPY) __builtin_memcpy(bytes, old, len);
     reached.upgrades++;
     return 0;
 }
 
 size_t quorate_app_downgrade(const void *bytes, uint8_t *version, void *old) {
     reenter(0);
-    *(state *)old = ((const next_state *)bytes)->old, *version = 0;
-    return has_no_downgrade ? 0 : sizeof(state);
+    *(state *)old = ((const next_state *)bytes)->old;
+    if (conversion_bug != NO_VERSION) *version = 0;
+    return conversion_bug == NO_DOWNGRADE ? 0 : conversion_bug == NEW_SIZE ? QUORATE_STATE_BYTES : sizeof(state);
 }
 
 static uint8_t *flash_at(board *it, uint32_t at, size_t len, size_t unit) {
@@ -113,7 +122,7 @@ static int on_erase(void *it, uint32_t at, size_t len) {
 
 static int on_send(void *it, uint8_t to, const void *frame, size_t len) {
     reenter(0);
-    CHECK(it == polled && len <= QUORATE_MTU_BYTES && to >= 1 && to <= BOARDS);
+    CHECK(it == polled && len <= QUORATE_MTU_BYTES && to >= 1 && to <= 2 * BOARDS);
     if (polled->has_lost_power || tail - head == QUEUE) return 1;
     if (draw() % 256 < loss) return reached.lost++, 0;
     uint32_t at = tail++ % QUEUE;
@@ -162,6 +171,10 @@ void switch_off(board *it) {
 
 void restart(board *it) { switch_off(it), switch_on(it); }
 
+void erase(board *it) { __builtin_memset(it->flash, 0xff, FLASH_BYTES), restart(it); }
+
+int remove_member(board *it, uint8_t id) { return outcome(it, track(it, quorate_remove_member(&it->node, next_token(), id))); }
+
 quorate_info status(board *it) {
     quorate_info info;
     CHECK(quorate_status(&it->node, &info, sizeof info) == QUORATE_OK);
@@ -192,7 +205,8 @@ void poll_board(board *it) {
     polled = it;
     it->error = quorate_poll(&it->node, now_us, &it->wake_us);
     CHECK(it->wake_us >= now_us);
-    while (!it->ignores_events && quorate_next_event(&it->node, &event) == 1) it->events |= 1u << event.kind;
+    while (!it->ignores_events && quorate_next_event(&it->node, &event) == 1)
+        it->events |= 1u << event.kind, it->detail = event.detail;
     if (it->has_lost_power) {
         __builtin_memset(&it->node, 0, sizeof it->node);
         reached.cuts++;
@@ -205,8 +219,8 @@ void run(uint32_t millis) {
     for (; millis > 0; millis--, now_us += 1000) {
         for (uint32_t end = tail; head != end; head++) {
             uint32_t at = head % QUEUE;
-            board *to = &boards[queue[at].to - 1];
-            if (!to->is_on) continue;
+            board *to = &boards[(queue[at].to - 1) % BOARDS];
+            if (!to->is_on || to->config.id != queue[at].to) continue;
             CHECK(quorate_receive(&to->node, queue[at].from, queue[at].bytes, queue[at].len) == to->error);
             poll_board(to);
         }
@@ -236,6 +250,7 @@ int read_state(board *it) { return note(it, quorate_read(&it->node, next_token()
 
 int execute(board *it, size_t len) {
     uint32_t command[QUORATE_COMMAND_BYTES / 4] = {++commands, is_command_new ? NEW_COMMAND : 1, 2, 3};
+    polled = it;
     return note(it, quorate_execute(&it->node, next_token(), command, len), (call){.command = commands});
 }
 

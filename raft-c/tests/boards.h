@@ -7,7 +7,7 @@
 #define TEXT(line) TEXT_(line)
 #define CHECK(condition) ((condition) ? (void)0 : fail(__FILE__ ":" TEXT(__LINE__) ": " #condition))
 
-enum { BOARDS = 3, FLASH_START = 8192, FLASH_BYTES = 4 * 4096, PENDING = 1 };
+enum { BOARDS = 3, FLASH_START = 8192, FLASH_BYTES = 4 * 4096, PENDING = 1, NEW_COMMAND = 9 };
 
 typedef struct {
     uint32_t count, hash, unused[2];
@@ -35,13 +35,15 @@ typedef struct {
     call calls[2];
     int error, result; /* Of the latest poll, and of the latest call or PENDING. */
     uint32_t events;   /* A bit for each kind since the start. */
+    uint32_t detail;   /* Of the latest event. */
 } board;
 
 extern board boards[BOARDS];
 extern uint64_t now_us;
 extern uint8_t loss;        /* Of 256 frames. */
 extern bool is_reentering;  /* Every callback tries a function of the API. */
-extern bool is_command_new, has_no_downgrade;
+extern bool is_command_new;
+extern enum bug { NO_BUG, NO_DOWNGRADE, NO_VERSION, NEW_SIZE, NO_COPY, BUGS } conversion_bug;
 extern uint32_t acknowledged; /* The highest answer so far. */
 extern struct reached {
     uint32_t commands, reads, unknown, cancelled, cuts, lost, reentries, upgrades;
@@ -67,6 +69,8 @@ void check_convergence(void);
 quorate_info status(board *);
 bool has_event(board *, int kind);
 void restart(board *);
+void erase(board *);
+int remove_member(board *, uint8_t id);
 
 /* history.c, cases.c and updates.c */
 void history(const uint8_t *data, size_t len);

@@ -24,6 +24,7 @@ static void init_refuses_a_wrong_configuration(void) {
     REFUSES(seeds[2] = 1, IDS);
     REFUSES(seeds[2] = 255, IDS);
     REFUSES(key[0] = 0, SECRETS);
+    REFUSES(entropy = UINT64_MAX, SECRETS);
     REFUSES(old_key = QUORATE_KEY_ROTATION ? zeros : first->config.key, SECRETS);
     REFUSES(entropy = 0, SECRETS);
     REFUSES(timers.heartbeat_ms = 9, TIMERS);
@@ -37,6 +38,12 @@ static void init_refuses_a_wrong_configuration(void) {
     CHECK(quorate_init(spare, sizeof *spare, &first->config, sizeof config - 8) == QUORATE_ERR_SIZES);
     CHECK(quorate_init(spare, sizeof *spare, NULL, sizeof(quorate_config)) == QUORATE_ERR_ARGUMENT);
     CHECK(quorate_init(node, sizeof *node, &first->config, sizeof(quorate_config)) == QUORATE_ERR_RUNNING);
+}
+
+static void key_from_an_erased_page_was_accepted(void) {
+    quorate_config config = first->config;
+    __builtin_memset(config.key, 0xff, sizeof config.key);
+    CHECK(quorate_init(spare, sizeof *spare, &config, sizeof config) == QUORATE_ERR_SECRETS);
 }
 
 static void all_return(quorate_node *it, int error) {
@@ -109,7 +116,7 @@ static void cancelled_calls_free_their_slots(void) {
 static void every_preset_elects_a_leader(void) {
     const uint32_t links[][2] = {{QUORATE_LINK_CAN, 500000}, {QUORATE_LINK_IEEE802154, 0}, {QUORATE_LINK_LORA, 1000}};
     quorate_timers timers;
-    CHECK(quorate_preset(&timers, QUORATE_LINK_CAN, 250, 3) == QUORATE_ERR_TIMERS);
+    CHECK(quorate_preset(&timers, QUORATE_LINK_CAN, 250, 3) == QUORATE_ERR_LINK);
     for (int at = 0; at < 3; at++) {
         CHECK(quorate_preset(&timers, links[at][0], links[at][1], BOARDS) == QUORATE_OK);
         CHECK(timers.call_timeout_ms > 5000);
@@ -138,8 +145,7 @@ static void leadership_moves_and_a_member_is_removed(void) {
     CHECK(status(old).role == QUORATE_FOLLOWER);
     check_convergence();
     switch_off(&boards[2]);
-    CHECK(outcome(first, track(first, quorate_remove_member(node, next_token(), 3))) == QUORATE_OK);
-    CHECK(outcome(first, track(first, quorate_remove_member(node, next_token(), 3))) == QUORATE_ERR_NOT_A_MEMBER);
+    CHECK(remove_member(first, 3) == QUORATE_OK && remove_member(first, 3) == QUORATE_ERR_NOT_A_MEMBER);
 }
 
 /* A board with another key causes events, which are reported once in 20 election timeouts. */
@@ -147,7 +153,7 @@ static void later_events_do_not_displace_the_removal(void) {
     check_convergence();
     board *other = &boards[status(first).leader - 1], *it = &boards[other->config.id % BOARDS];
     it->ignores_events = true;
-    CHECK(outcome(other, track(other, quorate_remove_member(&other->node, next_token(), it->config.id))) == 0);
+    CHECK(remove_member(other, it->config.id) == QUORATE_OK);
     run(5000);
     other->config.key[1] = 1;
     for (int round = 0; round < 5; round++) restart(other), run(12000);
@@ -169,8 +175,7 @@ static void erased_board_rejoins_and_an_old_image_stops_until_it_forgets(void) {
     CHECK(status(first).is_voter);
 
     for (int round = 0; round < 50; round++) CHECK(outcome(first, execute(first, 32)) == QUORATE_OK);
-    __builtin_memset(boards[1].flash, 0xff, FLASH_BYTES);
-    restart(&boards[1]), check_convergence(), run(5000);
+    erase(&boards[1]), check_convergence(), run(5000);
     CHECK(status(&boards[1]).is_voter && status(&boards[1]).is_group_updated);
     CHECK(!has_event(first, QUORATE_EVENT_REMOVED) && !has_event(&boards[1], QUORATE_EVENT_REMOVED));
     CHECK(status(first).erases > 0 && status(first).bad_pages == 0);
@@ -194,10 +199,97 @@ static void wrong_range_or_key_is_named(void) {
     first->config.flash_end--;
     __builtin_memset(boards[1].flash, 0x5a, FLASH_BYTES);
     restart(first), run(1);
-    CHECK(first->error == QUORATE_ERR_RANGE && boards[1].error == QUORATE_ERR_FOREIGN);
+    CHECK(first->error == QUORATE_ERR_PAGES && boards[1].error == QUORATE_ERR_FOREIGN);
+    CHECK(quorate_forget(&boards[1].node) == QUORATE_ERR_FOREIGN);
     first->config.flash_end++, first->config.key[1] = 1;
     restart(first), run(30000);
     CHECK(has_event(first, QUORATE_EVENT_UNAUTHENTIC) && has_event(first, QUORATE_EVENT_WAITING_FOR_SEED));
+}
+
+static void small_range_did_not_name_the_size_that_it_needs(void) {
+    first->config.flash_end = FLASH_START + 4096;
+    restart(first), run(1);
+    CHECK(first->error == QUORATE_ERR_RANGE && first->events == 1u << QUORATE_EVENT_RANGE_TOO_SMALL);
+    first->config.flash_end = FLASH_START + first->detail;
+    restart(first), check_convergence();
+}
+
+static void changed_id_was_blamed_on_the_firmware(void) {
+    check_convergence();
+    first->config.id = 4, restart(first), run(1);
+    CHECK(first->error == QUORATE_ERR_WRONG_ID);
+    first->config.id = 1, restart(first), check_convergence();
+}
+
+static void erased_sole_seed_ran_a_second_group(void) {
+    quorate_config config = boards[1].config;
+    config.seed_count = 1;
+    CHECK(quorate_init(spare, sizeof *spare, &config, sizeof config) == QUORATE_ERR_IDS);
+    check_convergence();
+    first->config.seed_count = 1;
+    erase(first), run(10000);
+    CHECK(first->error == QUORATE_ERR_ROLLED_BACK);
+    first->config.seed_count = BOARDS;
+    restart(first), run(1);
+    CHECK(first->error == QUORATE_ERR_ROLLED_BACK && quorate_forget(node) == QUORATE_OK);
+    poll_board(first), check_convergence();
+}
+
+static void erased_board_asked_only_seeds_that_were_gone(void) {
+    check_convergence();
+    for (uint8_t at = 0; at < BOARDS; at++) {
+        board *it = &boards[at], *other = &boards[(at + 1) % BOARDS];
+        CHECK(remove_member(other, it->config.id) == QUORATE_OK);
+        it->config.id += BOARDS;
+        /* A new id needs a current member among its seeds. */
+        if (at == BOARDS - 1) it->config.seeds[0] = first->config.id;
+        erase(it), check_convergence(), run(5000);
+    }
+    erase(first), check_convergence(), run(5000);
+    CHECK(status(first).is_voter);
+}
+
+static void board_that_was_cut_off_stayed_current(void) {
+    check_convergence();
+    loss = 255, run(3000), loss = 0;
+    for (board *it = boards; it < boards + BOARDS; it++) CHECK(!status(it).is_current);
+    run(5000);
+    for (board *it = boards; it < boards + BOARDS; it++) CHECK(status(it).is_current);
+}
+
+static void removed_board_looked_like_a_voter_and_could_not_forget(void) {
+    for (int round = 0; round < 3; round++) {
+        check_convergence(), run(5000);
+        /* The leader, a follower, and a follower that is off. */
+        board *leader = &boards[status(first).leader - 1], *it = round ? &boards[leader->config.id % BOARDS] : leader;
+        if (round == 2) switch_off(it);
+        CHECK(status(leader).is_voter && remove_member(leader, it->config.id) == QUORATE_OK);
+        run(3000);
+        if (round == 2) switch_on(it);
+        run(15000);
+        quorate_info info = status(it);
+        CHECK(info.is_removed && !info.is_voter && !info.is_current && !info.is_majority_lost);
+        CHECK(quorate_forget(&it->node) == QUORATE_OK);
+        poll_board(it), check_convergence(), run(5000);
+        CHECK(status(it).is_voter && !status(it).is_removed);
+    }
+}
+
+static void lost_majority_was_not_reported(void) {
+    check_convergence();
+    switch_off(&boards[1]), switch_off(&boards[2]), run(15000);
+    CHECK(status(first).is_majority_lost);
+    switch_on(&boards[1]), switch_on(&boards[2]), check_convergence();
+    CHECK(!status(first).is_majority_lost && !has_event(&boards[1], QUORATE_EVENT_MAJORITY_LOST));
+    first->events = 0;
+    erase(&boards[1]), erase(&boards[2]), run(15000);
+    CHECK(has_event(first, QUORATE_EVENT_MAJORITY_LOST));
+}
+
+static void key_was_retired_on_trial(void) {
+    first->config.is_on_trial = true, restart(first);
+    CHECK(quorate_retire_old_key(node) == QUORATE_ERR_ON_TRIAL);
+    CHECK(quorate_confirm_update(node) == QUORATE_OK && quorate_retire_old_key(node) == QUORATE_OK);
 }
 
 static void stored_journal_opens_and_is_upgraded(void) {
@@ -225,6 +317,15 @@ void cases(void) {
     CASE(erased_board_rejoins_and_an_old_image_stops_until_it_forgets);
     CASE(broken_flash_stops_the_node_and_ends_its_calls);
     CASE(wrong_range_or_key_is_named);
+    CASE(key_from_an_erased_page_was_accepted);
+    CASE(small_range_did_not_name_the_size_that_it_needs);
+    CASE(changed_id_was_blamed_on_the_firmware);
+    CASE(erased_sole_seed_ran_a_second_group);
+    CASE(erased_board_asked_only_seeds_that_were_gone);
+    CASE(board_that_was_cut_off_stayed_current);
+    CASE(removed_board_looked_like_a_voter_and_could_not_forget);
+    CASE(lost_majority_was_not_reported);
+    CASE(key_was_retired_on_trial);
     CASE(stored_journal_opens_and_is_upgraded);
     CHECK(reached.reentries > 1000);
 }

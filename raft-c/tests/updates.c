@@ -65,9 +65,8 @@ static void start_with_old_firmware(void) {
     work();
 }
 
-static void erase(board *it) {
-    __builtin_memset(it->flash, 0xff, FLASH_BYTES);
-    restart(it), check_convergence(), run(5000);
+static void replace(board *it) {
+    erase(it), check_convergence(), run(5000);
     CHECK(status(it).is_voter);
 }
 
@@ -76,10 +75,10 @@ static void update_can_be_reverted_until_it_is_confirmed(void) {
     EACH(it) update(it), work();
     /* All run the new version, but any of them may still go back. */
     EACH(it) {
-        CHECK(!status(it).is_group_updated);
+        CHECK(!status(it).is_group_updated && !has_event(it, QUORATE_EVENT_CANNOT_REVERT));
         revert(it), work();
         /* An old board also catches up from the snapshot of an updated one. */
-        erase(it);
+        replace(it);
         update(it), work();
     }
     EACH(it) {
@@ -91,7 +90,7 @@ static void update_can_be_reverted_until_it_is_confirmed(void) {
 
     is_command_new = true, work(), is_command_new = false;
     EACH(it) restart(it);
-    erase(boards);
+    replace(boards);
     EACH(it) {
         next_state seen;
         CHECK(quorate_peek(&it->node, &seen, sizeof seen) == QUORATE_OK && seen.new_commands == 40);
@@ -99,11 +98,41 @@ static void update_can_be_reverted_until_it_is_confirmed(void) {
 }
 
 /* The negative control of the case above. */
-static void revert_without_a_downgrade_stops_the_board(void) {
+static void revert_without_a_trial_or_a_downgrade_stops_the_board(void) {
     start_with_old_firmware();
-    has_no_downgrade = true, update(boards), work(), has_no_downgrade = false;
+    conversion_bug = NO_DOWNGRADE, install(boards, next_firmware, OLD_KEY, NULL, false);
+    work(), conversion_bug = NO_BUG;
     revert(boards), run(1);
     CHECK(boards->error == QUORATE_ERR_UNREADABLE);
+}
+
+static void faulty_conversion_stored_the_new_format_on_trial(void) {
+    for (enum bug bug = NO_DOWNGRADE; bug < BUGS; bug++) {
+        start_with_old_firmware();
+        board *leader = &boards[status(boards).leader - 1], *it = &boards[leader->config.id % BOARDS];
+        conversion_bug = bug, update(it), run(1);
+        CHECK(it->error == (bug == NO_DOWNGRADE ? QUORATE_OK : QUORATE_ERR_CONVERSION));
+        for (int round = 0; round < 40; round++) CHECK(outcome(leader, execute(leader, 32)) == QUORATE_OK);
+        CHECK(it->error == QUORATE_ERR_CONVERSION);
+        conversion_bug = NO_BUG, revert(it), check_convergence();
+    }
+}
+
+static void old_board_applied_a_new_command(void) {
+    board *last = &boards[BOARDS - 1];
+    uint32_t command[] = {1, NEW_COMMAND};
+    next_state seen;
+    start_with_old_firmware();
+    update(boards), update(&boards[1]), check_convergence();
+    CHECK(quorate_execute(&boards->node, 0, command, sizeof command) == QUORATE_ERR_ON_TRIAL);
+    CHECK(quorate_confirm_update(&boards->node) == QUORATE_OK);
+    is_command_new = true;
+    CHECK(outcome(boards, execute(boards, 8)) == QUORATE_OK);
+    is_command_new = false, run(1000);
+    CHECK(last->error == QUORATE_ERR_UNREADABLE);
+    update(last), work();
+    CHECK(quorate_peek(&last->node, &seen, sizeof seen) == QUORATE_OK && seen.new_commands == 1);
+    CHECK(has_event(last, QUORATE_EVENT_CANNOT_REVERT));
 }
 
 static void retired_key_is_refused_also_after_a_reset(void) {
@@ -137,6 +166,8 @@ void updates(const char *old_path, const char *next_path) {
     old_firmware = dlopen(old_path, RTLD_NOW), next_firmware = dlopen(next_path, RTLD_NOW);
     if (!old_firmware || !next_firmware) fail(dlerror());
     CASE(update_can_be_reverted_until_it_is_confirmed);
-    CASE(revert_without_a_downgrade_stops_the_board);
+    CASE(revert_without_a_trial_or_a_downgrade_stops_the_board);
+    CASE(faulty_conversion_stored_the_new_format_on_trial);
+    CASE(old_board_applied_a_new_command);
     CASE(retired_key_is_refused_also_after_a_reset);
 }
