@@ -3,6 +3,7 @@
 use quorum::NodeId;
 use raft_core::{Body, Role, wire};
 
+use crate::support::msg::{Msg, ack, reject};
 use crate::support::past::Past;
 use crate::support::solo::{Solo, append};
 
@@ -39,6 +40,25 @@ fn a_heartbeat_that_overtakes_entries_is_not_refused_and_repeats_nothing() {
     }
     assert_eq!(leader.raft.progress(SECOND).unwrap().next, next);
     assert!(leader.raft.is_leader());
+}
+
+#[test]
+fn a_long_probe_was_sent_again_when_the_follower_answered_a_heartbeat_before_storing_it() {
+    let mut leader = Past::new(1).frame(200_000).window(1 << 20).start();
+    leader.room = 1 << 20;
+    leader.become_candidate();
+    leader.win();
+    leader.catch_up_all();
+    let (term, stored) = (leader.term(), leader.last());
+    leader.raft.propose(&vec![0; 100_000]).unwrap();
+    leader.drain();
+    // The entry is lost, and the follower rejects the next heartbeat.
+    leader.tick(20);
+    leader.drain();
+    let answers = [reject(0, 2, stored.0 + 1, stored), ack(stored.0, 2)];
+    let sent = answers.map(|answer| leader.say(2, term, answer).to(2));
+    let has_entry = |it: &&Msg| matches!(it, Msg::Append { entries, .. } if !entries.is_empty());
+    assert_eq!(sent.iter().flatten().filter(has_entry).count(), 1);
 }
 
 #[cfg(feature = "reads")]

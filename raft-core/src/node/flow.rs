@@ -30,6 +30,10 @@ use crate::slot::{Flow, Progress};
 use crate::types::{LogIndex, Round, low_half};
 use crate::window::BYTES_PER_OFFSET_MAX;
 
+/// The most bytes of entries in a probe. They are sent again if the follower answers a heartbeat
+/// while it stores them, so long entries wait until the probe has succeeded.
+const PROBE_BYTES_MAX: u32 = 64 << 10;
+
 /// An append that is about to be sent.
 pub(super) struct SentAppend {
     pub(super) prev: LogIndex,
@@ -77,7 +81,7 @@ impl Progress {
     pub(super) fn send_budget(&self, limit: InFlight) -> Option<u32> {
         match &self.flow {
             Flow::Replicate(flight) => Some(flight.send_budget(limit)),
-            Flow::Probe { sent: false } => Some(u32::MAX),
+            Flow::Probe { sent: false } => Some(PROBE_BYTES_MAX),
             Flow::Probe { sent: true } | Flow::Fetch { .. } | Flow::Snapshot { .. } => None,
         }
     }
