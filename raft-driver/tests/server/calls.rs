@@ -156,7 +156,9 @@ fn a_full_queue_refuses_calls_at_once_until_it_drains() {
 
 #[test]
 fn a_burst_of_many_windows_at_a_follower_is_applied_exactly_once() {
-    let cluster = Cluster::tcp(3);
+    // A follower that falls behind a snapshot cannot tell which of its commands are in it.
+    let settings = SETTINGS.snapshot_log_bytes_min(1 << 30);
+    let cluster: Cluster = Cluster::on(Site::tcp().with(settings), 3);
     let node = &cluster[cluster.roles()[1]];
     let calls: Vec<_> = (0..3000)
         .map(|it| node.execute(&Command::Push(it)))
