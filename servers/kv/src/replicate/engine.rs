@@ -160,9 +160,16 @@ impl Engine {
             && message.term == self.raft.term()
         {
             self.heard = Some((from, now));
-            if let Body::Append(append) = &message.body {
-                let room = self.room();
-                self.common.readiness.hear(message.term, append, room);
+            let (room, readiness) = (self.room(), &mut self.common.readiness);
+            if let Body::ReadReply(reply) = &message.body {
+                // The read's outcome would not do: it fails if applying takes long.
+                readiness.learn(message.term, reply.index);
+            } else if let Body::Append(append) = &message.body
+                && readiness.hear(message.term, append, room)
+                && self.raft.reads() == 0
+                && let Err(refused) = self.raft.read(now)
+            {
+                debug!("cannot ask for the leader's commit index: {refused}");
             }
         }
         Ok(())

@@ -3,15 +3,16 @@
 //!
 //! After a restart a node's data may be hours old. It would serve that to `READONLY` clients, and a
 //! rolling restart that did not wait could leave a majority lagging. So it is ready only once it
-//! has applied the leader's log up to where that ended when the node first learned its end.
+//! has applied what the leader had committed at some time after the start.
 //!
-//! No message states that end, since the commit index in an append is capped at its own entries.
-//! But a leader sends as much as fits, so the end is reached in either of two cases:
+//! No append states that index, since its commit index is capped at its own entries. So the node
+//! asks with a ReadIndex request. It does so only near the end of the log, or the answer would be
+//! old by the time it is reached. A leader sends as much as fits, so there are two signs of the end:
 //!
 //! - It commits less than it sends. This holds only from the leader's own first entry on, because
 //!   until then it does not know what is committed.
 //! - It sends nothing although there is room. This holds only once it knows how much room there is,
-//!   which it learns from the reply to its first round.
+//!   which it learns from the reply to its first round. That reply may be late.
 //!
 //! A node that has caught up once counts as caught up from then on. `raft_peer_lag_entries` shows
 //! later lag, and taking lagging nodes out under load would make it worse. But a node that cannot
@@ -53,9 +54,9 @@ pub(crate) struct Place {
 /// What has been learned of the leader's log since the start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Readiness {
-    /// The end of the leader's log was not heard yet; the first round of it, if any was.
+    /// The leader's commit index is not known yet; the first round heard from it, if any.
     Starting(Option<(Term, Round)>),
-    /// The log of this term's leader ended here then.
+    /// This term's leader had committed this much.
     CatchingUp(Term, LogIndex),
     /// It is applied.
     CaughtUp,
@@ -69,10 +70,11 @@ impl Default for Readiness {
 
 impl Readiness {
     /// The leader of a term has sent an append, to a node whose log has `room` for more or not.
+    /// Returns whether to ask it for its commit index.
     #[inline]
-    pub(crate) fn hear(&mut self, term: Term, append: &Append<'_>, room: Room) {
+    pub(crate) fn hear(&mut self, term: Term, append: &Append<'_>, room: Room) -> bool {
         let Self::Starting(first) = self else {
-            return;
+            return false;
         };
         let round = match *first {
             Some((known, round)) if known == term => round,
@@ -85,8 +87,13 @@ impl Readiness {
             false => append.commit < end.index,
             true => room == Room::Some && append.round > round,
         };
-        if is_end && end.term == term {
-            *self = Self::CatchingUp(term, end.index);
+        is_end && end.term == term
+    }
+
+    /// The leader of a term has told its commit index.
+    pub(crate) fn learn(&mut self, term: Term, committed: LogIndex) {
+        if let Self::Starting(_) = self {
+            *self = Self::CatchingUp(term, committed);
         }
     }
 
@@ -118,7 +125,7 @@ impl Readiness {
             return Some(format!("writes are not stored: {trouble}"));
         }
         match self {
-            Self::Starting(_) => Some("the leader's last log index is not known yet".into()),
+            Self::Starting(_) => Some("the leader's commit index is not known yet".into()),
             Self::CatchingUp(_, target) => {
                 let applied = place.applied;
                 Some(format!(
@@ -169,59 +176,63 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_is_ready_when_it_has_what_the_log_had_when_it_heard_the_end() {
+    fn a_follower_asks_near_the_end_and_is_ready_when_it_has_what_was_committed_then() {
         let mut readiness = Readiness::default();
         // Two entries without payload, of term 1: their headers are all there is.
         let two = [[1, 0, 0, 0, 0, 0, 0, 0]; 2].concat();
         let two = Entries::from_bytes(&two);
         assert_eq!(two.iter(index(4)).count(), 2);
         // As much as fits, all of it committed: there may be more.
-        readiness.hear(TERM, &append(3, two, 5, 1), Room::Some);
-        readiness.tick(TERM, index(5), None);
-        check(readiness, place(5), "is not known yet");
+        assert!(!readiness.hear(TERM, &append(3, two, 5, 1), Room::Some));
         // Nothing, because nothing fits.
-        readiness.hear(TERM, &append(5, Entries::EMPTY, 5, 2), Room::None);
-        check(readiness, place(5), "is not known yet");
-        readiness.hear(TERM, &append(5, two, 6, 3), Room::Some);
+        assert!(!readiness.hear(TERM, &append(5, Entries::EMPTY, 5, 2), Room::None));
+        assert!(readiness.hear(TERM, &append(5, two, 6, 3), Room::Some));
+        readiness.learn(TERM, index(7));
         readiness.tick(TERM, index(6), None);
         let expected = "catching up: 6 of 7 entries are applied";
         check(readiness, place(6), expected);
         // What comes later moves the goal no more.
-        readiness.hear(TERM, &append(9, Entries::EMPTY, 9, 4), Room::Some);
+        assert!(!readiness.hear(TERM, &append(9, Entries::EMPTY, 9, 4), Room::Some));
+        readiness.learn(TERM, index(9));
         readiness.tick(TERM, index(7), None);
         assert_eq!(readiness.obstacle(place(7)), None);
     }
 
     #[test]
-    fn a_leader_that_does_not_know_yet_what_fits_or_is_committed_tells_no_end() {
+    fn heartbeats_of_a_leader_that_has_not_heard_the_node_yet_are_not_the_end_of_its_log() {
         let mut readiness = Readiness::default();
-        let starting = |readiness| matches!(readiness, Readiness::Starting(_));
+        // The leader has 9 entries, and holds them back until the node answers.
+        let heartbeat = |round| append(7, Entries::EMPTY, 7, round);
+        let asks = [1, 2].map(|round| readiness.hear(TERM, &heartbeat(round), Room::Some));
+        assert_eq!(asks, [false, true]);
+        readiness.tick(TERM, index(7), None);
+        check(readiness, place(7), "is not known yet");
+        readiness.learn(TERM, index(9));
+        readiness.tick(TERM, index(7), None);
+        check(readiness, place(7), "7 of 9 entries");
+    }
+
+    #[test]
+    fn a_leader_that_does_not_know_yet_what_fits_or_is_committed_is_not_asked() {
+        let mut readiness = Readiness::default();
         // Nothing, as before the restart nothing fitted.
-        readiness.hear(TERM, &append(7, Entries::EMPTY, 7, 5), Room::Some);
-        readiness.hear(TERM, &append(7, Entries::EMPTY, 7, 5), Room::Some);
-        assert!(starting(readiness));
+        assert!(!readiness.hear(TERM, &append(7, Entries::EMPTY, 7, 5), Room::Some));
+        assert!(!readiness.hear(TERM, &append(7, Entries::EMPTY, 7, 5), Room::Some));
         // Entries of another term, with the commit of before its election.
         let later = Term::new(2);
         let one = Entries::from_bytes(&[1, 0, 0, 0, 0, 0, 0, 0]);
-        readiness.hear(later, &append(7, one, 7, 6), Room::Some);
-        readiness.hear(later, &append(8, Entries::EMPTY, 8, 7), Room::Some);
-        assert!(starting(readiness));
-        let own = [2, 0, 0, 0, 0, 0, 0, 0];
-        let own = Entries::from_bytes(&own);
-        readiness.hear(later, &append(8, own, 7, 7), Room::Some);
-        assert_eq!(readiness, Readiness::CatchingUp(later, index(9)));
-        // Its log may have ended earlier than that of the next one does.
+        assert!(!readiness.hear(later, &append(7, one, 7, 6), Room::Some));
+        assert!(!readiness.hear(later, &append(8, Entries::EMPTY, 8, 7), Room::Some));
+        let own = Entries::from_bytes(&[2, 0, 0, 0, 0, 0, 0, 0]);
+        assert!(readiness.hear(later, &append(8, own, 7, 7), Room::Some));
+        readiness.learn(later, index(9));
+        // The next leader is asked again.
         readiness.tick(Term::new(3), index(8), None);
-        assert!(starting(readiness));
+        assert_eq!(readiness, Readiness::default());
     }
 
     #[test]
-    fn an_idle_leader_says_so_and_a_new_leader_knows() {
-        let mut readiness = Readiness::default();
-        readiness.hear(TERM, &append(7, Entries::EMPTY, 7, 1), Room::Some);
-        readiness.hear(TERM, &append(7, Entries::EMPTY, 7, 2), Room::Some);
-        readiness.tick(TERM, index(7), None);
-        assert_eq!(readiness.obstacle(place(7)), None);
+    fn a_new_leader_knows_what_is_committed() {
         let mut readiness = Readiness::default();
         let leading = |applied| Place {
             leader: Some(NodeId::new(2)),
