@@ -85,7 +85,10 @@ fn reads_by_lease_are_right_across_changes_of_leader(protocol: &str) {
         count(&nodes, 199, 200);
         let first = settled_leader(&nodes);
         let second = &nodes[(first + 1) % 3];
-        let (mut client, mut next) = (nodes[first].connect(), second.connect());
+        let (mut client, mut next) = (
+            nodes[first].connect_as_cluster_client(),
+            second.connect_as_cluster_client(),
+        );
         client.push(&["RAFT.TRANSFER_LEADER", &second.id.to_string()]);
         let has_written = wait_for("the successor to write", || {
             let is_over = client.is_answered_within(Duration::from_millis(1));
@@ -138,7 +141,7 @@ fn no_read_is_older_than_what_was_acknowledged_before_it_while_leaders_change_al
     };
     let (acknowledged, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
     let write = || {
-        let mut clients: Vec<Client> = nodes.iter().map(Node::connect).collect();
+        let mut clients: Vec<Client> = nodes.iter().map(Node::connect_as_cluster_client).collect();
         while !is_over.load(SeqCst) {
             for client in &mut clients {
                 let answer = client.call(&["INCR", "n"]);
@@ -151,7 +154,7 @@ fn no_read_is_older_than_what_was_acknowledged_before_it_while_leaders_change_al
     };
     // Each asks one node for what it may not know any more, without a pause.
     let read = |node: &Node| {
-        let (mut client, mut count) = (node.connect(), 0);
+        let (mut client, mut count) = (node.connect_as_cluster_client(), 0);
         while !is_over.load(SeqCst) {
             let before = acknowledged.load(SeqCst);
             let answer = client.call(&["GET", "n"]);

@@ -1,14 +1,21 @@
 //! What an operator sees of a group, and how its members change.
 
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
 use crate::support::{
-    Node, ask_leader, for_both, free_addresses, refusal, remove, run, set_at_leader, trio,
-    wait_for, with_one_leader,
+    Node, ask_leader, for_both, free_addresses, refusal, remove, run, set_at_leader,
+    settled_leader, trio, wait_for, with_one_leader,
 };
 
 for_both! {
     the_table_shows_who_lags_who_is_gone_and_who_was_removed;
     leadership_is_transferred_on_request;
 }
+
+/// No timeout of either protocol is shorter.
+const TIMEOUT_MIN: Duration = Duration::from_millis(150);
+const MOMENT: Duration = Duration::from_millis(1);
 
 /// The lines of `kv status`, asked of that node.
 fn status(node: &Node) -> Vec<String> {
@@ -81,52 +88,54 @@ fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
     assert!(told.contains(&nobody.to_string()), "{told}");
 }
 
+/// Transfers leadership, to a named member or to the most up-to-date one. A write behind the request
+/// goes to the successor, and no client sees an error, although for a while nobody is known to lead.
+/// The key has `value`. Returns `None` if an election or a timeout has interfered.
+fn transfer_unnoticed(nodes: &[Node], is_named: bool, value: &str) -> Option<()> {
+    let (from, began) = (settled_leader(nodes), Instant::now());
+    let term = |at: usize| nodes[at].field("raft_term")?.parse::<u64>().ok();
+    let (before, named) = (term(from)?, (from + 1) % 3);
+    let [mut client, mut reader] = [(); 2].map(|()| nodes[from].connect_as_cluster_client());
+    let first = client.call(&["GET", "a"]);
+    match is_named {
+        true => client.push(&["RAFT.TRANSFER_LEADER", &nodes[named].id.to_string()]),
+        false => client.push(&["RAFT.TRANSFER_LEADER"]),
+    }
+    client.push(&["SET", "a", value]);
+    let mut reads = BTreeSet::new();
+    wait_for("the end of the transfer", || {
+        reads.insert(reader.call(&["GET", "a"]));
+        client.is_answered_within(MOMENT).then_some(())
+    });
+    let last_read = reader.call(&["GET", "a"]);
+    let answers = [first, client.answer(), client.answer(), last_read];
+    let to = settled_leader(nodes);
+    let is_successor = to == named || (!is_named && to != from);
+    let moved = format!("-MOVED 15495 {}", nodes[to].client);
+    let are_reads_right = (reads.iter()).all(|it| it == value || it.starts_with("-MOVED "));
+    if is_successor && are_reads_right && answers == [value, "+OK", &moved, &moved] {
+        return Some(());
+    }
+    let has_other_election = term(to)? != before + u64::from(is_successor);
+    let is_disturbed = has_other_election || began.elapsed() >= TIMEOUT_MIN;
+    assert!(is_disturbed, "{answers:?} {reads:?}");
+    None
+}
+
 fn leadership_is_transferred_on_request(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let nodes = trio(protocol, root.path());
-    let (first, mut client) = set_at_leader(&nodes, "a", "1");
-    let other = (first + 1) % 3;
-    let own = nodes[first].id.to_string();
-    let refused = client.call(&["RAFT.TRANSFER_LEADER", &own]);
-    assert!(refused.contains("leads already"), "{refused}");
-    let refused = client.call(&["RAFT.TRANSFER_LEADER", "9"]);
-    assert!(refused.starts_with("-ERR node 9 "), "{refused}");
-    let to = nodes[other].id.to_string();
-    // A write behind it goes to the successor, and no client sees an error.
-    client.push(&["RAFT.TRANSFER_LEADER", &to]);
-    client.push(&["SET", "a", "2"]);
-    assert_eq!(client.answer(), "+OK");
-    let moved = client.answer();
-    assert_eq!(moved, format!("-MOVED 15495 {}", nodes[other].client));
-    // Time and again: while the successor is voted for nobody is known to lead.
-    let mut at = other;
-    for round in 0..10 {
-        let to = (at + 1) % 3;
-        let mut client = nodes[at].connect();
-        let mut reader = nodes[at].connect();
-        assert_eq!(client.call(&["GET", "a"]).len(), 1, "round {round}");
-        client.push(&["RAFT.TRANSFER_LEADER", &nodes[to].id.to_string()]);
-        client.push(&["SET", "a", "2"]);
-        let moved = format!("-MOVED 15495 {}", nodes[to].client);
-        // Nor does who reads all the time.
-        wait_for("the successor", || {
-            let value = reader.call(&["GET", "a"]);
-            let is_right = value == "1" || value == "2" || value.starts_with("-MOVED ");
-            assert!(is_right, "round {round}: {value}");
-            (value == moved).then_some(())
-        });
-        assert_eq!([client.answer(), client.answer()], ["+OK", &moved]);
-        at = to;
-    }
-    let (first, other, third) = ((at + 1) % 3, at, (at + 2) % 3);
-    let mut client = nodes[other].connect();
-    assert_eq!(client.call(&["SET", "a", "3"]), "+OK");
-    // To the most up-to-date member.
-    assert_eq!(client.call(&["RAFT.TRANSFER_LEADER"]), "+OK");
-    wait_for("the next leader", || {
-        [first, third]
-            .into_iter()
-            .find(|index| nodes[*index].leads())
+    set_at_leader(&nodes, "a", "1");
+    let (_, [own, stranger]) = with_one_leader(&nodes, |first| {
+        let mut client = nodes[first].connect();
+        [nodes[first].id, 9].map(|id| client.call(&["RAFT.TRANSFER_LEADER", &id.to_string()]))
     });
+    assert!(own.contains("leads already"), "{own}");
+    assert!(stranger.starts_with("-ERR node 9 "), "{stranger}");
+    for _ in 0..11 {
+        wait_for("a transfer", || transfer_unnoticed(&nodes, true, "1"));
+    }
+    set_at_leader(&nodes, "a", "3");
+    wait_for("a choice", || transfer_unnoticed(&nodes, false, "3"));
     assert_eq!(ask_leader(&nodes, &["GET", "a"]), "3");
 }

@@ -239,6 +239,8 @@ fn a_transaction_goes_to_the_leader_and_reaches_everybody(protocol: &str) {
     );
 
     // A client that watched before a change of leader cannot know what it has missed.
+    // A former leader keeps only the connections of cluster clients.
+    client.call(&["CLUSTER", "INFO"]);
     assert_eq!(client.call(&["WATCH", "a"]), "+OK");
     for _ in 0..2 {
         let leading = wait_for("a leader", || leader(&nodes));

@@ -235,6 +235,13 @@ impl Node {
         })
     }
 
+    /// A connection that a former leader keeps open, because its client understands `MOVED`.
+    pub fn connect_as_cluster_client(&self) -> Client {
+        let mut client = self.connect();
+        client.call(&["CLUSTER", "INFO"]);
+        client
+    }
+
     /// A field of `INFO`.
     pub fn field(&self, name: &str) -> Option<String> {
         let text = Client::connect(self.client)?.call(&["INFO"]);
