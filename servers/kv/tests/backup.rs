@@ -4,7 +4,9 @@ use std::fs;
 use std::io::Write;
 use std::process::Output;
 
-use crate::support::{Client, Node, for_both, leader, refusal, run, trio, wait_for};
+use crate::support::{
+    Client, Node, ask_leader, for_both, leader, refusal, run, set_at_leader, trio, wait_for,
+};
 
 for_both! {
     a_backup_has_all_that_was_acknowledged_before_and_founds_another_group;
@@ -41,8 +43,11 @@ fn a_backup_has_all_that_was_acknowledged_before_and_founds_another_group(protoc
     let nodes = trio(protocol, root.path());
     let leading = wait_for("a leader", || leader(&nodes));
     let large = "v".repeat(700_000);
-    assert_eq!(ask(&nodes, &["SET", "large", &large]), "+OK");
-    assert_eq!(ask(&nodes, &["SET", "short", "x", "EX", "100000"]), "+OK");
+    set_at_leader(&nodes, "large", &large);
+    assert_eq!(
+        ask_leader(&nodes, &["SET", "short", "x", "EX", "100000"]),
+        "+OK"
+    );
     assert_eq!(ask(&nodes, &["INCR", "counter"]), ":1");
 
     assert_eq!(ask(&nodes, &["HSET", "hash", "a", "1"]), ":1");
