@@ -82,7 +82,8 @@ impl Admission<'_> {
             Verdict::Wait => return Taken::NoRoom,
         }
         // A script is exempt: it takes place only if its keys hold what it has paid for.
-        let may_exceed = cost.variable_parts > HARMLESS_PARTS_MAX && reply.time().is_none();
+        let is_script = matches!(reply, Reply::Foreseen(_));
+        let may_exceed = cost.variable_parts > HARMLESS_PARTS_MAX && !is_script;
         if may_exceed && self.enforce_budget() == Taken::NoRoom {
             return Taken::NoRoom;
         }

@@ -78,7 +78,8 @@ impl Reply {
     pub fn time(&self) -> Option<Now> {
         match self {
             Self::Foreseen(foreseen) => Some(foreseen.now),
-            _ => None,
+            Self::Each(script) => script.time(),
+            Self::Outcome | Self::Count(_) => None,
         }
     }
 

@@ -106,6 +106,7 @@ impl Queue {
 
     /// Converts its times to live into absolute times, counting from `now`.
     pub fn set_times(&mut self, now: Now) {
+        self.script.set_time(now);
         for (place, when) in &self.times {
             self.draft.set_time(*place, when.since(now));
         }

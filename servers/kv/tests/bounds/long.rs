@@ -72,6 +72,19 @@ fn the_reads_of_a_long_transaction_took_place_later_than_its_writes() {
 }
 
 #[test]
+fn a_transaction_read_the_clock_once_for_its_ttls_and_again_for_its_reads() {
+    let root = tempfile::tempdir().unwrap();
+    let node = Node::alone(root.path(), "raft");
+    let client = &mut node.connect();
+    for _ in 0..200 {
+        for line in ["MULTI", "SET k v PX 9000000", "PTTL k"] {
+            say(client, line);
+        }
+        check(&say(client, "EXEC"), ":9000000");
+    }
+}
+
+#[test]
 fn entries_before_the_raise_keep_their_old_results() {
     let mut store = Store::default();
     let pairs = String::from_iter((0..2000).map(|number| format!(" {number} {number}")));

@@ -39,6 +39,8 @@ struct Rest {
     requests: Vec<u8>,
     /// A step for each command.
     steps: Vec<Step>,
+    /// The time from which the transaction's TTLs count, and so that of its reads.
+    now: Option<Now>,
 }
 
 /// How to answer one of them.
@@ -55,6 +57,18 @@ enum Step {
 }
 
 impl Script {
+    /// Fixes the time of the transaction, if it has more than changes.
+    pub fn set_time(&mut self, now: Now) {
+        if let Some(rest) = &mut self.rest {
+            Arc::make_mut(rest).now = Some(now);
+        }
+    }
+
+    /// The time that was fixed.
+    pub fn time(&self) -> Option<Now> {
+        self.rest.as_ref()?.now
+    }
+
     /// Adds a command, which came as this request.
     pub fn push(&mut self, command: &Command<'_>, request: &[u8]) {
         if matches!(command, Command::Write(_)) && self.rest.is_none() {
@@ -75,7 +89,9 @@ impl Script {
         let Some(rest) = &mut self.rest else {
             return;
         };
-        let Rest { requests, steps } = Arc::make_mut(rest);
+        let Rest {
+            requests, steps, ..
+        } = Arc::make_mut(rest);
         for step in steps {
             if let Step::Ask(place) = step {
                 let mut reply = Vec::new();
