@@ -7,6 +7,7 @@ use core::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
+use clocks::Duration;
 use kv::admin::recover::Consent;
 use kv::base::endpoint::Endpoint;
 use kv::base::protection::{Password, Protection, Trust};
@@ -14,7 +15,7 @@ use kv::base::protocol::Protocol;
 use kv::base::tls::{self, Files};
 use kv::chaos;
 use kv::io::access::Access;
-use kv::io::settings::Settings;
+use kv::io::settings::{Settings, Timing};
 use server_kit::completions::Completions;
 
 /// A replicated key-value server that speaks the Redis protocol.
@@ -60,6 +61,10 @@ pub(crate) enum Command {
         /// many parts per million. Use the same value on all nodes.
         #[arg(long, value_name = "PPM", value_parser = clap::value_parser!(u32).range(0..1_000_000))]
         lease_drift: Option<u32>,
+        /// Milliseconds for which a follower waits for a silent leader, from 500 to 4000. Raise it on all
+        /// nodes if pauses or a slow network cause needless elections.
+        #[arg(long, value_name = "MILLISECONDS", default_value = "500", value_parser = election_timeout)]
+        election_timeout: Duration,
         /// Refuse writes that store new data once keys and values take this much, such as 512mb or 2gb; 0 for no limit.
         /// Use the same value on all nodes. [default: half of the memory that the process may use]
         #[arg(long, value_name = "SIZE", value_parser = kv::base::memory::parse_size)]
@@ -189,6 +194,14 @@ fn master_name(name: &str) -> Result<String, &'static str> {
     is_word
         .then(|| name.into())
         .ok_or("it has to be one word of ASCII, such as mymaster")
+}
+
+/// An election or a transfer may take twice as long, and requests wait ten seconds for those.
+fn election_timeout(text: &str) -> Result<Duration, &'static str> {
+    let range = Timing::DEFAULT.election_timeout..=Duration::from_millis(4000);
+    let timeout = text.parse().ok().map(Duration::from_millis);
+    (timeout.filter(|timeout| range.contains(timeout)))
+        .ok_or("it has to be from 500 to 4000 milliseconds, without a unit")
 }
 
 fn protocol(name: &str) -> Result<Protocol, String> {

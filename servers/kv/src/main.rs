@@ -13,7 +13,7 @@ use clap::Parser;
 use kv::admin::{backup, overview, recover, restore};
 use kv::base::tls;
 use kv::io::access::Access;
-use kv::io::settings::Changes;
+use kv::io::settings::{Changes, Timing};
 use kv::{chaos, replicate::setup, run::server, state::archive};
 
 fn main() -> ExitCode {
@@ -72,6 +72,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             window,
             metrics,
             lease_drift,
+            election_timeout,
             max_memory,
             moves,
             secret,
@@ -91,7 +92,10 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             peers: moves.peer,
             password: secret.read()?,
             protection: shield.protection(),
-            drift: lease_drift,
+            timing: Timing {
+                drift: lease_drift,
+                election_timeout,
+            },
             max_memory,
             metrics,
             forwards: forward,

@@ -33,6 +33,7 @@ mod stored;
 mod stored_types;
 mod subscribers;
 mod support;
+mod timeouts;
 mod tls;
 mod transactions;
 mod types;

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::process::Output;
 
 use crate::support::{
-    Client, Node, ask_leader, for_both, leader, refusal, run, set_at_leader, trio, wait_for,
+    Client, Node, ask_leader, for_both, leader, refusal, run, set_at_leader, stable_trio, wait_for,
 };
 
 for_both! {
@@ -40,7 +40,7 @@ fn ask(nodes: &[Node], words: &[&str]) -> String {
 
 fn a_backup_has_all_that_was_acknowledged_before_and_founds_another_group(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let nodes = trio(protocol, root.path());
+    let nodes = stable_trio(protocol, root.path(), &[]);
     let leading = wait_for("a leader", || leader(&nodes));
     let large = "v".repeat(700_000);
     set_at_leader(&nodes, "large", &large);

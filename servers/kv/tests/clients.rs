@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
 use crate::forward::transfer;
-use crate::support::{Node, for_both, form_group, leader, run, trio, wait_for};
+use crate::support::{Node, for_both, form_group, leader, run, stable_trio, wait_for};
 
 for_both! {
     #[ignore = "cargo xtask clients"]
@@ -28,7 +28,7 @@ fn addresses(nodes: &[Node]) -> Vec<String> {
 /// The scripts are in `KV_CLIENTS`, a command in each line; each is given the addresses.
 fn libraries_do_their_everyday_work(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let nodes = trio(protocol, root.path());
+    let nodes = stable_trio(protocol, root.path(), &[]);
     let commands = std::env::var("KV_CLIENTS").expect("KV_CLIENTS names them");
     for command in commands.lines() {
         let mut words = command.split(' ');

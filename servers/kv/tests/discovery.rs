@@ -2,7 +2,7 @@
 
 use crate::forward::{talk, transfer};
 use crate::subscribers::{hear, subscribe};
-use crate::support::{ask_leader, for_both, leader, trio, trio_with, wait_for};
+use crate::support::{ask_leader, for_both, leader, stable_trio, trio, wait_for};
 
 for_both! {
     sentinel_clients_follow_a_transfer;
@@ -12,7 +12,7 @@ for_both! {
 
 fn sentinel_clients_follow_a_transfer(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio_with(protocol, root.path(), &["--sentinel-name", "kv"]);
+    let mut nodes = stable_trio(protocol, root.path(), &["--sentinel-name", "kv"]);
     let first = wait_for("a leader", || leader(&nodes));
     nodes.rotate_left(first);
     let ports = [0, 1, 2].map(|node| nodes[node].client.port());
@@ -65,7 +65,7 @@ fn sentinel_clients_follow_a_transfer(protocol: &str) {
 
 fn wait_counts_the_followers_that_hold_a_write(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = stable_trio(protocol, root.path(), &[]);
     let first = wait_for("a leader", || leader(&nodes));
     nodes.rotate_left(first);
     let mut client = nodes[0].connect();

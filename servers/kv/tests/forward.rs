@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::support::{
-    Client, Node, Signal, ask_leader, for_both, leader, signal, trio_with, wait_for,
+    Client, Node, Signal, ask_leader, for_both, leader, signal, stable_trio, wait_for,
 };
 
 for_both! {
@@ -14,7 +14,7 @@ for_both! {
 
 /// Three forwarding nodes, the leader first.
 fn group(protocol: &str, root: &Path) -> Vec<Node> {
-    let mut nodes = trio_with(protocol, root, &["--forward"]);
+    let mut nodes = stable_trio(protocol, root, &["--forward"]);
     ask_leader(&nodes, &["XGROUP", "CREATE", "jobs", "g", "0", "MKSTREAM"]);
     let first = wait_for("a leader", || leader(&nodes));
     nodes.rotate_left(first);

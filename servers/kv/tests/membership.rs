@@ -1,7 +1,8 @@
 //! Demotion and promotion of voters, and recovery from one survivor after the loss of a majority.
 
 use crate::support::{
-    self, Node, ask_leader, for_both, form_group, refusal, run, set_at_leader, trio, wait_for,
+    self, Node, ask_leader, for_both, form_group, refusal, run, set_at_leader, stable_trio, trio,
+    wait_for,
 };
 
 for_both! {
@@ -106,7 +107,7 @@ fn writes_that_wait_for_a_smaller_window_go_on_without_a_snapshot() {
 
 fn a_demoted_node_stays_a_learner_until_it_is_promoted(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let nodes = trio(protocol, root.path());
+    let nodes = stable_trio(protocol, root.path(), &[]);
     let leading = wait_for("a leader", || support::leader(&nodes));
     let ask = |words: &[&str]| ask_leader(&nodes, words);
     let node = &nodes[(leading + 1) % 3];

@@ -4,7 +4,8 @@
 use std::time::{Duration, Instant};
 
 use crate::support::{
-    Node, ask_leader, for_both, leader, remove, run, set_at_leader, settled_leader, trio, wait_for,
+    Node, ask_leader, for_both, leader, remove, run, set_at_leader, settled_leader, stable_trio,
+    trio, wait_for,
 };
 
 for_both! {
@@ -31,7 +32,7 @@ fn wait_for_end(node: &mut Node) {
 
 fn a_removed_leader_hands_over_and_ends(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = stable_trio(protocol, root.path(), &[]);
     let gone = settled_leader(&nodes);
     let others = |nodes: &[Node], word: &str| -> usize {
         let others = nodes.iter().enumerate().filter(|(index, _)| *index != gone);
@@ -82,7 +83,7 @@ fn a_removed_follower_ends_and_says_why(protocol: &str) {
 
 fn a_healthy_member_is_not_removed_while_another_is_down(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = stable_trio(protocol, root.path(), &[]);
     let leading = settled_leader(&nodes);
     let [healthy, down] = [(leading + 1) % 3, (leading + 2) % 3];
     nodes[down].kill();
@@ -109,7 +110,7 @@ fn a_healthy_member_is_not_removed_while_another_is_down(protocol: &str) {
 
 fn a_newcomer_with_the_id_or_address_of_a_member_is_refused(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let nodes = trio(protocol, root.path());
+    let nodes = stable_trio(protocol, root.path(), &[]);
     let leading = settled_leader(&nodes);
     let member = nodes[leading].client.to_string();
     let join = |newcomer: &Node| {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::support::{
-    Client, Node, Signal, ask_leader, for_both, set_at_leader, signal, trio, wait_for,
+    Client, Node, Signal, ask_leader, for_both, set_at_leader, signal, stable_trio, trio, wait_for,
 };
 
 for_both! {
@@ -60,7 +60,7 @@ fn what_was_taken_is_answered_and_kept(protocol: &str) {
 
 fn a_leader_that_ends_hands_over_and_nobody_waits_for_an_election(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = stable_trio(protocol, root.path(), &[]);
     let (first, _client) = set_at_leader(&nodes, "a", "1");
     let timeouts = |node: &Node| node.log().matches("now PreCandidate").count();
     let before = Vec::from_iter(nodes.iter().map(timeouts));

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::support::{
     Node, ask_leader, for_both, free_addresses, refusal, remove, run, set_at_leader,
-    settled_leader, trio, wait_for, with_one_leader,
+    settled_leader, stable_trio, trio, wait_for, with_one_leader,
 };
 
 for_both! {
@@ -34,7 +34,7 @@ fn row(lines: &[String], id: u64) -> Option<Vec<&str>> {
 
 fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio(protocol, root.path());
+    let mut nodes = stable_trio(protocol, root.path(), &[]);
     set_at_leader(&nodes, "a", "1");
     // Any member can be asked.
     let (first, lines) = with_one_leader(&nodes, |first| {

@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{scope, sleep};
 use std::time::Duration;
 
-use crate::support::{Client, Node, ask_leader, for_both, leader, trio, wait_for, with_one_leader};
+use crate::support::{
+    Client, Node, ask_leader, for_both, leader, stable_trio, trio, wait_for, with_one_leader,
+};
 
 for_both! {
     a_transaction_takes_place_whole_and_is_answered_in_order;
@@ -213,7 +215,7 @@ fn unwatch_outside_a_transaction_forgets_the_keys(protocol: &str) {
 
 fn a_transaction_goes_to_the_leader_and_reaches_everybody(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let nodes = trio(protocol, root.path());
+    let nodes = stable_trio(protocol, root.path(), &[]);
     let (leading, (mut stray, refused, answers, mut client)) = with_one_leader(&nodes, |leading| {
         let [mut client, mut stray] = [0, 1].map(|step| nodes[(leading + step) % 3].connect());
         let refused = pipeline(&mut stray, &["MULTI", "SET a 1", "EXEC", "WATCH a"]);

@@ -13,7 +13,7 @@ use clocks::Instant;
 use raft_core::error::RecoverError;
 use raft_core::{EntryKind, Raft, Survivor};
 
-use crate::io::settings::{Changes, seed};
+use crate::io::settings::{Changes, Timing, seed};
 use crate::io::storage::{self, Failure};
 use crate::replicate::engine::machine::Machine;
 use crate::replicate::setup::{self, first_record};
@@ -35,7 +35,7 @@ pub enum Consent {
 pub fn losses(directory: &Path, window_len: usize) -> anyhow::Result<String> {
     let mut node = setup::locate(directory, &Changes::default())?;
     let (recovered, index) = node.replay_raft(window_len)?;
-    let (base, config) = (recovered.snapshot(), node.settings.config(None)?);
+    let (base, config) = (recovered.snapshot(), node.settings.config(Timing::DEFAULT)?);
     let (snapshot, mut store) = node.directory.read_map(&index, base)?;
     let mut last = base.last.index;
     let raft: Machine = Raft::recover(config, recovered, last, seed(), Instant::ZERO)?;
@@ -89,7 +89,7 @@ pub fn recover(directory: &Path, window_len: usize, consent: Consent) -> anyhow:
     }
     let base = recovered.snapshot();
     let applied = base.last.index;
-    let config = node.settings.config(None)?;
+    let config = node.settings.config(Timing::DEFAULT)?;
     let raft: Result<Machine, RecoverError> =
         Raft::recover(config, recovered, applied, seed(), Instant::ZERO);
     let raft = raft.with_context(|| format!("{shown} cannot be recovered"))?;

@@ -20,7 +20,7 @@ use tracing::subscriber::NoSubscriber;
 
 use crate::base::PROGRAM;
 use crate::base::protocol::Protocol;
-use crate::io::settings::{Settings, seed};
+use crate::io::settings::{Settings, Timing, seed};
 use crate::io::storage::NewDirectory;
 use crate::replicate::engine::machine::Machine;
 use crate::replicate::paxos;
@@ -137,7 +137,7 @@ fn found_by_raft(
 ) -> anyhow::Result<()> {
     let window = vec![0; setup::SMALL_WINDOW_BYTES];
     let mut now = Instant::ZERO;
-    let mut raft: Machine = Raft::found(settings.config(None)?, window, seed(), now)?;
+    let mut raft: Machine = Raft::found(settings.config(Timing::DEFAULT)?, window, seed(), now)?;
     // Alone it leads as soon as it may, and its first entry is what the map stands for.
     while !raft.is_established() {
         if let Some(write) = raft.poll_persist() {

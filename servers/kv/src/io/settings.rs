@@ -8,6 +8,7 @@ use core::net::SocketAddr;
 use std::hash::{BuildHasher, RandomState};
 
 use anyhow::bail;
+use clocks::Duration;
 use quorum::NodeId;
 use raft_core::Config;
 
@@ -180,23 +181,48 @@ impl Settings {
         }
     }
 
-    pub(crate) fn config(&self, drift: Option<u32>) -> anyhow::Result<Config> {
+    pub(crate) fn config(&self, timing: Timing) -> anyhow::Result<Config> {
         // Every release holds as many members and has frames as long. Only windows differ.
         let builder = Config::builder(NodeId::new(self.id)).members_alike();
         let mut builder = builder.frame_bytes_max(FRAME_BYTES_MAX).lending();
-        if let Some(drift) = fit_for_leases(drift)? {
+        let timeout = timing.election_timeout;
+        builder = builder.election_timeout(timeout, timeout.saturating_mul(2));
+        if let Some(drift) = timing.drift {
             builder = builder.lease(drift);
         }
         Ok(builder.build()?)
     }
 }
 
-/// The drift that the operator has declared, if this machine's clock allows for leases.
-pub(crate) fn fit_for_leases(drift: Option<u32>) -> anyhow::Result<Option<u32>> {
-    if drift.is_some() && !watch::IS_FIT_FOR_LEASES {
-        bail!("--lease-drift needs a clock that goes on while the machine is suspended");
+/// The options of one run that concern time. They are not stored.
+#[derive(Clone, Copy, Debug)]
+pub struct Timing {
+    /// The bound on every member's clock drift in parts per million, if lease reads may rely on it.
+    pub drift: Option<u32>,
+    /// How long a follower waits for a silent leader. Members may differ in it, because heartbeats,
+    /// leases and Raft's stickiness period do not depend on it.
+    pub election_timeout: Duration,
+}
+
+impl Timing {
+    /// No lease reads, and the shortest election timeout. Every group is bootstrapped with it.
+    pub const DEFAULT: Self = Self {
+        drift: None,
+        election_timeout: Duration::from_millis(500),
+    };
+
+    /// By how much the election timeout exceeds the default.
+    pub(crate) fn extra_wait(self) -> Duration {
+        (self.election_timeout).saturating_sub(Self::DEFAULT.election_timeout)
     }
-    Ok(drift)
+
+    /// Refuses lease reads if this machine's clock does not allow them.
+    pub(crate) fn check(self) -> anyhow::Result<()> {
+        if self.drift.is_some() && !watch::IS_FIT_FOR_LEASES {
+            bail!("--lease-drift needs a clock that goes on while the machine is suspended");
+        }
+        Ok(())
+    }
 }
 
 /// A number that differs at every start.

@@ -107,6 +107,7 @@ impl Engine {
     /// An engine around a machine, whose delivered entries the map contains.
     pub(super) fn new(raft: Machine, common: Common) -> Self {
         Self {
+            leadership: Leadership::new(&raft, &common.watch),
             common,
             applied: raft.delivered(),
             applied_term: raft_core::Term::default(),
@@ -114,7 +115,6 @@ impl Engine {
             catch_up: CatchUp::default(),
             reads: Reads::default(),
             members: Members::default(),
-            leadership: Leadership::default(),
             thrift: Thrift::default(),
             ticket: None,
             role_said: None,
@@ -243,6 +243,7 @@ impl Engine {
     /// # Errors
     /// The node cannot go on.
     pub fn pump(&mut self) -> anyhow::Result<bool> {
+        (self.leadership).campaign_if_due(&mut self.raft, &self.common.watch);
         let now = self.now();
         self.report_contacts(now);
         self.raft.handle_timeout(now)?;

@@ -46,6 +46,7 @@ use quorum::NodeId;
 use raft_core::{EntryId, GroupId, Identity, Term};
 use tracing::{info, warn};
 
+use crate::io::settings::Timing;
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::replicate::common::Common;
 use crate::replicate::engine::reads::Reads;
@@ -75,7 +76,7 @@ const ENVELOPE_BYTES: usize = 16;
 /// error.
 const VACANCY_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// A leader that was not heard for so long has gone.
+/// A leader that was not heard for so long has gone, with the default election timeout.
 const SILENCE_MAX: Duration = Duration::from_micros(4 * ELECTION_TIMEOUT.as_micros());
 
 /// A node's Paxos machine, its map, and everything in between.
@@ -105,8 +106,7 @@ pub struct Engine {
     withdrawals: u64,
     reads: Reads<ReadTicket>,
     question: Option<ReadTicket>,
-    /// By how much clocks may be wrong, if this node answers reads by its own.
-    drift: Option<u32>,
+    timing: Timing,
     members: Members,
     /// The epoch is over, or about to be; then who goes on, and when at the latest.
     is_stopping: bool,
@@ -156,7 +156,7 @@ impl Engine {
             withdrawals: 0,
             reads: Reads::default(),
             question: None,
-            drift: found.drift,
+            timing: found.timing,
             members: Members::default(),
             is_stopping: false,
             next: None,
@@ -200,7 +200,8 @@ impl Engine {
             Role::Follower => {
                 let node = self.state.seats.node(self.machine.leader()?)?;
                 let contact = self.common.links.find(node)?.contact()?;
-                (contact < SILENCE_MAX).then_some(node)
+                let extra = Duration::from_micros(self.timing.extra_wait().as_micros());
+                (contact < SILENCE_MAX + extra).then_some(node)
             }
         }
     }

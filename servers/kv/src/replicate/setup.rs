@@ -15,7 +15,7 @@ use tracing::info;
 use crate::base::endpoint::Endpoint;
 use crate::base::protocol::Protocol;
 use crate::io::access::Access;
-use crate::io::settings::{Changes, Kind, Settings, fit_for_leases, seed};
+use crate::io::settings::{Changes, Kind, Settings, Timing, seed};
 use crate::io::storage::{self, DataDirectory, Done, Format as _, Index, NewDirectory, Opened};
 use crate::replicate::common::Common;
 use crate::replicate::engine::Engine;
@@ -44,7 +44,12 @@ pub fn init(directory: &Path, settings: &Settings, protocol: Protocol) -> anyhow
 
 fn found_by_raft(directory: &NewDirectory, settings: &Settings) -> anyhow::Result<()> {
     let window = vec![0; SMALL_WINDOW_BYTES];
-    let raft: Machine = Raft::found(settings.config(None)?, window, seed(), Instant::ZERO)?;
+    let raft: Machine = Raft::found(
+        settings.config(Timing::DEFAULT)?,
+        window,
+        seed(),
+        Instant::ZERO,
+    )?;
     create(directory, settings, raft)
 }
 
@@ -89,7 +94,7 @@ fn join_by_raft(
     group: GroupId,
 ) -> anyhow::Result<u32> {
     let window = vec![0; SMALL_WINDOW_BYTES];
-    let config = settings.config(None)?;
+    let config = settings.config(Timing::DEFAULT)?;
     let raft: Machine = Raft::join(config, group, window, seed(), Instant::ZERO)?;
     let incarnation = raft.identity().incarnation.value();
     create(directory, settings, raft)?;
@@ -214,18 +219,18 @@ impl Located {
     ///
     /// # Errors
     /// One line that says what is wrong: damaged, no room, an option that is not for this node.
-    pub fn open(mut self, window_len: usize, drift: Option<u32>) -> anyhow::Result<Member> {
-        let drift = fit_for_leases(drift)?;
+    pub fn open(mut self, window_len: usize, timing: Timing) -> anyhow::Result<Member> {
+        timing.check()?;
         self.directory.check_not_retired()?;
         if self.has_changed {
             let settings = self.settings.encode(self.kind);
             self.directory.set_settings(settings)?;
         }
         let Kind::Paxos { group, life } = self.kind else {
-            return self.open_raft(window_len, drift);
+            return self.open_raft(window_len, timing);
         };
         let (member, stored) =
-            paxos::setup::find(self.directory, &self.settings, group, life, drift)?;
+            paxos::setup::find(self.directory, &self.settings, group, life, timing)?;
         Ok(Member {
             settings: self.settings,
             stored,
@@ -233,9 +238,9 @@ impl Located {
         })
     }
 
-    fn open_raft(mut self, window_len: usize, drift: Option<u32>) -> anyhow::Result<Member> {
+    fn open_raft(mut self, window_len: usize, timing: Timing) -> anyhow::Result<Member> {
         let (recovered, index) = self.replay_raft(window_len)?;
-        let (config, base) = (self.settings.config(drift)?, recovered.snapshot());
+        let (config, base) = (self.settings.config(timing)?, recovered.snapshot());
         let raft: Machine =
             Raft::restore(config, recovered, base.last.index, seed(), Instant::ZERO).with_context(
                 || format!("the journal in {} cannot be used", self.directory.shown()),
@@ -284,7 +289,7 @@ fn the_time_of_a_long_start_counted_as_a_stalled_disk() {
     let (settings, _) = Settings::decode(b"1 127.0.0.1:1 127.0.0.1:2").unwrap();
     init(root.path(), &settings, Protocol::Raft).unwrap();
     let located = locate(root.path(), &Changes::default()).unwrap();
-    let member = located.open(SMALL_WINDOW_BYTES, None).unwrap();
+    let member = located.open(SMALL_WINDOW_BYTES, Timing::DEFAULT).unwrap();
     let since_loaded = crate::base::watch::Watch::start();
     let (engine, _) = member.start(SMALL_WINDOW_BYTES).unwrap();
     assert!(engine.common().watch.elapsed() <= since_loaded.elapsed());
@@ -297,5 +302,5 @@ fn lost_and_found_made_a_new_volume_count_as_not_empty() {
     std::fs::create_dir(root.path().join("lost+found")).unwrap();
     init(root.path(), &settings, Protocol::Raft).unwrap();
     let located = locate(root.path(), &Changes::default()).unwrap();
-    located.open(SMALL_WINDOW_BYTES, None).unwrap();
+    located.open(SMALL_WINDOW_BYTES, Timing::DEFAULT).unwrap();
 }

@@ -25,7 +25,7 @@ use crate::base::port::Port;
 use crate::base::protection::{Password, Protection};
 use crate::base::watch::set_wall_clock_ahead;
 use crate::io::access::Access;
-use crate::io::settings::{Changes, Settings};
+use crate::io::settings::{Changes, Settings, Timing};
 use crate::io::storage::Done;
 use crate::io::transport::STRANGERS_MAX;
 use crate::replicate::engine::machine::MEMBERS_MAX;
@@ -59,8 +59,8 @@ pub struct Options {
     pub password: Option<Password>,
     /// The security options.
     pub protection: Protection,
-    /// The bound on every member's clock drift in parts per million, if lease reads may rely on it.
-    pub drift: Option<u32>,
+    /// Its election timeout, and whether it reads by lease.
+    pub timing: Timing,
     /// The bytes that the map may take, if the operator says so; 0 for no limit.
     pub max_memory: Option<usize>,
     /// Where to serve metrics, liveness and readiness, if anywhere.
@@ -116,7 +116,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let reloaded = security.clone();
     on_hangup(move || reloaded.reload_certificates())?;
     let routing = options.routing();
-    let found = located.open(options.window_len, options.drift)?;
+    let found = located.open(options.window_len, options.timing)?;
     let ports = Ports::open(options, &settings, tls.as_ref()).await?;
     let identity = found.identity().clone();
     let network = Network::open(found.folder(), identity, &settings.peer(), security)?;
@@ -310,7 +310,7 @@ mod tests {
             peers: Vec::new(),
             password: Some(Password::new("open sesame")),
             protection: Protection::default(),
-            drift: None,
+            timing: Timing::DEFAULT,
             max_memory: None,
             metrics: None,
             forwards: false,

@@ -294,6 +294,15 @@ pub fn trio(protocol: &str, root: &Path) -> Vec<Node> {
     trio_with(protocol, root, &[])
 }
 
+/// Three nodes with the longest election timeout, for a test that a stray election would break.
+pub fn stable_trio(protocol: &str, root: &Path, options: &[&str]) -> Vec<Node> {
+    trio_with(
+        protocol,
+        root,
+        &[options, &["--election-timeout", "4000"]].concat(),
+    )
+}
+
 /// Three nodes that are served with these options.
 pub fn trio_with(protocol: &str, root: &Path, options: &[&str]) -> Vec<Node> {
     let mut nodes: Vec<Node> = (1..=3).map(|id| Node::new(root, id)).collect();

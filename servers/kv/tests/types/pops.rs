@@ -6,7 +6,9 @@ use std::net::{Shutdown, TcpStream};
 use super::waiting::waiter;
 use super::{push, say, show, wait_until};
 use crate::forward::transfer;
-use crate::support::{Client, Node, ask_leader, for_both, is_excuse, trio_with, wait_for};
+use crate::support::{
+    Client, Node, ask_leader, for_both, is_excuse, stable_trio, trio_with, wait_for,
+};
 
 for_both! {
     pops_are_served_by_arrival_and_waiting_costs_no_entry;
@@ -102,7 +104,7 @@ fn raw_waiter(node: &Node) -> TcpStream {
 #[test]
 fn a_node_that_shuts_down_answers_no_pop_with_null() {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = trio_with("raft", root.path(), &["--forward"]);
+    let mut nodes = stable_trio("raft", root.path(), &["--forward"]);
     let streams: Vec<_> = nodes.iter().map(raw_waiter).collect();
     transfer(&nodes, 1);
     for (node, stream) in nodes.iter_mut().zip(streams).take(2) {

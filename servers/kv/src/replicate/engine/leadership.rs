@@ -11,6 +11,7 @@ use raft_core::{LogIndex, Standing};
 
 use super::machine::Machine;
 use crate::base::outbox::Asker;
+use crate::base::watch::Watch;
 use crate::io::transport::Links;
 
 /// How long an operator waits to hear who leads: longer than the Raft node tries.
@@ -31,6 +32,8 @@ pub(super) struct Leadership {
     heir: Option<NodeId>,
     /// Until when clients wait if this node loses leadership, during and after a transfer.
     vacancy_end: Option<Clock>,
+    /// When this node campaigns because it has started as the only voter.
+    campaign_at: Option<Clock>,
 }
 
 #[derive(Debug)]
@@ -41,6 +44,24 @@ struct Waiting {
 }
 
 impl Leadership {
+    /// The only voter waits out the stickiness period, but not a long election timeout.
+    pub(super) fn new(raft: &Machine, watch: &Watch) -> Self {
+        let voters = raft.members().filter(|it| it.standing != Standing::Learner);
+        let is_alone = raft.is_voter() && voters.count() == 1;
+        let at = watch.now().saturating_add(raft.stickiness());
+        Self {
+            campaign_at: is_alone.then(|| watch.when(at)),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn campaign_if_due(&mut self, raft: &mut Machine, watch: &Watch) {
+        if self.campaign_at.take_if(|at| *at <= Clock::now()).is_some() {
+            // After a refusal, the election timeout still runs.
+            let _ = raft.campaign(watch.now());
+        }
+    }
+
     /// Hands over to `to`, or to the member that is closest to this one; answers when that is done, or cannot be.
     pub(super) fn transfer(
         &mut self,
@@ -65,7 +86,10 @@ impl Leadership {
 
     pub(super) fn deadline(&self) -> Option<Clock> {
         let look = (!self.waiting.is_empty()).then(|| Clock::now() + LOOK_INTERVAL);
-        look.into_iter().chain(self.vacancy_end).min()
+        [look, self.vacancy_end, self.campaign_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Whether this node has handed over, and does not know yet who leads.

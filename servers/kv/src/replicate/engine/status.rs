@@ -281,7 +281,7 @@ fn role(role: Role) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::settings::{Changes, Settings};
+    use crate::io::settings::{Changes, Settings, Timing};
     use crate::replicate::common::Common;
     use crate::replicate::engine::machine::Machine;
     use crate::replicate::setup;
@@ -303,7 +303,7 @@ mod tests {
         };
         setup::init(directory, &settings, Protocol::Raft).unwrap();
         let located = setup::locate(directory, &Changes::default()).unwrap();
-        let found = located.open(WINDOW_BYTES, None).unwrap();
+        let found = located.open(WINDOW_BYTES, Timing::DEFAULT).unwrap();
         let (common, _) = Common::start(found.stored, settings, WINDOW_BYTES).unwrap();
         let config = Config::builder(NodeId::new(2)).build().unwrap();
         let window = vec![0; WINDOW_BYTES];

@@ -23,7 +23,7 @@ pub(super) struct Waivers {
 
 impl Engine {
     pub(super) fn waive_lease(&mut self) {
-        let Some(ballot) = self.leadership.filter(|_| self.drift.is_none()) else {
+        let Some(ballot) = self.leadership.filter(|_| self.timing.drift.is_none()) else {
             return self.waivers.sent.clear();
         };
         let (here, links) = (self.whereabouts(), &self.common.links);

@@ -210,7 +210,7 @@ impl Engine {
             (&seats, self.applied),
             self.own.node,
             self.now(),
-            self.drift,
+            self.timing,
         )?;
         let now = self.now();
         self.changed_at = Some(now);

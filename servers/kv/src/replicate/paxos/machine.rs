@@ -12,7 +12,7 @@ use raft_core::LogIndex;
 
 use super::batch::Batch;
 use super::state::{ELECTION_TIMEOUT, Rule, Seats};
-use crate::io::settings::seed;
+use crate::io::settings::{Timing, seed};
 use crate::replicate::engine::machine::MEMBERS_MAX;
 
 /// The slots of the window. A slot holds many writes.
@@ -51,16 +51,23 @@ pub(super) fn restore(
     (seats, applied): (&Seats, Slot),
     node: NodeId,
     now: Instant,
-    drift: Option<u32>,
+    timing: Timing,
 ) -> anyhow::Result<Box<Machine>> {
     let config = seats.config(node);
     let config = config.context("the membership is invalid")?;
-    let restored = Machine::restore(config, memory, applied, 0, seed(), now);
+    // A longer election timeout adds rounds. Longer rounds would space out the heartbeats, and
+    // need a longer lease, which must be the same on all members.
+    let rounds = match seats.voters().len() {
+        1 => 0,
+        _ => (timing.extra_wait().as_micros()).div_ceil(ELECTION_TIMEOUT.as_micros()),
+    };
+    let rounds = u8::try_from(rounds).unwrap_or(u8::MAX);
+    let restored = Machine::restore(config, memory, applied, rounds, seed(), now);
     let machine = restored.map_err(|error| anyhow!("the log cannot be used: {error:?}"))?;
     Ok(Box::new(machine.with_lease(
         now,
         LEASE,
-        drift.unwrap_or_default(),
+        timing.drift.unwrap_or_default(),
     )))
 }
 
@@ -73,7 +80,7 @@ pub(super) fn begin(
     (seats, applied): (&Seats, Slot),
     node: NodeId,
     now: Instant,
-    drift: Option<u32>,
+    timing: Timing,
 ) -> anyhow::Result<Box<Machine>> {
     with_room(|| {
         let memory = match applied.number().checked_sub(1) {
@@ -84,7 +91,7 @@ pub(super) fn begin(
             }
             None => Memory::blank(),
         };
-        restore(memory, (seats, applied), node, now, drift)
+        restore(memory, (seats, applied), node, now, timing)
     })?
 }
 

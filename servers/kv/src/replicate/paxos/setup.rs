@@ -13,7 +13,7 @@ use super::format::Records;
 use super::machine::{self, Machine, Memory, with_room};
 use super::state::{Seats, State};
 use crate::base::version::Version;
-use crate::io::settings::{Kind, Settings};
+use crate::io::settings::{Kind, Settings, Timing};
 use crate::io::storage::{self, DataDirectory, Format, NewDirectory, Opened};
 use crate::state::operation::version_of;
 use crate::state::store::Store;
@@ -29,7 +29,7 @@ pub struct Member {
     pub(super) epoch_start: u64,
     /// That of the latest operation in the log.
     pub(super) version: Version,
-    pub(super) drift: Option<u32>,
+    pub(super) timing: Timing,
 }
 
 impl Member {
@@ -101,9 +101,9 @@ pub fn find(
     settings: &Settings,
     group: u64,
     life: u32,
-    drift: Option<u32>,
+    timing: Timing,
 ) -> anyhow::Result<(Member, (Opened, Store))> {
-    with_room(|| read(directory, settings, group, life, drift))?
+    with_room(|| read(directory, settings, group, life, timing))?
 }
 
 fn read(
@@ -111,7 +111,7 @@ fn read(
     settings: &Settings,
     group: u64,
     life: u32,
-    drift: Option<u32>,
+    timing: Timing,
 ) -> anyhow::Result<(Member, (Opened, Store))> {
     let mut memory = Memory::blank();
     let mut state = State::default();
@@ -142,7 +142,7 @@ fn read(
         (&state.seats, applied),
         own.node,
         Instant::ZERO,
-        drift,
+        timing,
     )
     .with_context(|| format!("the journal in {} cannot be used", directory.shown()))?;
     let stored = directory.rebuild(index, base, storage::identity(GroupId::new(group), own))?;
@@ -153,7 +153,7 @@ fn read(
         machine,
         epoch_start,
         version,
-        drift,
+        timing,
     };
     Ok((member, stored))
 }

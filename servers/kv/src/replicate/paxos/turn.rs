@@ -165,7 +165,7 @@ impl Engine {
     /// One round of contacts for all reads that came since the last one, or none under a lease.
     pub(super) fn ask_for_reads(&mut self) {
         let now = self.now();
-        if self.reads.want_ticket() && self.drift.is_some() && self.machine.is_fresh(now) {
+        if self.reads.want_ticket() && self.timing.drift.is_some() && self.machine.is_fresh(now) {
             self.reads.prove();
             let applied = place(self.applied, 0);
             self.reads.answer_proven(applied, now, &self.common.store);
