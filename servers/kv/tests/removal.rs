@@ -83,7 +83,7 @@ fn a_removed_follower_ends_and_says_why(protocol: &str) {
 
 fn a_healthy_member_is_not_removed_while_another_is_down(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = stable_trio(protocol, root.path(), &[]);
+    let mut nodes = trio(protocol, root.path());
     let leading = settled_leader(&nodes);
     let [healthy, down] = [(leading + 1) % 3, (leading + 2) % 3];
     nodes[down].kill();
