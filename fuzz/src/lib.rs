@@ -8,6 +8,7 @@
 //! | [`raft_messages`] | operations on a running group | per-node invariants; group invariants until a frame is forged |
 //! | [`driver_messages`] | driver messages, clients and time for nodes of `raft-driver` | no node stops, and each client has one outcome |
 //! | [`server_frames`] | frames, forwarded commands and snapshot files for a cluster of `raft_driver::server` | no node panics, spins or floods its peers |
+//! | [`host_frames`] | packets, restarts and an operator's calls for three hosts of many groups | the same |
 //! | [`wire_decode`] | a frame | decoding is total, and accepts one encoding of each message |
 //! | [`raft_restore`] | a journal | it is refused, or restores a working node |
 //! | [`raft_window`] | operations on a log | the ring buffer matches a list |
@@ -72,6 +73,7 @@ mod coordination_calls;
 mod egalitarian_calls;
 mod files_frames;
 mod host;
+mod host_frames;
 mod invent;
 mod journal_files;
 mod kv_resp;
@@ -108,6 +110,7 @@ pub use harness::link_histories::{link_fragments, link_sealed};
 pub use harness::peer_histories::peer_handshakes;
 pub use harness::runner_histories::runner_boards;
 pub use harness::settings_histories::settings_sync;
+pub use host_frames::host_frames;
 pub use journal_files::journal_files;
 pub use kv_resp::kv_resp;
 pub use paxos::{paxos_frames, paxos_journal, paxos_messages};

@@ -13,11 +13,11 @@ use crate::Bytes;
 const OPERATIONS_MAX: usize = 32;
 const NODES: usize = 3;
 /// Far more than the windows and the snapshots of this cluster hold.
-const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
+pub(crate) const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(crate = "raft_driver::serde")]
-struct Map(BTreeMap<u8, String>);
+pub(crate) struct Map(BTreeMap<u8, String>);
 
 impl InMemory for Map {
     type Command = (u8, String);

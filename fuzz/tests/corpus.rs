@@ -44,7 +44,7 @@ macro_rules! corpora {
 }
 
 corpora! {
-    files_frames
+    files_frames host_frames
     clock_stamps clock_values coordination_calls driver_messages flash_journal journal_files kv_resp paxos_frames paxos_journal paxos_messages pbft_frames peer_handshakes quorum_sets raft_messages
     chain_calls egalitarian_calls link_fragments link_sealed raft_restore raft_values raft_window replica_exchanges replication_calls runner_boards
     paxos_nodes server_frames service_calls session_table settings_sync slot_handoffs snapshot_files swim_frames time_servers wire_decode
