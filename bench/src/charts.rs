@@ -63,8 +63,8 @@ fn nodes() -> io::Result<Chart> {
     let rows = [
         (Owner::Ours, "raft-driver, frames in memory", "`server`, frames in memory"),
         (Owner::Ours, "raft-driver, TCP", "`server`, TCP"),
-        (Owner::Other, "openraft 0.9, nothing encoded", "openraft, nothing encoded"),
-        (Owner::Other, "openraft 0.9, encoded", "openraft, encoded"),
+        (Owner::Other, "openraft 0.10, nothing encoded", "openraft, nothing encoded"),
+        (Owner::Other, "openraft 0.10, encoded", "openraft, encoded"),
     ];
     Ok(Chart {
         title: "Whole nodes: instructions per command",
