@@ -5,6 +5,7 @@ mod fixtures;
 mod isolation;
 mod journal;
 mod quiet;
+mod repairs;
 mod simulation;
 mod threads;
 mod world;

@@ -7,12 +7,12 @@ use raft_driver::testing::Fault;
 use super::world::{Ledger, SECOND, World, names, push};
 
 #[track_caller]
-fn succeed(world: &mut World, call: Call<()>) {
+pub(super) fn succeed(world: &mut World, call: Call<()>) {
     assert_eq!(world.block_on(call), Ok(()), "{:?}", **world);
 }
 
 #[track_caller]
-fn refuse(world: &mut World, call: Call<()>, part: &str) {
+pub(super) fn refuse(world: &mut World, call: Call<()>, part: &str) {
     let result = world.block_on(call);
     assert!(
         matches!(&result, Err(Error::Invalid(why)) if why.contains(part)),

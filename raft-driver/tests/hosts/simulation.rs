@@ -215,7 +215,7 @@ impl Run {
         for status in host.groups().into_iter().filter_map(|it| it.status) {
             self.count("installed", status.counters.snapshots_installed);
             let is_expected = |stop: &Stop| match stop {
-                Stop::Removed | Stop::Shutdown => true,
+                Stop::Gone | Stop::Shutdown => true,
                 Stop::State(why) => why.contains("the test has broken it"),
                 Stop::Storage(_, why) => why.contains("power"),
                 _ => false,

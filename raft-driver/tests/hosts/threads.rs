@@ -26,7 +26,8 @@ fn a_host_is_replaced_under_load_and_nothing_is_lost() {
     let [first, second, third] = [1, 2, 3].map(start);
     let create = |name: &String| first.create::<Ledger>(name, Placement::any(3));
     (names.iter().map(create).collect::<Vec<_>>().into_iter()).for_each(|it| it.wait().unwrap());
-    wait_for(|| first.groups().iter().all(|it| it.is_settled).then_some(()));
+    // Under load a group, or the catalog, may have formed without one of the hosts that stay.
+    wait_for(|| Some(first.status()).filter(|it| it.is_settled && it.unsettled == 0));
     drop(third);
     let fourth = builder(root.path(), 4).join(&all).unwrap();
     first.add_host(4, &all[3].1).wait().unwrap();
@@ -120,4 +121,15 @@ fn wrong_settings_and_the_directory_of_a_node_are_refused() {
         let error = builder.bootstrap(&alone).unwrap_err().to_string();
         assert!(error.contains(part), "{error}");
     }
+}
+
+#[test]
+fn a_host_that_another_cluster_has_displaced_does_not_start_again() {
+    let root = tempfile::tempdir().unwrap();
+    drop(builder(root.path(), 1).bootstrap(&addresses(1)).unwrap());
+    fs::write(root.path().join("1/displaced"), "").unwrap();
+    let error = builder(root.path(), 1)
+        .bootstrap(&addresses(1))
+        .unwrap_err();
+    assert!(error.to_string().contains("another cluster"), "{error}");
 }

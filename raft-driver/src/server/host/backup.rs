@@ -1,6 +1,6 @@
 //! Backups of all groups on a host: a directory with a file `GROUP.KIND.backup` for each.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fs, io, mem};
@@ -63,21 +63,22 @@ impl Drop for Tally {
 }
 
 /// Backs the groups up in turn, so that only one state is frozen.
-fn back_up(tally: &Arc<Tally>, mut left: Vec<(String, PathBuf, Arc<Shared>)>, timeout: Duration) {
-    while let Some((name, path, shared)) = left.pop() {
+fn back_up(tally: &Arc<Tally>, mut left: Vec<(String, Request, Arc<Shared>)>, timeout: Duration) {
+    while let Some((name, request, shared)) = left.pop() {
         // Its call would fail at once, and the recursion must not get deep.
         if shared.is_closed() {
             let stop = shared.stop().unwrap_or(crate::server::Stop::Shutdown);
             tally.note(name, Err(Error::Stopped(stop)));
             continue;
         }
+        if matches!(request, Request::LocalRead(_)) && shared.status().applied_index == 0 {
+            let why = format!("the member of the group {name:?} has no data, or is not open yet");
+            tally.note(name, Err(Error::Backup(why)));
+            continue;
+        }
         let next = Arc::clone(tally);
         let reply = tally.reply(name, move || back_up(&next, left, timeout));
-        return shared.post(Mail::Call(
-            Request::Read(Look::Backup(path)),
-            reply,
-            timeout,
-        ));
+        return shared.post(Mail::Call(request, reply, timeout));
     }
 }
 
@@ -106,12 +107,24 @@ impl Host {
     /// **The files are not of one moment.** Each has all that its group had acknowledged before the
     /// call, but a later command may be in one file while an earlier one is missing from another.
     pub fn backup(&self, directory: impl AsRef<Path>) -> Call<Vec<String>> {
-        let (directory, (tally, call)) = (directory.as_ref(), Tally::new());
+        self.back_up_all(directory.as_ref(), Request::Read)
+    }
+
+    /// Like [`backup`](Self::backup), for groups that have lost their majority: it writes what each
+    /// member here has applied, and asks no other. **Acknowledged commands may be missing.** Take a
+    /// group's file from the host where its [`applied_index`](crate::server::Status) is highest.
+    #[doc(alias = "recover")]
+    pub fn salvage(&self, directory: impl AsRef<Path>) -> Call<Vec<String>> {
+        self.back_up_all(directory.as_ref(), Request::LocalRead)
+    }
+
+    fn back_up_all(&self, directory: &Path, read: fn(Look) -> Request) -> Call<Vec<String>> {
+        let (tally, call) = Tally::new();
         let groups = lock(&self.board.groups);
         let formed = groups.iter().rev().filter(|(_, it)| it.is_formed);
         let here = formed.filter_map(|(name, it)| {
             let path = directory.join(format!("{name}.{}{ENDING}", it.kind));
-            Some((name.clone(), path, it.shared.clone()?))
+            Some((name.clone(), read(Look::Backup(path)), it.shared.clone()?))
         });
         let here = here.collect();
         drop(groups);

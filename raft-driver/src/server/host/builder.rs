@@ -161,7 +161,15 @@ impl Builder {
         let mut setup = self.into_setup(listed)?;
         // In that time each running host that knows this address dials it.
         setup.listening_time = network.timeout;
-        let data = Data::open(&directory, &program, setup.id)?;
+        let mut data = Data::open(&directory, &program, setup.id)?;
+        // It would serve a second cluster until the first one dials it again.
+        if data.was_displaced()? {
+            return Err(data.within(wrong(
+                "another cluster knows this host at this address; to return to that cluster, empty \
+                 the directory, or else stop its hosts and remove the file `displaced`"
+                    .into(),
+            )));
+        }
         setup.directory = Some(directory);
         runtime::start(setup, data, network, threads)
     }

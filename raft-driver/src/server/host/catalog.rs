@@ -10,16 +10,18 @@
 //! mistake, so until a group has replaced the member, the old directory can get its seat back.
 //!
 //! One seat *founds* a new group, and the others join it. The group takes no calls until the catalog
-//! has recorded it as *formed*, and from then on no seat may found it.
+//! has recorded it as *formed*, and from then on no seat may found it. It also records Raft's
+//! id of the group, in case a founder whose directory was rolled back founds a second one.
 
 mod placing;
+mod seats;
 
 use std::collections::BTreeMap;
 
 use quorum::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::Placement;
+use super::placement::Choice;
 use crate::server::prelude::*;
 use crate::server::replica::hosted::Progress;
 
@@ -31,14 +33,16 @@ pub(super) const MEMBERS_MAX: usize = 5;
 const GROUPS_MAX: usize = 100_000;
 pub(super) const HOSTS_MAX: usize = 256;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Seat {
-    pub(super) host: u64,
-    pub(super) number: u32,
+    pub(crate) host: u64,
+    pub(crate) number: u32,
     /// It is dropped once the group has removed its member.
-    pub(super) is_leaving: bool,
-    /// The directory and the seat of the incarnation that the group may still have.
-    former: Option<(u64, u32)>,
+    pub(crate) is_leaving: bool,
+    /// The group has not settled with it, so it may have neither data nor a vote.
+    pub(crate) is_new: bool,
+    /// The directories and the seats of the incarnations that the group may still have.
+    former: Vec<(u64, u32)>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -53,6 +57,8 @@ pub(crate) struct Group {
     pub(crate) is_settled: bool,
     /// The seat that may found the group, until it is formed.
     pub(super) founder: Option<u32>,
+    /// Raft's id of the group, once it is formed.
+    pub(crate) formed_as: Option<u64>,
     /// The file on the founder's machine that the group begins with.
     pub(super) backup: Option<String>,
 }
@@ -71,8 +77,21 @@ impl Group {
         self.founder.is_none()
     }
 
-    pub(super) fn seat(&self, host: u64) -> Option<&Seat> {
+    pub(crate) fn seat(&self, host: u64) -> Option<&Seat> {
         self.seats.iter().find(|seat| seat.host == host)
+    }
+
+    fn stays(&self, host: u64) -> bool {
+        self.seat(host).is_some_and(|seat| !seat.is_leaving)
+    }
+
+    pub(crate) fn is_moving(&self) -> bool {
+        self.seats.iter().any(|seat| seat.is_leaving)
+    }
+
+    /// Whether it has no room for another seat.
+    pub(crate) const fn is_full(&self) -> bool {
+        self.seats.len() >= MEMBERS_MAX + 2
     }
 }
 
@@ -98,16 +117,16 @@ pub(super) struct Host {
     leading: u32,
 }
 
-/// The order of the variants is stored.
+/// The order of the variants is stored. `down` has the hosts that the caller does not hear, which
+/// are chosen last and not relied on.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) enum Command {
     Create {
         name: String,
         kind: String,
-        placement: Placement,
+        placement: Choice,
         /// The caller's host, and the file there.
         backup: Option<(u64, String)>,
-        /// The hosts that the caller does not hear. They are chosen last.
         down: Vec<u64>,
     },
     Destroy(String),
@@ -115,10 +134,15 @@ pub(super) enum Command {
         name: String,
         from: u64,
         to: u64,
+        down: Vec<u64>,
     },
     /// It also changes the address, and ends a drain.
     AddHost(u64, String),
-    Drain(u64, Duty),
+    Drain {
+        host: u64,
+        duty: Duty,
+        down: Vec<u64>,
+    },
     /// A host has another directory than the `previous` one.
     Register {
         host: u64,
@@ -128,7 +152,7 @@ pub(super) enum Command {
     /// Groups with an epoch each, and how far they have got with it.
     Report(Vec<(u32, u64, Progress)>),
     Rebalance,
-    /// A group has removed the member in this seat, which had got the seat back too late.
+    /// The replica in this seat is no member: it got the seat back too late, or is of a second group.
     Rejoin(u32, u32),
 }
 
@@ -147,6 +171,8 @@ pub(super) struct Catalog {
     pub(super) hosts: BTreeMap<u64, Host>,
     pub(super) groups: BTreeMap<u32, Group>,
     names: BTreeMap<String, u32>,
+    /// How many of the users' groups are not settled.
+    pub(super) unsettled: u32,
 }
 
 /// The ids of the groups that a command has changed, or why it has changed nothing.
@@ -166,6 +192,7 @@ impl Catalog {
             hosts: BTreeMap::new(),
             groups: BTreeMap::new(),
             names: BTreeMap::new(),
+            unsettled: 0,
         };
         let first: Vec<u64> = genesis.keys().copied().take(MEMBERS_MAX).collect();
         for (id, (address, disk)) in genesis {
@@ -181,11 +208,6 @@ impl Catalog {
         Some((id, self.groups.get(&id)?))
     }
 
-    pub(super) fn staying_seat(&self, id: u32, number: u32) -> Option<Seat> {
-        let mut seats = self.groups.get(&id)?.seats.iter().copied();
-        seats.find(|seat| seat.number == number && !seat.is_leaving)
-    }
-
     pub(super) fn apply(&mut self, command: &Command) -> Applied {
         // One command takes a few numbers for each group at most.
         if self.counter > u32::MAX / 2 && !matches!(command, Command::Report(_)) {
@@ -193,7 +215,7 @@ impl Catalog {
                 "the cluster has used up its ids; restore its groups into a new one".into(),
             );
         }
-        let changed = match command {
+        let mut changed = match command {
             Command::Create {
                 name,
                 kind,
@@ -205,7 +227,12 @@ impl Catalog {
                 let id = self.find(name).map(|(id, _)| id);
                 id.inspect(|id| drop(self.take(*id))).into_iter().collect()
             }
-            Command::Move { name, from, to } => self.move_member(name, *from, *to)?,
+            Command::Move {
+                name,
+                from,
+                to,
+                down,
+            } => self.move_member(name, *from, *to, down)?,
             Command::AddHost(id, address) => {
                 if self.hosts.len() >= HOSTS_MAX && !self.hosts.contains_key(id) {
                     return Err(format!("a cluster has at most {HOSTS_MAX} hosts"));
@@ -213,10 +240,10 @@ impl Catalog {
                 self.add_host(*id, address.clone());
                 Vec::new()
             }
-            Command::Drain(host, duty) => {
+            Command::Drain { host, duty, down } => {
                 // It may fail at any of the groups.
                 let mut changed = self.clone();
-                let ids = changed.drain(*host, *duty)?;
+                let ids = changed.drain(*host, *duty, down)?;
                 *self = changed;
                 ids
             }
@@ -229,11 +256,14 @@ impl Catalog {
                 .filter_map(|(id, epoch, progress)| self.report(*id, *epoch, *progress))
                 .collect(),
             Command::Rebalance => self.rebalance(),
-            Command::Rejoin(id, number) => match self.staying_seat(*id, *number) {
-                Some(seat) => self.renew(*id, seat.host).into(),
+            Command::Rejoin(id, number) => match self.may_rejoin(*id, *number) {
+                Some(host) => self.renew(*id, host).into(),
                 None => Vec::new(),
             },
         };
+        while let Some(host) = self.lacks_catalog() {
+            changed.extend(self.reseat(CATALOG, |it, seats| seats.push(it.new_seat(host))));
+        }
         (self.hosts).retain(|_, host| host.duty != Duty::Removed || host.seats > 0);
         self.version += 1;
         Ok(changed)
@@ -262,7 +292,8 @@ impl Catalog {
             host,
             number: self.draw(),
             is_leaving: false,
-            former: None,
+            is_new: true,
+            former: Vec::new(),
         }
     }
 
@@ -278,6 +309,7 @@ impl Catalog {
             name,
             kind,
             founder: seats.first().map(|seat| seat.number),
+            formed_as: None,
             seats,
             epoch: 1,
             is_settled: false,
@@ -292,11 +324,12 @@ impl Catalog {
             .next()
             .filter(|_| is_users)
             .map(NodeId::value);
+        let add = |count: &mut u32, holds: bool| {
+            *count = count.saturating_add_signed(step * i32::from(holds));
+        };
+        add(&mut self.unsettled, is_users && !group.is_settled);
         for seat in &group.seats {
             if let Some(host) = self.hosts.get_mut(&seat.host) {
-                let add = |count: &mut u32, holds: bool| {
-                    *count = count.saturating_add_signed(step * i32::from(holds));
-                };
                 add(&mut host.seats, true);
                 add(&mut host.staying, is_users && !seat.is_leaving);
                 add(&mut host.leading, leader == Some(seat.host));
@@ -340,7 +373,7 @@ impl Catalog {
         &mut self,
         name: &str,
         kind: &str,
-        placement: &Placement,
+        placement: &Choice,
         backup: Option<&(u64, String)>,
         down: &[u64],
     ) -> Applied {
@@ -368,50 +401,5 @@ impl Catalog {
         let group = self.new_group(name.into(), kind.into(), &hosts, backup);
         self.put(id, group);
         Ok(vec![id])
-    }
-
-    fn register(&mut self, id: u64, disk: u64, previous: Option<u64>) -> Applied {
-        let host = self.hosts.get_mut(&id).ok_or_else(|| unknown_host(id))?;
-        if host.disk != previous {
-            return Ok(Vec::new());
-        }
-        host.disk = Some(disk);
-        let mut changed = Vec::new();
-        for group in self.groups_on(id) {
-            changed.extend(self.reseat(group, |catalog, seats| {
-                for seat in seats.iter_mut().filter(|seat| seat.host == id) {
-                    (seat.number, seat.former) = match seat.former {
-                        Some((former, number)) if former == disk => (number, None),
-                        former => (catalog.draw(), former.or(previous.zip(Some(seat.number)))),
-                    };
-                }
-            }));
-        }
-        let has_room = |it: &Group| it.seats.len() < MEMBERS_MAX && it.seat(id).is_none();
-        if self.is_serving(id) && self.groups.get(&CATALOG).is_some_and(has_room) {
-            changed.extend(self.reseat(CATALOG, |it, seats| seats.push(it.new_seat(id))));
-        }
-        Ok(changed)
-    }
-
-    /// Gives a member a new seat on the same host, so that it joins with an empty replica.
-    fn renew(&mut self, id: u32, host: u64) -> [u32; 2] {
-        self.reseat(id, |catalog, seats| {
-            let own = seats.iter_mut().filter(|seat| seat.host == host);
-            own.for_each(|seat| seat.number = catalog.draw());
-        })
-    }
-
-    fn report(&mut self, id: u32, epoch: u64, progress: Progress) -> Option<u32> {
-        self.groups.get(&id).filter(|it| it.epoch == epoch)?;
-        let mut group = self.take(id)?;
-        group.founder = None;
-        if progress == Progress::Settled {
-            group.seats.retain(|seat| !seat.is_leaving);
-            group.seats.iter_mut().for_each(|seat| seat.former = None);
-            group.is_settled = true;
-        }
-        self.put(id, group);
-        Some(id)
     }
 }

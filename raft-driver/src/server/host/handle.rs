@@ -17,6 +17,7 @@ use crate::server::call::{Reply, Slot};
 use crate::server::handle::failed;
 use crate::server::prelude::*;
 use crate::server::runtime::Running;
+use crate::server::shared::Shared;
 use crate::server::{Call, Error, Handle, StateMachine, Stop};
 
 /// A running host. Any host takes any change, and clones can be shared by tasks and threads.
@@ -135,8 +136,12 @@ impl Host {
             let kind = listing.kind.clone();
             return Err(GroupError::WrongKind { kind });
         }
-        let shared = listing.shared.clone().ok_or_else(|| GroupError::NotHere {
-            hosts: listing.hosts.clone(),
+        // The group removes a member before the catalog learns of that.
+        let is_member = |it: &Arc<Shared>| !it.is_closed() || it.stop() != Some(Stop::Gone);
+        let shared = listing.shared.clone().filter(is_member).ok_or_else(|| {
+            let mut hosts = listing.hosts.clone();
+            hosts.retain(|it| *it != self.setup.id.value());
+            GroupError::NotHere { hosts }
         })?;
         let running = Running::hosted(shared, self.running.clone());
         let settings = self.setup.settings.clone().call_timeout(self.timeout);
@@ -150,13 +155,20 @@ impl Host {
     }
 
     /// Moves a group's member to another host, while the group takes calls. The old member is removed
-    /// once all others have caught up, and `from` need not be running.
+    /// once the new one has caught up, and `from` need not be running. While `to` is down the move
+    /// waits, and a move in the other direction undoes it.
     ///
     /// If `from` and `to` are the same, that member is deleted and then copied from the others. That
-    /// cures one that has lost entries or has diverged. Such a call has an effect each time.
+    /// cures one that has lost entries or has diverged. It is refused unless the others are a
+    /// majority that is up and has settled. While the member is copied, the same call only waits.
     pub fn move_member(&self, name: &str, from: u64, to: u64) -> Call<()> {
-        let name = check_name("group", name).map(|()| name.into());
-        self.call(name.map(|name| Command::Move { name, from, to }))
+        let (name, down) = (check_name("group", name).map(|()| name.into()), Vec::new());
+        self.call(name.map(|name| Command::Move {
+            name,
+            from,
+            to,
+            down,
+        }))
     }
 
     /// Adds a host, and ends when it has joined. Start it with [`Builder::join`], before or after this
@@ -172,13 +184,13 @@ impl Host {
     /// Moves all members from a host to those with the fewest, and gives it no new ones. It is refused
     /// if some group would find no host. It works for a host that is down.
     pub fn drain(&self, id: u64) -> Call<()> {
-        self.call(Ok(Command::Drain(id, Duty::Drained)))
+        self.relieve(id, Duty::Drained)
     }
 
     /// [Drains](Self::drain) a host, and then forgets it. To replace a host, add the new one first.
     #[doc(alias = "replace")]
     pub fn remove_host(&self, id: u64) -> Call<()> {
-        self.call(Ok(Command::Drain(id, Duty::Removed)))
+        self.relieve(id, Duty::Removed)
     }
 
     /// Moves members and leaderships, at most one of each in a group, so that all hosts have about as
@@ -219,6 +231,11 @@ impl Host {
         self.board.life.stopped()
     }
 
+    fn relieve(&self, host: u64, duty: Duty) -> Call<()> {
+        let down = Vec::new();
+        self.call(Ok(Command::Drain { host, duty, down }))
+    }
+
     fn kind_of<S: StateMachine>(&self) -> Option<&str> {
         let kind = self
             .setup
@@ -235,11 +252,11 @@ impl Host {
         placement: Placement,
         backup: Option<String>,
     ) -> Result<Command, String> {
-        check_name("group", name).and_then(|()| placement.check())?;
+        check_name("group", name).and_then(|()| placement.0.check())?;
         Ok(Command::Create {
             name: name.into(),
             kind: kind.into(),
-            placement,
+            placement: placement.0,
             backup: backup.map(|path| (self.setup.id.value(), path)),
             down: Vec::new(),
         })

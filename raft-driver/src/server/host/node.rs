@@ -300,7 +300,7 @@ impl Node {
         // A leader that has fallen quiet may get no further turn.
         let raft = entry.replica.as_ref().and_then(|it| it.raft());
         let steers = now >= entry.next_steering || raft.is_some_and(|it| it.is_quiet());
-        if steers {
+        if steers && raft.is_some() {
             let interval = Duration::from(self.setup.settings.heartbeat_interval);
             entry.next_steering = now.saturating_add(interval.saturating_div(4));
         }
@@ -316,8 +316,9 @@ impl Node {
             // Every call has to reach the replica, which ends it.
             let handled = mail.drain(..).map(|mail| replica.handle_mail(now, mail));
             handled.fold(Ok(()), Result::and)?;
+            let is_down = |it| it != me && !peers.is_up(it);
             if let Some(group) = group
-                && let Some(made) = replica.steer(now, group, &|it| it != me && !peers.is_up(it))?
+                && let Some(made) = replica.steer(now, turn.link, group, &is_down)?
             {
                 progress.insert(id, (group.epoch, made));
             }

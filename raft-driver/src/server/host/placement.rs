@@ -6,7 +6,7 @@ use super::catalog::MEMBERS_MAX;
 use crate::server::prelude::*;
 
 /// The hosts of a new group. A group has one to five members.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Placement(pub(super) Choice);
 
 /// The order of the variants is stored.
@@ -29,9 +29,11 @@ impl Placement {
     pub fn on(hosts: &[u64]) -> Self {
         Placement(Choice::On(hosts.to_vec()))
     }
+}
 
+impl Choice {
     pub(super) fn check(&self) -> Result<(), String> {
-        let (members, hosts) = match &self.0 {
+        let (members, hosts) = match self {
             Choice::Any(members) => (*members, &[][..]),
             Choice::On(hosts) => (hosts.len(), hosts.as_slice()),
         };

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 
-use super::catalog::{Catalog, Command, Duty};
+use super::catalog::{Catalog, Command, Duty, Group};
 use super::view::{Answer, State};
 use crate::server::call::{Phase, Reply, answer};
 use crate::server::prelude::*;
@@ -44,9 +44,10 @@ fn is_done(command: &Command, catalog: &Catalog) -> Result<bool, Error> {
     };
     Ok(match command {
         Command::Create { name, .. } => group(name)?.is_formed(),
-        Command::Move { name, .. } => group(name)?.is_settled,
+        Command::Move { name, from, to, .. } if from == to => group(name)?.is_settled,
+        Command::Move { name, .. } => group(name).map(|it| it.is_formed() && !it.is_moving())?,
         Command::AddHost(id, _) => catalog.hosts.get(id).is_some_and(|it| it.disk.is_some()),
-        Command::Drain(id, _) => match catalog.hosts.get(id) {
+        Command::Drain { host: id, .. } => match catalog.hosts.get(id) {
             Some(host) if host.duty == Duty::Serving => {
                 return Err(Error::Invalid(format!(
                     "host {id} was added again meanwhile"
@@ -54,7 +55,7 @@ fn is_done(command: &Command, catalog: &Catalog) -> Result<bool, Error> {
             }
             host => host.is_none_or(|it| it.seats == 0),
         },
-        Command::Rebalance => catalog.groups.values().all(|it| it.is_settled),
+        Command::Rebalance => !catalog.groups.values().any(Group::is_moving),
         Command::Destroy(_)
         | Command::Register { .. }
         | Command::Report(_)
@@ -157,12 +158,14 @@ impl Requests {
         }
     }
 
-    /// The next answer for a host. A request that has failed gets none, and comes again.
+    /// The next answer for a host. A request that may yet succeed gets none, and comes again.
     pub(super) fn poll_answer(&mut self) -> Option<((NodeId, u64, u64), Answer)> {
         loop {
             let (name, call) = self.proposed.pop_front_if(|(_, call)| call.is_finished())?;
-            if let Ok(answer) = call.wait() {
-                return Some((name, answer));
+            match call.wait() {
+                Ok(answer) => return Some((name, answer)),
+                Err(error @ Error::TooLarge { .. }) => return Some((name, Err(error.to_string()))),
+                Err(_) => {}
             }
         }
     }

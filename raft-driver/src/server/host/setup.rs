@@ -107,6 +107,19 @@ pub(super) fn check_name(what: &str, name: &str) -> Result<(), String> {
 }
 
 impl Setup {
+    /// The limits that were chosen for the users' commands and states must not stop the catalog.
+    pub(super) fn catalog_settings(&self) -> Settings {
+        let (own, usual) = (&self.settings, Settings::new());
+        Settings {
+            window_bytes: Some(own.window()),
+            command_bytes_max: own.window() / 8,
+            state_bytes_max: None,
+            key_retention: usual.key_retention,
+            call_timeout: usual.call_timeout.max(own.election_timeout_max * 4),
+            ..own.clone()
+        }
+    }
+
     fn states(&self) -> Option<PathBuf> {
         Some(self.directory.as_ref()?.join("states"))
     }

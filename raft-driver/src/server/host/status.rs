@@ -18,7 +18,8 @@ pub struct Status {
     /// Whether the catalog lists it with this directory. If that stays false, call
     /// [`add_host`](super::Host::add_host), and check that most hosts with the catalog are up.
     pub has_joined: bool,
-    /// Whether the cluster's bootstrap has ended.
+    /// Whether the cluster's bootstrap has ended. If the lowest initial host loses its directory
+    /// before that, empty all directories and begin again.
     pub is_formed: bool,
     /// Whether all members of the catalog's own group vote, and none is moving.
     pub is_settled: bool,
@@ -32,10 +33,14 @@ pub struct Status {
     pub hosts: Vec<Peer>,
     /// The groups in the cluster.
     pub groups: usize,
+    /// Those of them that are not [settled](Group::is_settled).
+    pub unsettled: usize,
     /// The groups that have a member here.
     pub replicas: usize,
     /// Those of them that are open and have not stopped. [`groups`](super::Host::groups) has the reasons.
     pub running: usize,
+    /// Those that know a leader. If that stays below `replicas`, some take no calls.
+    pub with_leader: usize,
     /// Those that lead.
     pub leading: usize,
     /// Those that are idle, and cost no time.
@@ -105,6 +110,13 @@ impl Status {
         self.has_joined && self.is_formed && self.stop.is_none()
     }
 
+    /// Whether most hosts with a member of the catalog are up, and the member here is ready.
+    fn is_catalog_ready(&self) -> bool {
+        let members = || self.hosts.iter().filter(|it| it.has_catalog);
+        2 * members().filter(|it| it.is_up).count() > members().count()
+            && self.catalog.as_ref().is_none_or(server::Status::is_ready)
+    }
+
     /// The numbers in the text format of Prometheus, with names that begin with `raft_host_`.
     #[must_use]
     pub fn to_prometheus(&self) -> String {
@@ -114,9 +126,24 @@ impl Status {
                 "Whether the host takes part.",
                 self.is_ready().into(),
             ),
+            (
+                "catalog_ready",
+                "Whether the catalog takes changes.",
+                self.is_catalog_ready().into(),
+            ),
             ("groups", "The groups of the cluster.", self.groups),
+            (
+                "groups_unsettled",
+                "The groups that wait for a member.",
+                self.unsettled,
+            ),
             ("replicas", "The groups with a member here.", self.replicas),
             ("replicas_running", "The members that run.", self.running),
+            (
+                "replicas_with_leader",
+                "The members that know a leader.",
+                self.with_leader,
+            ),
             ("replicas_leading", "The members that lead.", self.leading),
             ("replicas_asleep", "The members that are idle.", self.asleep),
         ];

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use clocks::{Duration, Instant};
-use raft_core::Role;
 
 use super::links::{Flight, GroupLink, Links};
 use crate::network::Link;
@@ -43,8 +42,8 @@ pub(super) struct Entry {
     due: Instant,
     scheduled: Instant,
     flights: Vec<Flight>,
-    /// Whether it is counted as running, as leading and as asleep.
-    counted: [bool; 3],
+    /// Whether it is in each of the table's counts.
+    counted: [bool; 4],
 }
 
 pub(super) struct Table {
@@ -58,8 +57,8 @@ pub(super) struct Table {
     timers: BinaryHeap<Reverse<(Instant, u32)>>,
     /// The seats of the replicas that have stopped since the host last looked.
     pub(super) stopped: Vec<u32>,
-    /// How many replicas run, lead and sleep.
-    pub(super) counts: [usize; 3],
+    /// How many replicas run, lead, sleep and know a leader.
+    pub(super) counts: [usize; 4],
     pub(super) links: Links,
     pub(super) budget: Budget,
     /// The wall clock when the host's clock was zero.
@@ -76,7 +75,7 @@ impl Table {
             ready: VecDeque::new(),
             timers: BinaryHeap::new(),
             stopped: Vec::new(),
-            counts: [0; 3],
+            counts: [0; 4],
             links: Links::default(),
             budget,
             wall: SystemTime::UNIX_EPOCH,
@@ -100,7 +99,7 @@ impl Table {
             due: Instant::MAX,
             scheduled: Instant::MAX,
             flights: Vec::new(),
-            counted: [false; 3],
+            counted: [false; 4],
         };
         self.entries.insert(seat, entry);
         self.seats.insert(group, seat);
@@ -219,7 +218,13 @@ impl Table {
         };
         match entry.replica.take() {
             Some(mut replica) => {
-                replica.halt(&stop, &mut self.frame, &mut self.budget);
+                // The text of `Removed` advises to empty the directory, which has other groups too.
+                let shown = if stop == Stop::Removed {
+                    &Stop::Gone
+                } else {
+                    &stop
+                };
+                replica.halt(shown, &mut self.frame, &mut self.budget);
                 entry.remains.push(replica);
             }
             None => {
@@ -237,11 +242,13 @@ impl Table {
 }
 
 impl Entry {
-    fn count(&mut self, counts: &mut [usize; 3]) {
+    fn count(&mut self, counts: &mut [usize; 4]) {
         let replica = self.replica.as_deref();
-        let role = replica.and_then(Hosted::raft).map(|raft| raft.role());
+        let raft = replica.and_then(Hosted::raft);
+        let leads = raft.is_some_and(|it| it.is_leader());
+        let has_leader = raft.is_some_and(|it| it.leader().is_some());
         let is_asleep = replica.is_some_and(Hosted::is_asleep);
-        let new = [replica.is_some(), role == Some(Role::Leader), is_asleep];
+        let new = [replica.is_some(), leads, is_asleep, has_leader];
         // The catalog's replica is not the user's.
         let new = new.map(|it| it && self.group != super::catalog::CATALOG);
         let old = mem::replace(&mut self.counted, new);

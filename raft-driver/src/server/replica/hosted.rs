@@ -107,7 +107,7 @@ impl Hosted {
             stream,
             began: Duration::ZERO,
             window,
-            steering: Steering::default(),
+            steering: Steering::new(seat),
             was_quiet: false,
             is_asleep: false,
         }))
@@ -172,6 +172,9 @@ impl Hosted {
         frame: &[u8],
     ) -> Result<(), Stop> {
         let now = self.prepare(turn.now);
+        if self.handle_claim(from, frame) {
+            return Ok(());
+        }
         (self.window).make_room(&mut self.replica, frame.len(), turn.budget);
         mem::swap(&mut self.replica.env.frame, turn.frame);
         let handled = self.replica.handle_frame(now, from, frame, turn.link);

@@ -1,13 +1,12 @@
 //! Chooses the hosts of a group: those with the fewest replicas, and as its leader the one of them
 //! that leads the fewest groups.
 
-use super::{Applied, CATALOG, Catalog, Duty, Group, MEMBERS_MAX, unknown_host};
-use crate::server::host::Placement;
+use super::{Applied, CATALOG, Catalog, Duty, Group, MEMBERS_MAX, Seat, unknown_host};
 use crate::server::host::placement::Choice;
 use crate::server::prelude::*;
 
 impl Catalog {
-    pub(super) fn is_serving(&self, host: u64) -> bool {
+    fn is_serving(&self, host: u64) -> bool {
         (self.hosts.get(&host)).is_some_and(|it| it.duty == Duty::Serving && it.disk.is_some())
     }
 
@@ -41,12 +40,12 @@ impl Catalog {
     /// The hosts of a new group, its founder first.
     pub(super) fn place(
         &self,
-        placement: &Placement,
+        placement: &Choice,
         founder: Option<u64>,
         down: &[u64],
     ) -> Result<Vec<u64>, String> {
         placement.check()?;
-        let mut hosts = match &placement.0 {
+        let mut hosts = match placement {
             Choice::On(hosts) => hosts.clone(),
             Choice::Any(members) => {
                 let mut hosts: Vec<u64> = self.by_load().into_iter().map(|it| it.1).collect();
@@ -76,7 +75,15 @@ impl Catalog {
         }
     }
 
-    /// Gives a member a successor, which takes its place in the order of leaders.
+    /// A host that is to get a member of the catalog, which has one on each host up to its limit.
+    pub(super) fn lacks_catalog(&self) -> Option<u64> {
+        let group = (self.groups.get(&CATALOG)).filter(|it| it.seats.len() < MEMBERS_MAX)?;
+        let mut hosts = self.hosts.keys().copied();
+        hosts.find(|host| self.is_serving(*host) && group.seat(*host).is_none())
+    }
+
+    /// Gives a member a successor, which takes its place in the order of leaders. A successor that
+    /// was leaving keeps its seat, so a move can be undone.
     fn replace(&mut self, id: u32, from: u64, to: Option<u64>) -> [u32; 2] {
         self.reseat(id, |catalog, seats| {
             let Some(position) = seats.iter().position(|seat| seat.host == from) else {
@@ -84,35 +91,45 @@ impl Catalog {
             };
             let mut old = seats.remove(position);
             old.is_leaving = true;
-            to.into_iter()
-                .for_each(|to| seats.insert(position, catalog.new_seat(to)));
+            if let Some(to) = to {
+                let leaving = seats.extract_if(.., |seat| seat.host == to).next();
+                let mut new = leaving.unwrap_or_else(|| catalog.new_seat(to));
+                (new.is_leaving, new.is_new) = (false, true);
+                seats.insert(position.min(seats.len()), new);
+            }
             seats.push(old);
         })
     }
 
-    pub(super) fn move_member(&mut self, name: &str, from: u64, to: u64) -> Applied {
+    pub(super) fn move_member(&mut self, name: &str, from: u64, to: u64, down: &[u64]) -> Applied {
         let unknown = || format!("there is no group {name:?}");
         let (id, group) = self.find(name).ok_or_else(unknown)?;
-        let stays = |host| group.seat(host).is_some_and(|seat| !seat.is_leaving);
-        match (stays(from), group.seat(to)) {
+        let is_sound = |it: &&Seat| it.host != from && !it.is_new && !down.contains(&it.host);
+        let others_suffice = 2 * group.seats.iter().filter(is_sound).count() > group.seats.len();
+        match (group.stays(from), group.stays(to)) {
             // It is the same call again.
-            (false, Some(_)) if stays(to) => Ok(Vec::new()),
-            (false, _) => Err(format!("the group {name:?} has no member on host {from}")),
-            (true, Some(_)) if from == to && group.staying().count() < 3 => Err(format!(
-                "the group {name:?} would lose its majority; move the member to another host"
+            (false, true) => Ok(Vec::new()),
+            (false, false) => Err(format!("the group {name:?} has no member on host {from}")),
+            (true, true) if from != to => {
+                Err(format!("the group {name:?} has a member on host {to}"))
+            }
+            (true, true) if !others_suffice => Err(format!(
+                "the group {name:?} could lose its majority; wait until it is settled and its \
+                 hosts are up, or move the member to another host"
             )),
-            (true, Some(_)) if from == to => Ok(self.renew(id, from).into()),
-            (true, Some(_)) => Err(format!("the group {name:?} has a member on host {to}")),
-            (true, None) => {
+            // Its copy must not begin again each time that the call is repeated.
+            (true, true) if group.seat(from).is_some_and(|it| it.is_new) => Ok(Vec::new()),
+            (true, true) => Ok(self.renew(id, from).into()),
+            (true, false) => {
                 self.check_serving(to)?;
-                check_room(group)?;
+                check_move(group, from, to)?;
                 Ok(self.replace(id, from, Some(to)).into())
             }
         }
     }
 
     /// After an error the catalog has to be discarded.
-    pub(super) fn drain(&mut self, host: u64, duty: Duty) -> Applied {
+    pub(super) fn drain(&mut self, host: u64, duty: Duty, down: &[u64]) -> Applied {
         match self.hosts.get_mut(&host) {
             Some(known) => known.duty = duty,
             None if duty == Duty::Removed => return Ok(Vec::new()),
@@ -120,19 +137,22 @@ impl Catalog {
         }
         let mut changed = Vec::new();
         for id in self.groups_on(host) {
-            let stays = |it: &&Group| it.seat(host).is_some_and(|seat| !seat.is_leaving);
-            let Some(group) = self.groups.get(&id).filter(stays) else {
+            let Some(group) = self.groups.get(&id).filter(|it| it.stays(host)) else {
                 continue;
             };
-            check_room(group)?;
-            let mut free = self.by_load().into_iter().map(|(_, host)| host);
-            let to = free.find(|host| group.seat(*host).is_none());
-            // The catalog has as many members as there are hosts, up to its limit.
-            if to.is_none() && (id != CATALOG || group.staying().count() == 1) {
-                let name = &group.name;
-                return Err(format!(
-                    "no other host can take the replica of the group {name:?}; add a host first"
-                ));
+            let free = self.by_load().into_iter().map(|(_, host)| host);
+            let lacks_room = |to: u64| group.is_full() && group.seat(to).is_none();
+            let to = (free.filter(|to| !group.stays(*to)))
+                .min_by_key(|to| (lacks_room(*to), down.contains(to)));
+            match to {
+                Some(to) => check_move(group, host, to)?,
+                None if id == CATALOG && group.staying().count() > 1 => {}
+                None => {
+                    let group = describe(group);
+                    return Err(format!(
+                        "no other host can take the replica of {group}; add a host first"
+                    ));
+                }
             }
             changed.extend(self.replace(id, host, to));
         }
@@ -160,7 +180,7 @@ impl Catalog {
             let Some(mut group) = self.take(id) else {
                 continue;
             };
-            let load = |(_, it): &(usize, &super::Seat)| (it.is_leaving, self.leading(it.host));
+            let load = |(_, it): &(usize, &Seat)| (it.is_leaving, self.leading(it.host));
             let least = group.seats.iter().enumerate().min_by_key(load);
             if let Some((position @ 1.., _)) = least {
                 group.seats.swap(0, position);
@@ -172,12 +192,32 @@ impl Catalog {
     }
 }
 
-fn check_room(group: &Group) -> Result<(), String> {
-    match group.seats.len() < MEMBERS_MAX + 2 {
-        true => Ok(()),
-        false => Err(format!(
-            "too many members of the group {:?} are moving; wait for them",
-            group.name
-        )),
+fn describe(group: &Group) -> String {
+    match group.name.as_str() {
+        "" => "the catalog".into(),
+        name => format!("the group {name:?}"),
+    }
+}
+
+fn check_move(group: &Group, from: u64, to: u64) -> Result<(), String> {
+    let is_founder = group.founder == group.seat(from).map(|it| it.number);
+    // Another host may have another file at that path.
+    if is_founder && group.backup.is_some() {
+        let group = describe(group);
+        Err(format!(
+            "host {from} is restoring {group} from its backup; wait for that, or destroy the group"
+        ))
+    } else if group.is_full() && group.seat(to).is_none() {
+        let leaving = group.seats.iter().filter(|it| it.is_leaving);
+        let (group, hosts) = (
+            describe(group),
+            leaving.map(|it| it.host).collect::<Vec<_>>(),
+        );
+        Err(format!(
+            "too many members of {group} are moving; wait for them, or call `add_host` for one \
+             of the hosts {hosts:?} and move the member back there"
+        ))
+    } else {
+        Ok(())
     }
 }

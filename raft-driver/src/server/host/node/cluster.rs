@@ -23,6 +23,8 @@ use crate::server::replica::hosted::Progress;
 /// syncs, and do not crowd out the groups that have leaders.
 const WAKINGS_MAX: usize = 128;
 const REPORTS_MAX: usize = 4096;
+/// The most that the progress of one group takes in a command.
+const REPORT_BYTES_MAX: usize = 32;
 
 impl Node {
     fn election_max(&self) -> Duration {
@@ -202,7 +204,11 @@ impl Node {
     }
 
     pub(super) fn request(&mut self, mut command: Command, reply: Reply, timeout: Duration) {
-        if let (Command::Create { down, .. }, Some(catalog)) = (&mut command, &self.view.catalog) {
+        if let Command::Create { down, .. }
+        | Command::Move { down, .. }
+        | Command::Drain { down, .. } = &mut command
+            && let Some(catalog) = &self.view.catalog
+        {
             let is_down = |it: &NodeId| *it != self.setup.id && !self.peers.is_up(*it);
             let hosts = catalog.hosts.keys().copied().map(NodeId::new);
             *down = hosts.filter(is_down).map(NodeId::value).collect();
@@ -222,18 +228,19 @@ impl Node {
                 previous,
             });
         }
-        (self.removed).retain(|(id, seat)| catalog.staying_seat(*id, *seat).is_some());
-        if let Some(&(id, seat)) = self.removed.first() {
+        // A seat that is leaving may yet stay.
+        (self.removed).retain(|(id, seat)| self.table.seats.get(id) == Some(seat));
+        let rejoins = |(id, seat): &&(u32, u32)| catalog.may_rejoin(*id, *seat).is_some();
+        if let Some(&(id, seat)) = self.removed.iter().find(rejoins) {
             return Some(Command::Rejoin(id, seat));
         }
         let is_news = |(id, (epoch, progress)): &(u32, (u64, Progress))| {
-            let group = catalog.groups.get(id).filter(|it| it.epoch == *epoch);
-            group.is_some_and(|it| {
-                !it.is_formed() || (*progress == Progress::Settled && !it.is_settled)
-            })
+            (catalog.groups.get(id)).is_some_and(|it| it.is_news(*epoch, *progress))
         };
+        let most =
+            REPORTS_MAX.min(self.setup.catalog_settings().command_bytes_max / REPORT_BYTES_MAX);
         let news = mem::take(&mut self.progress).into_iter().filter(is_news);
-        let news: Vec<_> = (news.take(REPORTS_MAX).map(|(id, it)| (id, it.0, it.1))).collect();
+        let news: Vec<_> = (news.take(most).map(|(id, it)| (id, it.0, it.1))).collect();
         (!news.is_empty()).then_some(Command::Report(news))
     }
 
@@ -299,10 +306,10 @@ impl Node {
                 },
                 is_drained: host.duty != Duty::Serving,
                 has_catalog,
-                replicas: host.seats as usize - usize::from(has_catalog),
+                replicas: (host.seats as usize).saturating_sub(has_catalog.into()),
             }
         });
-        let [running, leading, asleep] = self.table.counts;
+        let [running, leading, asleep, with_leader] = self.table.counts;
         let replica = self.table.of_group(CATALOG);
         *lock(&self.board.status) = Status {
             id: me.value(),
@@ -314,9 +321,11 @@ impl Node {
             catalog: replica.map(|(_, entry)| entry.shared.status()),
             stop: self.board.life.stop(),
             hosts: hosts.collect(),
-            groups: catalog.map_or(0, |it| it.groups.len() - 1),
+            groups: catalog.map_or(0, |it| it.groups.len().saturating_sub(1)),
+            unsettled: catalog.map_or(0, |it| it.unsettled as usize),
             replicas: self.table.seats.len() - usize::from(replica.is_some()),
             running,
+            with_leader,
             leading,
             asleep,
             window_bytes: self.table.budget.used_bytes as u64,

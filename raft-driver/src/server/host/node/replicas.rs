@@ -29,6 +29,7 @@ use crate::server::{Handle, Stop};
 
 /// The calls that a group takes however full the host's queue is.
 const OWN_QUEUE_BYTES: usize = 16 << 10;
+const CATALOG_QUEUE_BYTES: usize = 4 << 20;
 
 const REBUILD: &str = "or replace only this member, with `move_member` from this host to itself";
 
@@ -91,7 +92,11 @@ impl Node {
             let seat = group.as_ref().and_then(|it| it.seat(me));
             let seat = seat.map(|it| it.number);
             match (self.table.seats.get(&id).copied(), seat.zip(group.as_ref())) {
-                (Some(old), Some((new, _))) if old == new => self.waking.push_back((old, None)),
+                (Some(old), Some((new, _))) if old == new => {
+                    // It may be of a second group, and then must not take another call.
+                    (self.table.entries.entry(old)).and_modify(|it| it.next_steering = self.now);
+                    self.waking.push_back((old, None));
+                }
                 (old, new) => {
                     old.into_iter().for_each(|old| self.remove(id, old));
                     new.into_iter()
@@ -149,8 +154,12 @@ impl Node {
         let Some(stream) = self.journal.as_mut().map(|it| it.stream(seat)) else {
             return;
         };
-        let (me, settings) = (self.setup.id, self.setup.settings.clone());
-        let mut shared = Shared::new(me, OWN_QUEUE_BYTES);
+        let (settings, queue_bytes) = match id {
+            CATALOG => (self.setup.catalog_settings(), CATALOG_QUEUE_BYTES),
+            _ => (self.setup.settings.clone(), OWN_QUEUE_BYTES),
+        };
+        let me = self.setup.id;
+        let mut shared = Shared::new(me, queue_bytes);
         shared.hosting = Some(Hosting {
             group: if id == CATALOG {
                 "(catalog)"

@@ -1,57 +1,121 @@
-//! At a leader: brings the group's members and its leadership in line with the hosts' catalog.
+//! Brings the group's members and its leadership in line with the hosts' catalog.
 //!
 //! Each placement has an *epoch*, and is carried out in two revisions of the list of members: first
 //! with the members that leave, and without them once the others have caught up. The list ignores
 //! an earlier revision, so a leader whose host has an old catalog cannot bring back a member that
 //! has deleted its replica.
+//!
+//! Raft knows incarnations, and the catalog seats. A member may still be the incarnation of an earlier
+//! seat, which its host is about to delete. So until the group has settled, each follower sends its
+//! leader a *claim*: the byte 12, and by postcard its incarnation and its seat.
 
 use clocks::Instant;
+use postcard::from_bytes;
 use quorum::NodeId;
-use raft_core::LogIndex;
+use raft_core::{Identity, Incarnation, LogIndex};
 
 use super::Hosted;
+use crate::network::Link;
 use crate::server::Stop;
 use crate::server::call::{Reply, Slot};
 use crate::server::envelope;
-use crate::server::host::catalog::Group;
+use crate::server::host::catalog::{Group, Seat};
 use crate::server::prelude::*;
-use crate::server::replica::membership::{is_settled, voters};
+use crate::server::replica::membership::is_settled;
 use crate::server::roster::Change;
 
-/// What the catalog is to learn of a group.
+/// Begins a claim. Only a runner has another message of this kind.
+const CLAIM: u8 = 12;
+
+/// What the catalog is to learn of a group: a majority of its placement votes, the hosts of the
+/// others are down, and it has no further members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
-pub(crate) enum Progress {
-    /// A majority of the placement votes, and the hosts of the others are down.
-    Formed,
-    /// The voters are exactly those of the placement.
-    Settled,
+pub(crate) struct Progress {
+    /// Raft's id of the group.
+    pub(crate) group: u64,
+    /// All of the placement vote.
+    pub(crate) is_settled: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Steering {
+    seat: u32,
     proposal: Option<Reply>,
-    /// The list's revision, and an index from its entry on. An incarnation that was lost before has
-    /// not acknowledged that index.
+    /// The list's revision, and an index from its entry on, which a member that votes has reached.
     revision: (u64, LogIndex),
     next_transfer: Instant,
+    /// The seats that the other members have claimed.
+    claims: Vec<(Identity, u32)>,
+    next_claim: Instant,
+}
+
+impl Steering {
+    pub(super) fn new(seat: u32) -> Self {
+        Steering {
+            seat,
+            ..Self::default()
+        }
+    }
 }
 
 impl Hosted {
-    /// Takes the next step, before a turn. Returns progress that the catalog does not have yet.
+    /// Says whether the frame is a claim.
+    pub(super) fn handle_claim(&mut self, from: NodeId, frame: &[u8]) -> bool {
+        let Some((&CLAIM, rest)) = frame.split_first() else {
+            return false;
+        };
+        if let (Some(raft), Ok((incarnation, seat))) = (self.replica.raft(), from_bytes(rest)) {
+            let is_member = |it: Identity| raft.members().any(|member| member.identity == it);
+            let (claims, sender) = (
+                &mut self.steering.claims,
+                Identity::new(from, Incarnation::new(incarnation)),
+            );
+            claims.retain(|(it, _)| *it != sender && is_member(*it));
+            claims.extend(is_member(sender).then_some((sender, seat)));
+        }
+        true
+    }
+
+    /// At a follower: tells the leader its seat, once in each heartbeat interval.
+    fn claim(&mut self, link: &mut dyn Link) {
+        let (env, steering) = (&mut self.replica.env, &mut self.steering);
+        if let Some(raft) = self.replica.machine.raft()
+            && let Some(leader) = raft.leader().filter(|_| env.now >= steering.next_claim)
+        {
+            steering.next_claim = env.now.saturating_add(env.heartbeat);
+            let claim = (CLAIM, raft.identity().incarnation.value(), steering.seat);
+            // Postcard can write all numbers.
+            link.send(leader, &postcard::to_stdvec(&claim).unwrap_or_default());
+        }
+    }
+
+    /// Takes the next step, before a turn. Returns progress that the catalog may not have yet.
     pub(crate) fn steer(
         &mut self,
         now: Instant,
+        link: &mut dyn Link,
         group: &Group,
         is_down: &dyn Fn(NodeId) -> bool,
     ) -> Result<Option<Progress>, Stop> {
-        if !self.raft().is_some_and(|raft| raft.is_leader()) {
+        let Some((id, leads)) = self.raft().map(|it| (it.group().value(), it.is_leader())) else {
             return Ok(None);
+        };
+        if group.formed_as.is_some_and(|it| it != id) {
+            return Err(Stop::Removed);
         } else if group.is_settled {
-            self.prepare(now);
-            self.balance(group, is_down)?;
+            self.steering.claims = Vec::new();
+            if leads {
+                self.prepare(now);
+                self.balance(group, is_down)?;
+            }
             return Ok(None);
         }
+        // Followers stay awake too, since their leader may be deleted without notice.
         self.wake(now)?;
+        if !leads {
+            self.claim(link);
+            return Ok(None);
+        }
         let (replica, steering) = (&mut self.replica, &mut self.steering);
         let Some(raft) = replica.machine.raft() else {
             return Ok(None);
@@ -63,31 +127,53 @@ impl Hosted {
             steering.revision = (list.revision, raft.delivered());
         }
         let (me, (revision, index)) = (raft.identity().node, steering.revision);
-        let votes = |node: NodeId| {
-            voters(raft).any(|it| it == node) && (node == me || raft.matched(node) >= Some(index))
+        let votes = |seat: &Seat| {
+            let node = NodeId::new(seat.host);
+            let is_seated = |it: raft_core::Seat| match node == me {
+                true => steering.seat == seat.number,
+                false => {
+                    steering.claims.contains(&(it.identity, seat.number))
+                        && raft.matched(node) >= Some(index)
+                }
+            };
+            let mut voters = raft.members().filter(|it| it.standing.is_in_incoming());
+            voters
+                .find(|it| it.identity.node == node)
+                .is_some_and(is_seated)
         };
-        let is_complete = is_settled(raft) && group.staying().all(votes);
-        let (wide, narrow) = (2 * group.epoch, 2 * group.epoch + 1);
         let hosts: Vec<NodeId> = group.staying().collect();
+        let seats = |is_leaving| {
+            group
+                .seats
+                .iter()
+                .filter(move |it| it.is_leaving == is_leaving)
+        };
+        let (absent, is_away) = (
+            || seats(false).filter(|it| !votes(it)),
+            |it: &Seat| is_down(NodeId::new(it.host)),
+        );
+        let is_enough =
+            is_settled(raft) && 2 * absent().count() < hosts.len() && absent().all(is_away);
+        // A member is not given up for one that is down, unless it is down too and takes the room
+        // of a better one.
+        let may_narrow = is_enough
+            && (absent().all(|it| !it.is_new) || (group.is_full() && seats(true).all(is_away)));
+        let (wide, narrow) = (2 * group.epoch, 2 * group.epoch + 1);
         let (revision, hosts) = match revision {
-            _ if revision < wide && hosts.len() < group.seats.len() => {
-                (wide, group.hosts().collect())
-            }
+            _ if revision < wide && group.is_moving() => (wide, group.hosts().collect()),
             _ if revision < wide => (narrow, hosts),
-            _ if revision == wide && is_complete && hosts.contains(&me) => (narrow, hosts),
-            _ if revision == wide && is_complete => {
+            _ if revision == wide && may_narrow && hosts.contains(&me) => (narrow, hosts),
+            _ if revision == wide && may_narrow => {
                 self.balance(group, is_down)?;
                 return Ok(None);
             }
-            _ if revision != narrow || !is_settled(raft) => return Ok(None),
-            _ if is_complete && raft.members().count() == hosts.len() => {
-                return Ok(Some(Progress::Settled));
-            }
             _ => {
-                let is_formed = !group.is_formed()
-                    && 2 * hosts.iter().filter(|it| votes(**it)).count() > hosts.len()
-                    && hosts.iter().all(|it| votes(*it) || is_down(*it));
-                return Ok(is_formed.then_some(Progress::Formed));
+                let is_narrow = revision == narrow
+                    && raft.members().all(|it| hosts.contains(&it.identity.node));
+                return Ok((is_narrow && is_enough).then(|| Progress {
+                    group: id,
+                    is_settled: absent().next().is_none(),
+                }));
             }
         };
         if steering.proposal.as_ref().is_none_or(|it| it.is_done()) {
