@@ -351,7 +351,8 @@ impl Replica {
         // decides admission, so asking does no harm.
         let is_cut_off = env.silence(env.leader_heard) > env.election_max.saturating_mul(2)
             && self.machine.raft().is_some_and(|raft| !raft.is_leader());
-        self.admission.is_in_doubt = env.format.has_envelopes && is_cut_off;
+        self.admission.is_in_doubt =
+            env.format.has_envelopes && (is_cut_off || self.membership.is_in_doubt);
         let send = &mut |to, message: DriverMessage<'_>| env.send(link, to, message);
         self.admission
             .introduce(&mut self.machine, now, now, send)?;

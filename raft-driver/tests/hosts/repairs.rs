@@ -53,14 +53,20 @@ fn no_member_is_deleted_for_a_new_copy_unless_the_others_are_a_majority() {
 fn the_vote_of_an_old_disk_does_not_settle_the_seat_of_a_new_one() {
     let mut world = with_group(7, &[6, 7]);
     let disk = world.directory(7);
+    // With the longer log, only host 6 can lead.
+    world.kill(7);
+    drop(world.group(6, "a").execute(&push(4, 0)));
+    world.run_for(SECOND);
+    world.kill(6);
     replace_disk(&mut world, 7);
+    world.kill(7);
+    world.restart(6);
+    world.wait(|it| it.host(6).status().unsettled == 1);
     // The old disk votes, and stops again before the catalog has heard of it.
     world.partition(&[6, 7]);
     world.mount(7, disk);
-    while !world.group(6, "a").status().is_leader() {
-        world.restart(7);
-        world.push(6, "a", 4..=4, 0);
-    }
+    world.restart(7);
+    world.assert_holds(6, "a", 1..=4);
     world.run_for(SECOND);
     kill(&mut world, 7);
     world.heal();
@@ -86,6 +92,23 @@ fn a_second_disk_gets_its_seat_back_after_a_third() {
     world.restart(6);
     world.run_for(3 * SECOND);
     world.push(6, "a", 4..=4, 0);
+}
+
+#[test]
+fn an_old_disk_that_hears_its_leader_after_it_was_replaced_asks_for_admission() {
+    let mut world = with_group(7, &[1, 6, 7]);
+    kill(&mut world, 5);
+    drop(world.host(1).move_member("a", 7, 5));
+    let first = world.directory(6);
+    replace_disk(&mut world, 6);
+    world.push(6, "a", 4..=4, 0);
+    world.mount(6, first);
+    world.restart(1);
+    world.push(1, "a", 5..=5, 0);
+    (5..=6).for_each(|id| world.restart(id));
+    world.run_for(SECOND);
+    world.settle();
+    world.assert_holds(6, "a", 1..=5);
 }
 
 #[test]

@@ -49,6 +49,8 @@ pub(super) struct Membership {
     /// What was reported last, so that it is not repeated.
     blocked: Option<(NodeId, ChangeError)>,
     pub(super) is_removed: bool,
+    /// On a host: the leader may take this node for another incarnation, although it is heard.
+    pub(super) is_in_doubt: bool,
 }
 
 fn seat(raft: &Machine, node: NodeId) -> Option<Seat> {

@@ -100,6 +100,11 @@ impl Hosted {
         let Some((id, leads)) = self.raft().map(|it| (it.group().value(), it.is_leader())) else {
             return Ok(None);
         };
+        // An old directory that has got its seat back may have been replaced meanwhile.
+        let (replica, own) = (&mut self.replica, self.steering.seat);
+        replica.membership.is_in_doubt = !leads
+            && (group.seats.iter()).any(|it| it.number == own && it.is_new)
+            && replica.reads.is_behind(&replica.env);
         if group.formed_as.is_some_and(|it| it != id) {
             return Err(Stop::Removed);
         } else if group.is_settled {
