@@ -84,7 +84,7 @@ impl fmt::Display for Error {
             }
             Error::Incomplete => f.write_str(
                 "the change is recorded but not finished; check that the node concerned is running, \
-                 and look at the leader's status",
+                 and look at its status and the leader's",
             ),
         }
     }

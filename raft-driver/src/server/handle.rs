@@ -154,7 +154,8 @@ impl<S: StateMachine> Handle<S> {
     ///
     /// It begins when the node is ready, and the deadline holds only until then. It fails with
     /// [`Error::Unavailable`] when the node is no longer ready, so that a member that is cut off is
-    /// not silent. It counts against [`Settings::queue_bytes_max`], and ends when it is dropped.
+    /// not silent; an election can do that too, so watch again.
+    /// It counts against [`Settings::queue_bytes_max`], and ends when it is dropped.
     #[doc(alias("subscribe", "long_poll", "wait_until"))]
     pub fn watch<R: Send + 'static>(
         &self,

@@ -483,7 +483,7 @@ impl Replica {
                 RaftEvent::Removed => self.membership.is_removed |= self.admission.was_admitted(),
                 RaftEvent::Faulted(fault) => Err(HandleError::Faulted(fault))?,
                 RaftEvent::Dropped { from, reason, .. } => {
-                    tracing::debug!("dropped a message of node {from}: {reason:?}");
+                    self.verifier.handle_dropped(from, reason)?;
                 }
                 _ => self.report.next_review = self.env.now,
             }

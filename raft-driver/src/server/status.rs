@@ -150,7 +150,7 @@ impl fmt::Display for Waiting {
         match self {
             Waiting::Discovery { silent } if silent.is_empty() => f.write_str(
                 "no peer knows a cluster yet; check that all initial members bootstrap with the \
-                 same list",
+                 same list, or restore a backup if every member has lost its directory",
             ),
             Waiting::Discovery { silent } => {
                 write!(

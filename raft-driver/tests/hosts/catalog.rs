@@ -79,6 +79,7 @@ fn wrong_changes_are_refused_with_a_reason() {
         (host.move_member("b", 1, 2), "no group"),
         (host.move_member("a", 1, 2), "has a member on host 2"),
         (host.move_member("a", 1, 9), "`add_host`"),
+        (host.move_member("a", 9, 1), "host 9 is not"),
         (host.add_host(4, "nowhere"), "host:port"),
         (host.drain(3), "add a host first"),
         (world.group(2, "a").remove(1), "move_member"),

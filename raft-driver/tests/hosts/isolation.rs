@@ -126,7 +126,7 @@ fn a_backup_of_a_host_is_restored_under_new_ids() {
     let (host, both) = (world.host(3), Ok(vec!["a".to_owned(), "b".to_owned()]));
     assert_eq!(world.block_on(host.backup(&directory)), both);
     let refused = world.block_on(host.restore(&directory, &Placement::any(3)));
-    assert!(matches!(refused, Err(Error::Invalid(why)) if why.contains("destroy it first")));
+    assert!(matches!(refused, Err(Error::Invalid(why)) if why.contains("or destroy the group")));
 
     let mut new = World::with(4, 1, |it| it);
     for _ in 0..2 {

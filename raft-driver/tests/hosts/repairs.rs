@@ -243,3 +243,25 @@ fn a_group_that_has_lost_its_majority_is_restored_from_its_survivor() {
     (2..=3).for_each(|id| kill(&mut world, id));
     assert!(has_metric(&world, 1, "catalog_ready 0"));
 }
+
+#[test]
+fn a_member_stayed_ready_although_its_leader_had_lost_committed_entries() {
+    let mut world = with_group(3, &[1, 2, 3]);
+    let copy = world.directory(2).fork();
+    world.kill(3);
+    world.push(1, "a", 4..=20, 0);
+    world.partition(&[1]);
+    world.mount(2, copy);
+    world.restart(2);
+    world.restart(3);
+    world.wait(|it| {
+        it.host(3)
+            .group::<Ledger>("a")
+            .is_ok_and(|it| it.status().is_ready())
+    });
+    let group = world.group(1, "a");
+    world.heal();
+    world.wait(|_| group.status().stop.is_some());
+    let stop = group.status().stop.unwrap().to_string();
+    assert!(stop.contains("has lost committed commands"), "{stop}");
+}

@@ -143,7 +143,7 @@ fn a_bad_backup_is_refused_and_the_directory_stays_usable() {
     }
     fs::write(&bad, &bytes).unwrap();
     damage(&bad, bytes.len() as u64 / 2);
-    assert_says(restore(&bad).unwrap_err(), "cannot be restored");
+    assert_says(restore(&bad).unwrap_err(), "use another copy");
     assert_eq!(numbers(&restore(&good).unwrap()), [1, 2, 3]);
 }
 

@@ -14,7 +14,14 @@ use crate::server::storage::{Storage, saver};
 
 /// Says which backup an error is about.
 pub(super) fn within(path: &Path, error: &io::Error) -> io::Error {
-    let why = format!("the backup {path:?} cannot be restored: {error}");
+    let why = match error.get_ref().and_then(|it| it.downcast_ref()) {
+        // Its own text is about a data directory, and advises to empty that.
+        Some(node_io::Error::Damaged { offset, cause, .. }) => {
+            format!("it is damaged at byte {offset}: {cause}; use another copy")
+        }
+        _ => error.to_string(),
+    };
+    let why = format!("the backup {path:?} cannot be restored: {why}");
     io::Error::new(error.kind(), why)
 }
 

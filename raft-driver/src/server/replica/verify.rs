@@ -13,7 +13,7 @@ use std::mem;
 use clocks::Instant;
 use node_io::{Directory as _, file};
 use quorum::NodeId;
-use raft_core::LogIndex;
+use raft_core::{DropReason, LogIndex};
 use serde::{Deserialize, Serialize};
 
 use super::deadlines::Deadlines;
@@ -180,10 +180,27 @@ impl Verifier {
         if !(is_outvoted && self.digested.is_exact) {
             return Ok(());
         }
+        Err(self.mark_diverged(format_args!("at index {index}")))
+    }
+
+    /// A leader contradicts a committed entry only if a member has started from an older copy of its
+    /// directory. This node may then have the only copy of some commands, and its reads are wrong.
+    pub(super) fn handle_dropped(&mut self, from: NodeId, reason: DropReason) -> Result<(), Stop> {
+        tracing::debug!("dropped a message of node {from}: {reason:?}");
+        match reason == DropReason::ConflictBelowCommit {
+            true => Err(self.mark_diverged(format_args!(
+                "since the leader, node {from}, has lost committed commands that this node has applied"
+            ))),
+            false => Ok(()),
+        }
+    }
+
+    /// Makes later starts fail too, and returns the reason to stop.
+    fn mark_diverged(&mut self, cause: impl std::fmt::Display) -> Stop {
         if let Err(error) = file::store(&mut self.storage, DIVERGED, b"") {
             tracing::error!("do not restart this node from its directory: {error}");
         }
-        Err(Stop::State(format!("at index {index}, {}", diverged())))
+        Stop::State(format!("{cause}, {}", diverged()))
     }
 
     /// Ends the calls once no running member is still expected to send its digest.

@@ -107,6 +107,7 @@ impl Catalog {
         let is_sound = |it: &&Seat| it.host != from && !it.is_new && !down.contains(&it.host);
         let others_suffice = 2 * group.seats.iter().filter(is_sound).count() > group.seats.len();
         match (group.stays(from), group.stays(to)) {
+            (false, _) if !self.hosts.contains_key(&from) => Err(unknown_host(from)),
             // It is the same call again.
             (false, true) => Ok(Vec::new()),
             (false, false) => Err(format!("the group {name:?} has no member on host {from}")),
