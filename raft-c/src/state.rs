@@ -51,6 +51,7 @@ pub struct Command {
 impl Command {
     /// `None` if `bytes` is longer than [`COMMAND_BYTES`].
     #[must_use]
+    #[allow(clippy::unnecessary_min_or_max, reason = "the version is 0 by default")]
     pub fn new(bytes: &[u8]) -> Option<Self> {
         let mut command = Self::of_version(bytes, 0)?;
         if const { STATE_VERSION != 0 } {
@@ -109,6 +110,10 @@ impl State {
     /// Checks the two conversions against each other, as soon as there is an old snapshot. Not
     /// inlined, so that the second state takes stack only during this call.
     #[inline(never)]
+    #[allow(
+        clippy::absurd_extreme_comparisons,
+        reason = "the version is 0 by default"
+    )]
     fn can_come_from(&self, version: u8, old: &[u8]) -> bool {
         self.previous()
             .is_none_or(|(previous, Prefix(bytes, len))| {

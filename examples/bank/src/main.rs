@@ -16,7 +16,7 @@ use kv::access::Access;
 use kv::endpoint::Endpoint;
 use kv::protection::{Protection, Trust};
 use kv::protocol::Protocol;
-use kv::settings::{Changes, Settings};
+use kv::settings::{Changes, Settings, Timing};
 use kv::{server, setup};
 use node_io::ClusterId;
 use tokio::runtime::Runtime;
@@ -160,7 +160,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             peers: Vec::new(),
             password: None,
             protection: protection(),
-            drift: None,
+            timing: Timing::DEFAULT,
             max_memory: None,
             metrics: None,
             forwards: false,
