@@ -200,10 +200,10 @@ impl Batch {
 /// Commands with consecutive indexes, and the calls that wait for them.
 #[derive(Clone, Copy)]
 pub(crate) struct Entries<'a> {
-    index: LogIndex,
-    encoded: &'a [u8],
+    pub(super) index: LogIndex,
+    pub(super) encoded: &'a [u8],
     /// It may go on beyond these commands.
-    replies: &'a [(u64, Reply)],
+    pub(super) replies: &'a [(u64, Reply)],
     /// How long a run may take more commands.
     pub(super) time_max: Option<Duration>,
 }

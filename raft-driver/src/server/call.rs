@@ -11,7 +11,7 @@ use std::{fmt, mem};
 
 use super::Error;
 use super::prelude::*;
-use super::sync::{AtomicU64, Mutex, lock};
+use super::sync::{AtomicU64, Mutex, MutexGuard, lock};
 
 /// A call in flight: `.await` it on any executor, or [`wait`](Self::wait) for it.
 ///
@@ -27,11 +27,12 @@ impl<T> Call<T> {
     /// # Errors
     ///
     /// As the method that made the call.
+    #[inline]
     pub fn wait(self) -> Result<T, Error> {
         if self.is_finished()
             && let Receiver::Ready(result) = mem::take(&mut lock(&self.0.inner).receiver)
         {
-            return result;
+            return result.map_err(|error| *error);
         }
         block_on(self)
     }
@@ -49,7 +50,7 @@ impl<T> Future for Call<T> {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let mut inner = lock(&self.0.inner);
         match mem::replace(&mut inner.receiver, Receiver::None) {
-            Receiver::Ready(result) => return Poll::Ready(result),
+            Receiver::Ready(result) => return Poll::Ready(result.map_err(|error| *error)),
             Receiver::Task(waker) if waker.will_wake(context.waker()) => {
                 inner.receiver = Receiver::Task(waker);
             }
@@ -121,7 +122,8 @@ enum Receiver<T> {
     None,
     Task(Waker),
     Callback(Callback<T>),
-    Ready(Result<T, Error>),
+    /// An error is boxed, because it is large, and each call would have to copy that much.
+    Ready(Result<T, Box<Error>>),
 }
 
 struct Inner<T> {
@@ -173,10 +175,12 @@ impl<T> Slot<T> {
     }
 
     /// Only the first result counts.
+    #[inline]
     pub(crate) fn finish(&self, result: Result<T, Error>) {
         self.finish_with(|_| result);
     }
 
+    #[inline]
     fn finish_with(&self, result: impl FnOnce(Phase) -> Result<T, Error>) {
         let mut inner = lock(&self.inner);
         let phase = Phase::from_number(self.phase.swap(Phase::Done as u64, Ordering::AcqRel));
@@ -184,17 +188,26 @@ impl<T> Slot<T> {
             return;
         }
         inner.charge = None;
+        if let Receiver::None = inner.receiver {
+            inner.receiver = Receiver::Ready(result(phase).map_err(Box::new));
+        } else {
+            Self::notify(inner, result(phase));
+        }
+    }
+
+    /// Gives the result to the task or the callback that waits for it, outside the lock.
+    fn notify(mut inner: MutexGuard<'_, Inner<T>>, result: Result<T, Error>) {
         match mem::replace(&mut inner.receiver, Receiver::None) {
             Receiver::Callback(callback) => {
                 drop(inner);
-                callback(result(phase));
+                callback(result);
             }
             Receiver::Task(waker) => {
-                inner.receiver = Receiver::Ready(result(phase));
+                inner.receiver = Receiver::Ready(result.map_err(Box::new));
                 drop(inner);
                 waker.wake();
             }
-            Receiver::None | Receiver::Ready(_) => inner.receiver = Receiver::Ready(result(phase)),
+            Receiver::None | Receiver::Ready(_) => {}
         }
     }
 }

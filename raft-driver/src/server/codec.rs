@@ -14,16 +14,19 @@ use super::prelude::*;
 const DEPTH_MAX: usize = 256;
 
 /// The text may quote a user's data, so it is escaped and cut.
+#[cold]
 fn invalid(error: impl ToString) -> io::Error {
     let text = error.to_string();
     let text: String = text.escape_debug().take(500).collect();
     io::Error::new(ErrorKind::InvalidData, text)
 }
 
+#[inline]
 pub(crate) fn encode(value: &impl Serialize, out: &mut Vec<u8>) -> io::Result<()> {
     rmp_serde::encode::write_named(out, value).map_err(invalid)
 }
 
+#[inline]
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     let mut decoder = rmp_serde::Deserializer::from_read_ref(bytes);
     decoder.set_max_depth(DEPTH_MAX);

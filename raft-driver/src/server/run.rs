@@ -6,7 +6,8 @@
 use std::any::Any;
 use std::time::{Duration, Instant, SystemTime};
 
-use raft_core::GroupId;
+use raft_core::adapter::split_command;
+use raft_core::{GroupId, LogIndex};
 
 use super::applier::Entries;
 use super::call::{Reply, Slot, answer};
@@ -143,19 +144,24 @@ impl<'a> Run<'a, '_> {
         mut context: Context,
         clocks: (u64, u64),
     ) {
-        let mut entries = *self.entries;
-        while let Some((entry, reply, rest)) = entries.split_first()
-            && u64::from(entry.id.term.value()) == context.term
-            && let Some(bytes) = envelope::command_at(entry.payload, clocks)
+        let (mut encoded, mut replies) = (self.entries.encoded, self.entries.replies);
+        while let Some((term, payload, rest)) = split_command(encoded)
+            && u64::from(term.value()) == context.term
+            && let Some(bytes) = envelope::command_at(payload, clocks)
             && let Ok(command) = codec::decode(bytes)
         {
-            (entries, context.index) = (rest, entry.id.index.value());
+            (encoded, context.index) = (rest, context.index + 1);
             let given = state.apply(command, &context);
-            if let Some(reply) = reply {
+            if let [(index, reply), rest @ ..] = replies
+                && *index == context.index
+            {
+                replies = rest;
                 self.reply(reply, context.index, given);
             }
         }
-        (*self.entries, self.clock.index) = (entries, context.index);
+        (self.entries.encoded, self.entries.replies) = (encoded, replies);
+        (self.entries.index, self.clock.index) =
+            (LogIndex::new(context.index).next(), context.index);
     }
 
     #[inline]

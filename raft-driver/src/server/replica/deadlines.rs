@@ -39,7 +39,10 @@ impl Deadlines {
 
     /// Frees the calls at the front that have ended.
     pub(super) fn free_ended(&mut self) {
-        while self.calls.pop_front_if(|(_, it)| it.is_done()).is_some() {}
+        let ended = self.calls.iter().take_while(|(_, it)| it.is_done()).count();
+        if ended > 0 {
+            self.calls.drain(..ended);
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
