@@ -8,7 +8,7 @@ use crate::tools::{self, Context, skip};
 use crate::unit;
 
 /// The harness, and the programs of its columns, which it finds beside itself.
-const PROGRAMS: [&str; 8] = [
+const PROGRAMS: [&str; 9] = [
     "mishaps",
     "mishaps-service",
     "kv",
