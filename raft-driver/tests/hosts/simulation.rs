@@ -381,7 +381,8 @@ impl Run {
                 .filter_map(|it| it.strip_prefix("replica-")?.split_once('.'));
             assert!(owners.map(|it| it.0).collect::<BTreeSet<_>>().len() <= status.replicas + 1);
             assert!(
-                status.journal_bytes <= 3 * LOG_BYTES_MAX && status.window_bytes == 0,
+                status.journal_bytes <= 3 * LOG_BYTES_MAX
+                    && status.window_bytes + status.queued_bytes == 0,
                 "{status:?}"
             );
         }

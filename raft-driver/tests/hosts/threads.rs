@@ -104,6 +104,36 @@ fn threads_that_hang_in_states_are_replaced_and_a_destroyed_state_loses_its_dire
 }
 
 #[test]
+fn an_older_copy_of_a_directory_stops_its_host_and_no_node_takes_it() {
+    let (root, all) = (tempfile::tempdir().unwrap(), addresses(2));
+    let (own, copy) = (root.path().join("2"), root.path().join("copy"));
+    let start = |id| builder(root.path(), id).bootstrap(&all);
+    let (first, second) = (start(1).unwrap(), start(2).unwrap());
+    second
+        .create::<Ledger>("a", Placement::any(2))
+        .wait()
+        .unwrap();
+    drop(second);
+    fs::create_dir(&copy).unwrap();
+    for file in fs::read_dir(&own).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), copy.join(file.file_name())).unwrap();
+    }
+    let second = start(2).unwrap();
+    second
+        .create::<Ledger>("b", Placement::any(2))
+        .wait()
+        .unwrap();
+    drop(second);
+    let node = server::Builder::new("test", 2, &own).bootstrap(&all, Nothing);
+    assert!(node.unwrap_err().to_string().contains("hosts-test"));
+    fs::remove_dir_all(&own).unwrap();
+    fs::rename(&copy, &own).unwrap();
+    let stop = start(2).unwrap().stopped().wait().unwrap();
+    assert!(stop.to_string().contains("older copy"), "{stop}");
+    assert!(start(2).is_err() && first.status().stop.is_none());
+}
+
+#[test]
 fn wrong_settings_and_the_directory_of_a_node_are_refused() {
     let (root, alone) = (tempfile::tempdir().unwrap(), addresses(1));
     let node = server::Builder::new("test", 1, root.path().join("1"));

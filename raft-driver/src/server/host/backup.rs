@@ -1,8 +1,8 @@
 //! Backups of all groups on a host: a directory with a file `GROUP.KIND.backup` for each.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 use std::{fs, io, mem};
 
 use super::{Host, Placement};
@@ -12,7 +12,7 @@ use crate::server::call::{Reply, Slot};
 use crate::server::handle::failed;
 use crate::server::prelude::*;
 use crate::server::shared::{Mail, Request, Shared};
-use crate::server::{Call, Error};
+use crate::server::{Call, Error, Waiting};
 
 const ENDING: &str = ".backup";
 
@@ -44,12 +44,13 @@ impl Tally {
         let mut results = lock(&self.results);
         let error = match result {
             Ok(()) => return results.0.push(name),
-            Err(Error::Backup(why)) => Error::Backup(why),
             Err(Error::Stopped(stop)) => {
                 Error::Invalid(format!("the group {name:?} has stopped: {stop}"))
             }
             Err(error) => error,
         };
+        // The call has room for only one error.
+        tracing::warn!("the backup of the group {name:?} was not written or restored: {error}");
         results.1.get_or_insert(error);
     }
 }
@@ -82,7 +83,13 @@ fn back_up(tally: &Arc<Tally>, mut left: Vec<(String, Request, Arc<Shared>)>, ti
     }
 }
 
-/// The group, the kind and the path of each backup in a directory.
+/// The path of a backup that the catalog names as `LENGTH-TIME PATH`. By those two a repeated call
+/// differs from one for a later backup under the same path.
+pub(super) fn path_of(backup: &str) -> PathBuf {
+    backup.split_once(' ').map_or(backup, |it| it.1).into()
+}
+
+/// The group and the kind of each backup in a directory, and how the catalog names it.
 fn list(directory: &Path) -> io::Result<Vec<(String, String, String)>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(std::path::absolute(directory)?)? {
@@ -91,8 +98,15 @@ fn list(directory: &Path) -> io::Result<Vec<(String, String, String)>> {
             .file_name()
             .and_then(|it| it.to_str()?.strip_suffix(ENDING));
         if let Some((name, kind)) = stem.and_then(|it| it.split_once('.')) {
+            let file = fs::metadata(&path)?;
+            let time = file.modified()?.duration_since(UNIX_EPOCH);
             let path = path.to_str().ok_or(io::ErrorKind::InvalidFilename)?;
-            found.push((name.into(), kind.into(), path.into()));
+            let backup = format!(
+                "{}-{} {path}",
+                file.len(),
+                time.unwrap_or_default().as_nanos()
+            );
+            found.push((name.into(), kind.into(), backup));
         }
     }
     found.sort_unstable();
@@ -102,7 +116,8 @@ fn list(directory: &Path) -> io::Result<Vec<(String, String, String)>> {
 impl Host {
     /// Writes a [backup](crate::server::Handle::backup) of each group that has a member here into an
     /// existing directory, as `GROUP.KIND.backup`, and returns their names. If one fails, the others
-    /// are still written. With more hosts than a group has members, call it on each host.
+    /// are still written. With more hosts than a group has members, call it on each host. It removes
+    /// no file, so a directory that is used again keeps those of destroyed groups.
     ///
     /// **The files are not of one moment.** Each has all that its group had acknowledged before the
     /// call, but a later command may be in one file while an earlier one is missing from another.
@@ -119,6 +134,10 @@ impl Host {
     }
 
     fn back_up_all(&self, directory: &Path, read: fn(Look) -> Request) -> Call<Vec<String>> {
+        // Until then it lists no groups, and an empty backup would look like a success.
+        if !self.status().has_joined {
+            return failed(Error::Unavailable(Waiting::Admission));
+        }
         let (tally, call) = Tally::new();
         let groups = lock(&self.board.groups);
         let formed = groups.iter().rev().filter(|(_, it)| it.is_formed);
@@ -134,7 +153,7 @@ impl Host {
 
     /// Creates a group from each file `GROUP.KIND.backup` in a directory on this machine, and returns
     /// their names. Each gets a new id and a member on this host, so a [`rebalance`](Self::rebalance)
-    /// may follow. A group that exists is an error, unless it has begun with a file of the same path.
+    /// may follow. A group that exists is an error, unless it has begun with the very same file.
     /// If one fails, the others are still created. Keep the files until the call has succeeded.
     pub fn restore(&self, directory: impl AsRef<Path>, placement: &Placement) -> Call<Vec<String>> {
         let (directory, (tally, call)) = (directory.as_ref(), Tally::new());
@@ -146,11 +165,11 @@ impl Host {
             Ok(found) => found,
             Err(why) => return failed(Error::Invalid(format!("{directory:?}: {why}"))),
         };
-        for (name, kind, path) in found {
+        for (name, kind, backup) in found {
             let command = match self.setup.kinds.iter().any(|it| it.name == kind) {
-                true => self.creation(&name, &kind, placement.clone(), Some(path)),
+                true => self.creation(&name, &kind, placement.clone(), Some(backup)),
                 false => Err(format!(
-                    "{path:?} is of a kind that this host does not have"
+                    "the backup of {name:?} is of the kind {kind:?}, which this host does not have"
                 )),
             };
             self.post(command, tally.reply(name, || {}));

@@ -100,15 +100,17 @@ impl Builder {
 
     /// The memory for the newest entries of all groups, beyond 8 KiB for each: 512 MiB by default.
     /// Commands wait while it is used up. It is exceeded by what other hosts' leaders send, and by
-    /// one command, so that groups never wait for each other in a circle.
+    /// one command, so that groups never wait for each other in a circle. Forwarded commands and
+    /// snapshot chunks wait in another eighth of it, or 1 MiB.
     pub const fn memory_bytes_max(mut self, bytes: usize) -> Self {
         self.memory_bytes_max = bytes;
         self
     }
 
-    /// Above this size of all logs together, the longest ones are replaced by snapshots, even if a
-    /// member lags. It is 256 MiB by default, and at least 256 KiB. The journal takes about twice
-    /// the size of the logs on disk, and a start reads it into memory.
+    /// Above this size of all logs together, the longest ones are replaced by snapshots. It is
+    /// 256 MiB by default, and at least 256 KiB. The logs of stopped members do not count, nor does
+    /// one from which a member is catching up, up to four times its state. The journal takes about
+    /// twice the size of the logs on disk, and a start reads up to three times this into memory.
     pub const fn log_bytes_max(mut self, bytes: u64) -> Self {
         self.log_bytes_max = bytes;
         self

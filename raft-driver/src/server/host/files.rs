@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Result;
 use std::sync::{Arc, Mutex};
 
-use node_io::Directory;
+use node_io::{Directory, file};
 
+use crate::data::{LOST, lost_entries};
 use crate::network::lock;
 use crate::server::prelude::*;
 use crate::server::storage::Storage;
@@ -22,6 +23,9 @@ pub(super) struct Files {
 
 impl Files {
     pub(super) fn open(mut directory: Storage) -> Result<Self> {
+        if directory.len(LOST)?.is_some() {
+            return Err(lost_entries());
+        }
         let mut names = BTreeMap::<u32, BTreeSet<String>>::new();
         for file in directory.names()? {
             let parts = file.strip_prefix("replica-");
@@ -33,6 +37,13 @@ impl Files {
         }
         let names = Arc::new(Mutex::new(names));
         Ok(Files { directory, names })
+    }
+
+    /// Keeps the host from starting from this directory again.
+    pub(super) fn note_amnesia(&mut self) {
+        if let Err(error) = file::store(&mut self.directory, LOST, b"") {
+            tracing::error!("do not restart this host from its directory: {error}");
+        }
     }
 
     /// The replicas that have files.
@@ -47,12 +58,15 @@ impl Files {
     /// Removes all files of a replica. What is left is removed at the next start.
     pub(super) fn remove(&self, seat: u32) {
         let mut scoped = Scoped(self.clone(), seat);
-        for name in lock(&self.names).remove(&seat).unwrap_or_default() {
+        let names = lock(&self.names).remove(&seat);
+        for name in names.unwrap_or_default() {
             let _ = scoped.0.directory.remove_gradually(&scoped.path(&name));
         }
     }
 }
 
+/// It writes through clones of the directory, which close their files. Thousands of replicas may be
+/// receiving snapshots, and a process that is out of descriptors cannot write its journal.
 #[derive(Clone)]
 struct Scoped(Files, u32);
 
@@ -100,11 +114,11 @@ impl Directory for Scoped {
         if offset == 0 {
             self.note(name);
         }
-        self.0.directory.write(&self.path(name), offset, bytes)
+        (self.0.directory.clone()).write(&self.path(name), offset, bytes)
     }
 
     fn sync(&mut self, name: &str) -> Result<()> {
-        self.0.directory.sync(&self.path(name))
+        self.0.directory.clone().sync(&self.path(name))
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Result<()> {
@@ -128,5 +142,26 @@ impl Directory for Scoped {
         self.0.directory.remove_gradually(&self.path(name))?;
         self.forget(name);
         Ok(())
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn each_replica_that_received_a_snapshot_kept_a_file_open() {
+        let root = tempfile::tempdir().unwrap();
+        let files = Files::open(Storage::new(node_io::Folder::unlocked(root.path()))).unwrap();
+        let mut replica = files.of(7);
+        replica.write("received", 0, b"one").unwrap();
+        replica.write("received", 3, b"two").unwrap();
+        replica.sync("received").unwrap();
+        let path = fs::canonicalize(root.path().join("replica-7.received")).unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"onetwo");
+        let mut open = fs::read_dir("/proc/self/fd").unwrap().flatten();
+        assert!(!open.any(|it| fs::read_link(it.path()).is_ok_and(|it| it == path)));
     }
 }

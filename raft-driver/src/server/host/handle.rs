@@ -159,7 +159,7 @@ impl Host {
     /// waits, and a move in the other direction undoes it.
     ///
     /// If `from` and `to` are the same, that member is deleted and then copied from the others. That
-    /// cures one that has lost entries or has diverged. It is refused unless the others are a
+    /// cures one that is damaged or has diverged. It is refused unless the others are a
     /// majority that is up and has settled. While the member is copied, the same call only waits.
     pub fn move_member(&self, name: &str, from: u64, to: u64) -> Call<()> {
         let (name, down) = (check_name("group", name).map(|()| name.into()), Vec::new());

@@ -25,6 +25,8 @@ use crate::server::storage::stream::{Location, OVERHEAD_BYTES, Place, Stream, Ta
 
 /// A write examines at least this much of the oldest batches, and twice its own size.
 const CLEANED_BYTES_MIN: u64 = 256 << 10;
+/// A batch takes no more records once it is this long. It has a limit, and is always read whole.
+const FULL_BATCH_BYTES: usize = 8 << 20;
 
 /// A batch that has records which are still needed.
 struct Pin {
@@ -132,7 +134,11 @@ impl Journal {
     }
 
     fn write(&mut self, commit: &mut Commit) -> Result<(), Error> {
+        let mut was_full = false;
         for (id, log) in &mut commit.logs {
+            if self.batch.len() >= FULL_BATCH_BYTES {
+                was_full |= self.append()?;
+            }
             self.take(*id, log);
         }
         for (id, contents, replaces) in commit.records.drain(..) {
@@ -142,6 +148,13 @@ impl Journal {
             self.drop_before(id, u64::MAX);
             self.streams.remove(&id);
         }
+        was_full |= self.append()?;
+        (commit.logs.iter_mut()).for_each(|(_, log)| log.was_full = was_full);
+        Ok(())
+    }
+
+    /// Shrinks the journal, and writes the batch. Says whether that has needed the reserve.
+    fn append(&mut self) -> Result<bool, Error> {
         if let Some((position, offset)) = self.droppable() {
             self.journal.drop_before(position)?;
             self.span.0 = offset;
@@ -150,17 +163,17 @@ impl Journal {
             self.copy_oldest()?;
         }
         if self.pushed.is_empty() {
-            return Ok(());
+            return Ok(false);
         }
         let bytes = stored_bytes(self.batch.len() as u64);
         let mut written = self.journal.append(&mut self.batch);
-        if written.as_ref().is_err_and(Error::is_full) {
-            (commit.logs.iter_mut()).for_each(|(_, log)| log.was_full = true);
+        let was_full = written.as_ref().is_err_and(Error::is_full);
+        if was_full {
             self.journal.release_space();
             written = self.journal.append(&mut self.batch);
         }
         self.note_written(written?, bytes);
-        Ok(())
+        Ok(was_full)
     }
 
     /// Does for a replica's job what it would do with a journal of its own.
@@ -172,7 +185,6 @@ impl Journal {
         if chores.release_space {
             self.journal.release_space();
         }
-        log.was_full = false;
         if let (Some(append), Some(record)) = (&mut log.append, log.batch.records().next()) {
             let number = self.push(id, record.bytes, append.summary.replaces().is_some());
             append.position = Some(Place::Number(number));
@@ -255,7 +267,6 @@ impl Journal {
                     // It is a copy, and a record before it in the batch has replaced it.
                     continue;
                 }
-                table.cached = Default::default();
                 table.locations.push_back(location);
             }
             drop(table);
@@ -281,6 +292,7 @@ impl Journal {
             table.first += 1;
             self.release(location);
         }
+        table.cached.clear();
         let len = table.locations.len();
         table.locations.shrink_to(2 * len);
     }
@@ -293,5 +305,42 @@ impl Journal {
                 self.pins.remove(&location.position);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node_io::testing::{Fault, SimulatedDirectory};
+
+    use super::*;
+
+    fn open(directory: &SimulatedDirectory, log_bytes_max: u64) -> Journal {
+        Journal::open(Storage::new(directory.clone()), log_bytes_max).unwrap()
+    }
+
+    #[test]
+    fn a_batch_was_read_again_for_each_of_its_records() {
+        let directory = SimulatedDirectory::new();
+        let mut journal = open(&directory, 1 << 20);
+        journal.commit.records = (0..9).map(|it| (1, vec![it], false)).collect();
+        journal.run().unwrap();
+        assert_eq!(journal.stream(1).read(3).unwrap(), [3]);
+        directory.inject(0, Fault::PowerCut);
+        assert!(journal.close().is_err());
+        assert!(journal.stream(1).read(2).is_err());
+        assert_eq!(journal.stream(1).read(8).unwrap(), [8]);
+    }
+
+    #[test]
+    fn a_start_kept_a_journal_of_any_length_in_memory() {
+        let directory = SimulatedDirectory::new();
+        let mut journal = open(&directory, 1000);
+        for byte in 0..20 {
+            journal.commit.records.push((1, vec![byte; 1000], false));
+            journal.run().unwrap();
+        }
+        let stream = open(&directory, 1000).stream(1);
+        assert!((1..=3).contains(&stream.table().cached.len()));
+        (0..20).for_each(|it| assert_eq!(stream.read(it.into()).unwrap(), [it; 1000]));
     }
 }

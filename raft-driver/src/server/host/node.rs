@@ -108,8 +108,8 @@ impl Node {
     /// start. The host's clock begins at zero.
     pub(crate) fn open(setup: Arc<Setup>, storage: Storage, seed: u64) -> io::Result<Self> {
         let (settings, mut random) = (&setup.settings, clocks::Jitter::new(seed));
-        let segment_bytes = (setup.log_bytes_max / 16).max(64 << 10);
-        let mut journal = Box::new(Journal::open(storage.clone(), segment_bytes)?);
+        let files = Files::open(storage.clone())?;
+        let mut journal = Box::new(Journal::open(storage, setup.log_bytes_max)?);
         let mut node = Node {
             board: Board::new(Shared::new(setup.id, settings.queue_bytes_max)),
             now: Instant::ZERO,
@@ -117,7 +117,7 @@ impl Node {
                 Self::frame_bytes(&setup),
                 Budget::new(setup.memory_bytes_max),
             ),
-            files: Files::open(storage)?,
+            files,
             queued_bytes: Arc::default(),
             view: View::open(&mut journal, random.next_u64())?,
             usage: journal.usage,
@@ -141,6 +141,7 @@ impl Node {
             random,
             setup,
         };
+        node.check_owner()?;
         node.follow_catalog(Vec::new());
         Ok(node)
     }
@@ -239,7 +240,7 @@ impl Node {
         }
         self.answer_requests(link);
         while let Some(seat) = self.table.stopped.pop() {
-            self.handle_stopped(seat);
+            self.handle_stopped(seat)?;
         }
         self.start_fetches(link);
         self.start_journal();

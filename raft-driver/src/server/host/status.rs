@@ -47,7 +47,9 @@ pub struct Status {
     pub asleep: usize,
     /// What counts against [`memory_bytes_max`](super::Builder::memory_bytes_max).
     pub window_bytes: u64,
-    /// What counts against [`log_bytes_max`](super::Builder::log_bytes_max).
+    /// The commands and snapshot chunks from other hosts that wait for that memory or for the disk.
+    pub queued_bytes: u64,
+    /// The size of all logs. See [`log_bytes_max`](super::Builder::log_bytes_max).
     pub log_bytes: u64,
     /// The size of the journal, which a start has to read.
     pub journal_bytes: u64,
@@ -104,10 +106,12 @@ impl Status {
         }
     }
 
-    /// Whether the host takes part in its cluster, for a readiness probe. Single groups may not be ready.
+    /// Whether the host takes part in its cluster, and [is up](Peer::is_up), for a readiness probe.
+    /// Single groups may not be ready.
     #[must_use]
-    pub const fn is_ready(&self) -> bool {
-        self.has_joined && self.is_formed && self.stop.is_none()
+    pub fn is_ready(&self) -> bool {
+        let is_up = self.hosts.iter().any(|it| it.id == self.id && it.is_up);
+        is_up && self.has_joined && self.is_formed && self.stop.is_none()
     }
 
     /// Whether most hosts with a member of the catalog are up, and the member here is ready.
@@ -150,6 +154,11 @@ impl Status {
         let (written, copied) = (self.journal_written_bytes, self.journal_copied_bytes);
         let sizes = [
             ("window_bytes", "The memory for entries.", self.window_bytes),
+            (
+                "queued_bytes",
+                "Received data that waits.",
+                self.queued_bytes,
+            ),
             ("log_bytes", "The size of all logs.", self.log_bytes),
             (
                 "journal_bytes",

@@ -110,7 +110,7 @@ impl View {
             view.stored_bytes.1 += bytes.len();
             view.handle_written()?;
         }
-        stream.table().cached = VecDeque::new();
+        stream.table().cached.clear();
         view.received = view.catalog.as_ref().map(|it| (it.cluster, it.version));
         Ok(view)
     }

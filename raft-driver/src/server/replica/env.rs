@@ -38,6 +38,8 @@ pub(super) struct Env {
     /// Room for the longest frame. A host of many groups lends its own for each turn.
     pub(super) frame: Vec<u8>,
     pub(super) message: Vec<u8>,
+    /// What a host of many groups lets a queue of forwarded commands or of chunks hold.
+    pub(super) queued_bytes_max: usize,
 }
 
 impl Env {

@@ -16,6 +16,7 @@ use clocks::{Duration, Instant};
 use quorum::NodeId;
 
 use super::Replica;
+use super::env::Env;
 use super::open::{Found, Parts, unusable};
 use crate::network::Link;
 use crate::protocol::Server as _;
@@ -132,14 +133,35 @@ impl Hosted {
         self.is_asleep
     }
 
-    /// The bytes of its records in the journal. It takes time in proportion to their number.
-    pub(crate) fn log_bytes(&self) -> u64 {
-        self.stream
+    /// The bytes of its records in the journal, or zero while a member catches up and needs them.
+    /// Under load that member would otherwise begin again for ever. It takes time in proportion to
+    /// the number of records.
+    pub(crate) fn sheddable_bytes(&self) -> u64 {
+        let (env, store) = (&self.replica.env, &self.replica.store);
+        let bytes = self
+            .stream
             .table()
             .locations
             .iter()
             .map(|it| it.bytes)
-            .sum()
+            .sum();
+        let Some(raft) = self.raft() else {
+            return bytes;
+        };
+        let sent = self
+            .replica
+            .outgoing
+            .snapshots()
+            .map(|name| name.last.index);
+        let on_disk = store.index.start().index..raft.base().index;
+        let heard = Env::followers(raft).filter(|(node, _)| env.is_heard(raft, *node));
+        let behind = (heard.map(|(_, it)| it.matched)).filter(|it| on_disk.contains(it));
+        // As on a node of its own, a much longer log is not worth keeping.
+        let kept_max = store.quota.state_bytes().saturating_mul(4);
+        match behind.chain(sent).next() {
+            Some(_) if bytes <= kept_max => 0,
+            Some(_) | None => bytes,
+        }
     }
 
     /// Precedes each input. Returns the replica's own time.
@@ -179,6 +201,7 @@ impl Hosted {
         mem::swap(&mut self.replica.env.frame, turn.frame);
         let handled = self.replica.handle_frame(now, from, frame, turn.link);
         mem::swap(&mut self.replica.env.frame, turn.frame);
+        self.window.count_queues(&self.replica, turn.budget);
         handled
     }
 
@@ -218,11 +241,27 @@ impl Hosted {
         let served = replica.serve(now, turn.link);
         mem::swap(&mut replica.env.frame, turn.frame);
         served?;
+        self.window.count_queues(replica, turn.budget);
         self.is_asleep = reviews && self.fall_asleep();
         Ok(match self.is_asleep {
-            true => Instant::MAX,
+            true => self.next_verification(),
             false => self.replica.poll_timeout().saturating_add(self.began),
         })
+    }
+
+    /// When a sleeping leader wakes for `verify_interval`. The groups of a host do so at different
+    /// times, up to a quarter of the interval late.
+    fn next_verification(&self) -> Instant {
+        let leads = self.raft().is_some_and(Machine::is_leader);
+        let Some(interval) = self.replica.env.settings.verify_interval.filter(|_| leads) else {
+            return Instant::MAX;
+        };
+        let (interval, last) = (Duration::from(interval), self.replica.verifier.begun.1);
+        let late =
+            (interval.saturating_div(1024)).saturating_mul(u64::from(self.window.seat % 256));
+        let soonest = self.replica.report.next_review;
+        let due = last.saturating_add(interval).saturating_add(late);
+        due.max(soonest).saturating_add(self.began)
     }
 
     /// Frees the buffers, and says whether the status is final and nothing else needs a timer.
@@ -250,6 +289,7 @@ impl Hosted {
             replica.deadlines.trim();
             replica.env.shared.trim();
             replica.env.message = Vec::new();
+            self.stream.table().cached.clear();
         }
         is_idle
     }

@@ -23,6 +23,8 @@ pub(super) struct Incoming {
     receiver: Option<Box<Receiver>>,
     chunks: Vec<Chunk>,
     queued_bytes: usize,
+    /// Of the chunks that the running job has.
+    storing_bytes: usize,
     /// The snapshot that is being received, and the offset of its next chunk.
     expected: Option<(Snapshot, u64)>,
     /// The receipt of the last chunk, while the snapshot is stored and loaded.
@@ -40,12 +42,17 @@ impl Incoming {
             receiver: Some(Box::new(receiver)),
             chunks: Vec::new(),
             queued_bytes: 0,
+            storing_bytes: 0,
             expected: None,
             last: None,
             installed: None,
             backoff: Backoff::default(),
             refusal: None,
         }
+    }
+
+    pub(super) const fn held_bytes(&self) -> usize {
+        self.queued_bytes + self.storing_bytes
     }
 
     /// Whether a snapshot that the log does not cover is being received.
@@ -67,7 +74,8 @@ impl Incoming {
         piece: Piece<'_>,
     ) -> Result<(), Stop> {
         let is_busy = self.last.is_some() || self.installed.is_some();
-        if is_busy || self.queued_bytes >= QUEUED_BYTES_MAX || !self.backoff.is_over(env) {
+        let is_full = self.queued_bytes >= QUEUED_BYTES_MAX.min(env.queued_bytes_max);
+        if is_busy || is_full || !self.backoff.is_over(env) {
             return Ok(());
         }
         let (of, offset, bytes) = (piece.snapshot(), piece.offset(), piece.data().to_vec());
@@ -87,7 +95,8 @@ impl Incoming {
     pub(super) fn start(&mut self, env: &mut Env) {
         let has_work = |it: &mut Box<Receiver>| !self.chunks.is_empty() || it.result.is_some();
         if let Some(mut receiver) = self.receiver.take_if(has_work) {
-            (receiver.chunks, self.queued_bytes) = (mem::take(&mut self.chunks), 0);
+            receiver.chunks = mem::take(&mut self.chunks);
+            self.storing_bytes = mem::take(&mut self.queued_bytes);
             env.start(Work::Receive(receiver));
         }
     }
@@ -98,6 +107,7 @@ impl Incoming {
         raft: &mut Machine,
         receiver: Box<Receiver>,
     ) -> Result<(), Stop> {
+        self.storing_bytes = 0;
         let receiver = self.receiver.insert(receiver);
         let Some(result) = receiver.result.take() else {
             return Ok(());

@@ -397,6 +397,7 @@ impl Replica {
                 jobs: VecDeque::new(),
                 frame: vec![0; if is_hosted { 0 } else { parts.frame_bytes }],
                 message: Vec::new(),
+                queued_bytes_max: usize::MAX,
             },
             deadlines: Deadlines::new(),
             proposals: Proposals::new(seed.rotate_left(32)),

@@ -57,7 +57,7 @@ enum Queued {
 pub(super) struct Proposals {
     queue: VecDeque<Queued>,
     /// Of the forwarded commands in the queue.
-    queued_bytes: usize,
+    pub(super) queued_bytes: usize,
     /// To be put back at the front of the queue, in this order.
     retries: Vec<Proposal>,
     /// Forwarded to the leader of a term and not answered, by their number.
@@ -341,11 +341,12 @@ impl Proposals {
             return;
         }
         let is_sound = !env.format.has_envelopes || Envelope::read(command).is_some();
+        let has_room = self.queued_bytes < QUEUED_BYTES_MAX.min(env.queued_bytes_max);
         let index = match self.forwarded.fate(from, number) {
             None => FORGOTTEN,
             Some(Fate::Answered(index)) => *index,
             Some(Fate::Absent) if !is_sound => REFUSED,
-            Some(fate @ Fate::Absent) if self.queued_bytes < QUEUED_BYTES_MAX => {
+            Some(fate @ Fate::Absent) if has_room => {
                 *fate = Fate::Queued;
                 self.queued_bytes += cost(command);
                 return (self.queue).push_back(Queued::Forwarded(from, number, command.to_vec()));

@@ -45,7 +45,7 @@ pub(super) struct Verifier {
     /// Entries up to here were in the log at the start. They are not acted on again.
     pub(super) replayed: LogIndex,
     /// The entry whose digest was begun last, and when.
-    begun: (LogIndex, Instant),
+    pub(super) begun: (LogIndex, Instant),
     pub(super) digested: Digested,
     /// Calls whose entry is not proposed yet.
     unsent: Vec<Reply>,

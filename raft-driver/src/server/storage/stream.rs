@@ -7,7 +7,7 @@
 //! record of a stream: its number 8 | the number of the stream's oldest record 8 | contents
 //! ```
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use node_io::journal::{Batch, Position};
@@ -81,15 +81,15 @@ pub(crate) struct Location {
     pub(crate) bytes: u64,
 }
 
-/// The records that a stream still needs. Only the host's journal job changes it.
+/// The records that a stream still needs. Only the host's journal job changes where they are.
 #[derive(Default)]
 pub(crate) struct Table {
     /// The number of the first location.
     pub(crate) first: u64,
     pub(crate) locations: VecDeque<Location>,
-    /// The contents of the last records, from the host's start until the replica is open. Reading
-    /// them again would read the records of all other streams in the same batches.
-    pub(crate) cached: VecDeque<Box<[u8]>>,
+    /// Contents by their number, since reading a record reads its whole batch: those that the host's
+    /// start has found until the replica is open, and then the rest of the batch that was read last.
+    pub(crate) cached: BTreeMap<u64, Box<[u8]>>,
 }
 
 impl Table {
@@ -101,11 +101,6 @@ impl Table {
     pub(crate) fn location(&mut self, number: u64) -> Option<&mut Location> {
         let at = usize::try_from(number.checked_sub(self.first)?).ok()?;
         self.locations.get_mut(at)
-    }
-
-    fn cached(&self, number: u64) -> Option<&[u8]> {
-        let back = usize::try_from(self.end().checked_sub(number)?).ok()?;
-        Some(self.cached.get(self.cached.len().checked_sub(back)?)?)
     }
 }
 
@@ -138,7 +133,7 @@ impl Stream {
 
     /// The contents of a record.
     pub(crate) fn read(&self, number: u64) -> Result<Vec<u8>, Error> {
-        if let Some(contents) = self.table().cached(number) {
+        if let Some(contents) = self.table().cached.get(&number) {
             return Ok(contents.to_vec());
         }
         let locate = || self.table().location(number).map(|it| it.position);
@@ -152,8 +147,11 @@ impl Stream {
                 read => read?,
             };
             let own = batch.records().filter(|it| it.stream == self.id);
-            let found = (own.filter_map(|it| split(it.bytes))).find(|it| it.0 == number);
-            return found.map(|it| it.2.to_vec()).ok_or_else(dropped);
+            let rest = (own.filter_map(|it| split(it.bytes))).filter(|it| it.0 >= number);
+            let mut rest: BTreeMap<u64, Box<[u8]>> = rest.map(|it| (it.0, it.2.into())).collect();
+            let found = rest.remove(&number).ok_or_else(dropped)?;
+            self.table().cached = rest;
+            return Ok(found.into());
         }
     }
 }

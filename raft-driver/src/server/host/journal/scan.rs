@@ -11,22 +11,28 @@ use crate::server::prelude::*;
 use crate::server::storage::Storage;
 use crate::server::storage::stream::{Location, OVERHEAD_BYTES, Stream, Table, split};
 
+/// No stream has this many records. The bytes with which a node's record begins are more.
+const NUMBER_MAX: u64 = 1 << 48;
+
 /// The records of one stream so far. A later copy of a record takes the place of an earlier one.
 #[derive(Default)]
 struct Scanned {
     first: u64,
-    records: BTreeMap<u64, (Location, Box<[u8]>)>,
+    records: BTreeMap<u64, (Location, Option<Box<[u8]>>)>,
 }
 
 impl Scanned {
-    fn push(&mut self, position: Position, (number, first, contents): (u64, u64, &[u8])) {
+    /// Keeps the contents if there is `room` for them.
+    fn push(&mut self, position: Position, record: (u64, u64, &[u8]), room: &mut u64) {
+        let (number, first, contents) = record;
         if first > self.first {
             (self.first, self.records) = (first, self.records.split_off(&first));
         }
         if number >= self.first {
             let bytes = contents.len() as u64 + OVERHEAD_BYTES;
-            let record = (Location { position, bytes }, contents.into());
-            self.records.insert(number, record);
+            *room = room.saturating_sub(bytes);
+            let contents = (*room > 0).then(|| contents.into());
+            (self.records).insert(number, (Location { position, bytes }, contents));
         }
     }
 
@@ -39,33 +45,39 @@ impl Scanned {
             }
             table.first = number;
             table.locations.push_front(location);
-            table.cached.push_front(contents);
+            table.cached.extend(contents.map(|it| (number, it)));
         }
         table
     }
 }
 
 impl Journal {
-    /// Opens or creates the journal. The needed records stay in memory until their replicas are open.
+    /// Opens or creates the journal. Unless it is unusually long, its records stay in memory until
+    /// their replicas are open.
     pub(in crate::server::host) fn open(
         storage: Storage,
-        segment_bytes: u64,
+        log_bytes_max: u64,
     ) -> Result<Self, Error> {
         let mut options = Options::new();
-        options.segment_bytes = options.segment_bytes.min(segment_bytes);
+        options.segment_bytes = (log_bytes_max / 16).clamp(64 << 10, options.segment_bytes);
         options.reserve_bytes = options.reserve_bytes.min(options.segment_bytes);
         options.spare_bytes = 8 * options.segment_bytes;
+        let mut room = log_bytes_max.saturating_mul(3);
         let mut scanned = BTreeMap::<u32, Scanned>::new();
         let (mut batches, mut is_foreign) = (BTreeMap::<Position, u64>::new(), false);
         let (journal, _) = node_io::Journal::open(storage, options, |position, record| {
             *batches.entry(position).or_default() += record.bytes.len() as u64 + 8;
-            match split(record.bytes) {
-                Some(parts) => (scanned.entry(record.stream).or_default()).push(position, parts),
+            let parts = split(record.bytes);
+            match parts.filter(|&(number, first, _)| (first..NUMBER_MAX).contains(&number)) {
+                Some(it) => {
+                    (scanned.entry(record.stream).or_default()).push(position, it, &mut room)
+                }
                 None => is_foreign = true,
             }
         })?;
         if is_foreign {
-            return Err(Error::damaged("journal", 0, "it is not that of a host"));
+            let (found, wanted) = ("a single node or another program".into(), "a host".into());
+            return Err(Error::Foreign { found, wanted });
         }
         let mut opened = Journal {
             reader: Arc::new(Mutex::new(journal.clone())),

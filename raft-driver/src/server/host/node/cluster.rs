@@ -329,6 +329,7 @@ impl Node {
             leading,
             asleep,
             window_bytes: self.table.budget.used_bytes as u64,
+            queued_bytes: self.table.budget.queued_bytes as u64,
             log_bytes: self.usage.needed_bytes,
             journal_bytes: self.usage.bytes,
             journal_writes: self.usage.writes,

@@ -6,13 +6,12 @@ use std::mem;
 use std::sync::Arc;
 
 use clocks::Instant;
-use node_io::{Directory as _, file};
 
 use super::{Node, fetched_for};
-use crate::data::LOST;
 use crate::network::{Link, lock};
 use crate::server::applier::{App, Format};
 use crate::server::host::Replica;
+use crate::server::host::backup::path_of;
 use crate::server::host::board::Listing;
 use crate::server::host::catalog::{CATALOG, Catalog, Group};
 use crate::server::host::table::Entry;
@@ -36,6 +35,19 @@ const REBUILD: &str = "or replace only this member, with `move_member` from this
 type MakeState = Box<dyn FnOnce() -> io::Result<(Box<dyn App>, Format)> + Send>;
 
 impl Node {
+    /// Refuses the directory of another host, whose replicas this one would remove. Usually the file
+    /// `identity` does that, but it may be lost.
+    pub(super) fn check_owner(&self) -> Result<(), node_io::Error> {
+        let mut hosts = self.view.catalog.iter().flat_map(|it| &it.hosts);
+        match hosts.find(|(_, host)| host.disk == Some(self.view.disk)) {
+            Some((id, _)) if *id != self.setup.id.value() => Err(node_io::Error::Foreign {
+                found: format!("host {id}"),
+                wanted: format!("host {}", self.setup.id.value()),
+            }),
+            Some(_) | None => Ok(()),
+        }
+    }
+
     /// Removes the data of replicas that the catalog does not have, and that are not in the table.
     fn sweep(&mut self) {
         let streams = self.journal.iter().flat_map(|it| it.stream_ids());
@@ -180,22 +192,19 @@ impl Node {
         let founds = group.founder == Some(seat) && stream.numbers().is_empty();
         let seeds = group.hosts().filter(|host| (*host == me) == founds);
         let listed = seeds.map(|host| (host, String::new())).collect();
-        let backup = group.backup.clone().filter(|_| founds);
-        let (state, mut storage) = (self.state_of(id, seat, group), self.files.of(seat));
+        let backup = group.backup.as_deref().filter(|_| founds).map(path_of);
+        let (state, storage) = (self.state_of(id, seat, group), self.files.of(seat));
         let (frame_bytes, seed) = (Self::frame_bytes(&self.setup), self.random.next_u64());
         let is_real_time = self.setup.directory.is_some();
         let open = move || {
             let open = || {
-                if storage.len(LOST)?.is_some() {
-                    return Err(io::Error::new(ErrorKind::InvalidData, Stop::Amnesia));
-                }
                 let (app, format) = state()?;
                 let parts = Parts {
                     id: me,
                     settings,
                     listed,
                     frame_bytes,
-                    begin: backup.map_or(Begin::Seeds, |path| Begin::Restore(path.into())),
+                    begin: backup.map_or(Begin::Seeds, Begin::Restore),
                     app,
                     format,
                 };
@@ -267,10 +276,15 @@ impl Node {
     }
 
     /// Tells the other hosts, whose quiet members would go on trusting a stopped leader.
-    pub(super) fn handle_stopped(&mut self, seat: u32) {
+    pub(super) fn handle_stopped(&mut self, seat: u32) -> Result<(), Stop> {
         let Some(entry) = self.table.entries.get(&seat) else {
-            return;
+            return Ok(());
         };
+        // The lost writes had the votes and entries of other groups too, which may never notice.
+        if entry.stop == Some(Stop::Amnesia) {
+            self.files.note_amnesia();
+            return Err(Stop::Amnesia);
+        }
         if let Some(stop) = entry.stop.as_ref().filter(|it| **it != Stop::Gone) {
             self.peers.note_stopped(self.now, entry.group);
             (self.removed).extend((*stop == Stop::Removed).then_some((entry.group, seat)));
@@ -281,6 +295,7 @@ impl Node {
             }
         }
         self.clean_up(seat);
+        Ok(())
     }
 
     /// Drops the state of a stopped replica when no task has it, and removes its data if it is gone.
@@ -294,15 +309,12 @@ impl Node {
         }
         let (remains, shared) = (mem::take(&mut entry.remains), Arc::clone(&entry.shared));
         let (files, setup) = (self.files.clone(), Arc::clone(&self.setup));
-        let (is_gone, has_amnesia) = (entry.is_gone, entry.stop == Some(Stop::Amnesia));
+        let is_gone = entry.is_gone;
         entry.away += 1;
         if is_gone {
             self.table.entries.remove(&seat);
         }
         let close = move || {
-            if has_amnesia && let Err(error) = file::store(&mut files.of(seat), LOST, b"") {
-                tracing::error!("do not restart this host before the replica is rebuilt: {error}");
-            }
             Task::discard(remains);
             if is_gone {
                 files.remove(seat);
@@ -314,6 +326,7 @@ impl Node {
     }
 
     /// Makes the replicas with the longest logs drop them, while all logs together are too long.
+    /// Logs that cannot be dropped do not count, or the other groups would save snapshots in vain.
     pub(super) fn shed_logs(&mut self, link: &mut dyn Link) {
         let (bytes_max, entries) = (self.setup.log_bytes_max, &self.table.entries);
         if self.usage.needed_bytes <= bytes_max || self.now < self.timers.shedding {
@@ -321,13 +334,15 @@ impl Node {
         }
         let pause = self.setup.settings.election_timeout_min.into();
         self.timers.shedding = Instant::saturating_add(self.now, pause);
-        let bytes = |(seat, it): (&u32, &Entry)| Some((it.replica.as_ref()?.log_bytes(), *seat));
+        let bytes =
+            |(seat, it): (&u32, &Entry)| Some((it.replica.as_ref()?.sheddable_bytes(), *seat));
         let mut logs: Vec<(u64, u32)> = entries.iter().filter_map(bytes).collect();
+        let total: u64 = logs.iter().map(|(bytes, _)| bytes).sum();
         // A snapshot costs several syncs and a block, which a shorter log is not worth.
         let bytes_min = (bytes_max / 2 / (entries.len() as u64 + 1)).max(4 << 10);
         logs.retain(|(bytes, _)| *bytes >= bytes_min);
         logs.sort_unstable();
-        let mut excess = self.usage.needed_bytes - bytes_max / 4 * 3;
+        let mut excess = total.saturating_sub(bytes_max / 4 * 3);
         while let Some((bytes, seat)) = logs.pop().filter(|_| excess > 0) {
             excess = excess.saturating_sub(bytes);
             self.table.call(seat, (self.now, link), |replica, _| {

@@ -6,8 +6,13 @@
 //! - Only proposals wait for memory. A follower always takes what its leader has admitted, and that
 //!   counts against the proposals on its own host.
 //! - One leader at a time may exceed the budget by one command, until that is committed.
+//!
+//! Forwarded commands and the chunks of snapshots wait outside the windows, in an eighth of the budget
+//! on top. A queue may take as much as it leaves, so those that are stuck never take all. An empty one
+//! always takes a message, and the senders repeat what is dropped.
 
 use std::any::Any;
+use std::mem;
 
 use clocks::Instant;
 use raft_core::LogIndex;
@@ -21,10 +26,13 @@ const BYTES_MIN: usize = 8 << 10;
 const BUSY_BYTES_MAX: usize = 1 << 20;
 /// Covers the protocol's reserve and its two configurations.
 const RESERVED_BYTES: usize = 1 << 10;
+const QUEUED_BYTES_MIN: usize = 1 << 20;
 
 /// The memory of all windows on a host, beyond the smallest size of each.
 pub(crate) struct Budget {
     pub(crate) used_bytes: usize,
+    /// What other hosts have sent, and waits for a window or for the disk.
+    pub(crate) queued_bytes: usize,
     bytes_max: usize,
     /// The replica that exceeds the budget, and the entry that it does so for.
     borrower: Option<(u32, LogIndex)>,
@@ -34,6 +42,7 @@ impl Budget {
     pub(crate) const fn new(bytes_max: usize) -> Self {
         Budget {
             used_bytes: 0,
+            queued_bytes: 0,
             bytes_max,
             borrower: None,
         }
@@ -45,9 +54,11 @@ impl Budget {
 }
 
 pub(super) struct Window {
-    seat: u32,
+    pub(super) seat: u32,
     bytes: usize,
     bytes_max: usize,
+    /// Its part of the budget's.
+    queued_bytes: usize,
     /// The protocol knows `bytes_max`. It does not when it has just been started.
     is_announced: bool,
     /// The longest input since the window was last empty, which bounds the gap in their ring.
@@ -68,6 +79,7 @@ impl Window {
             seat,
             bytes,
             bytes_max,
+            queued_bytes: 0,
             is_announced: false,
             longest: bytes,
             last: Default::default(),
@@ -82,7 +94,15 @@ impl Window {
     pub(super) fn leave(&mut self, budget: &mut Budget) {
         budget.used_bytes -= self.bytes - BYTES_MIN;
         budget.borrower.take_if(|(seat, _)| *seat == self.seat);
+        budget.queued_bytes -= mem::take(&mut self.queued_bytes);
         self.bytes = BYTES_MIN;
+    }
+
+    /// Follows a frame or a turn.
+    pub(super) fn count_queues(&mut self, replica: &Replica, budget: &mut Budget) {
+        let bytes = replica.proposals.queued_bytes + replica.incoming.held_bytes();
+        budget.queued_bytes += bytes;
+        budget.queued_bytes -= mem::replace(&mut self.queued_bytes, bytes);
     }
 
     pub(super) const fn is_smallest(&self) -> bool {
@@ -119,6 +139,8 @@ impl Window {
 
     /// Precedes a frame, which may hold entries.
     pub(super) fn make_room(&mut self, replica: &mut Replica, len: usize, budget: &mut Budget) {
+        let limit = QUEUED_BYTES_MIN.max(budget.bytes_max / 8);
+        replica.env.queued_bytes_max = limit.saturating_sub(budget.queued_bytes).max(1);
         if let Some(raft) = raft_of(&mut replica.machine) {
             let added = if raft.is_leader() { 0 } else { len };
             let bytes = self.size_for(self.bytes, raft.log_bytes(), added);
@@ -143,11 +165,13 @@ impl Window {
         if used == 0 {
             self.longest = 0;
         }
-        let is_repaid = |index| delivered >= index || !raft.is_leader();
-        (budget.borrower).take_if(|(seat, index)| *seat == self.seat && is_repaid(*index));
-
         let waiting = || (replica.proposals.waiting_bytes()).take_while(|_| raft.is_leader());
         let (first, all) = (waiting().next().unwrap_or(0), waiting().sum::<usize>());
+        // The call may have ended before it was proposed, and a state that hangs delivers nothing.
+        let is_repaid = |index| raft.commit() >= index || (last < index && first == 0);
+        (budget.borrower).take_if(|(seat, index)| {
+            *seat == self.seat && (is_repaid(*index) || !raft.is_leader())
+        });
         let all = all.min(self.bytes_max / 4).max(first);
         let mut wanted = self.size_for(self.bytes, used, all);
         if is_cut_often && self.bytes < BUSY_BYTES_MAX.min(self.bytes_max / 2) {
