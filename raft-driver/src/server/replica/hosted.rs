@@ -18,6 +18,7 @@ use quorum::NodeId;
 use super::Replica;
 use super::env::Env;
 use super::open::{Found, Parts, unusable};
+use super::outgoing::SILENCE_MAX;
 use crate::network::Link;
 use crate::protocol::Server as _;
 use crate::server::job::Job;
@@ -145,7 +146,7 @@ impl Hosted {
             .iter()
             .map(|it| it.bytes)
             .sum();
-        let Some(raft) = self.raft() else {
+        let Some(raft) = self.raft().filter(|_| !self.is_asleep) else {
             return bytes;
         };
         let sent = self
@@ -154,7 +155,7 @@ impl Hosted {
             .snapshots()
             .map(|name| name.last.index);
         let on_disk = store.index.start().index..raft.base().index;
-        let heard = Env::followers(raft).filter(|(node, _)| env.is_heard(raft, *node));
+        let heard = Env::followers(raft).filter(|(_, it)| env.since(it.contact) < SILENCE_MAX);
         let behind = (heard.map(|(_, it)| it.matched)).filter(|it| on_disk.contains(it));
         // As on a node of its own, a much longer log is not worth keeping.
         let kept_max = store.quota.state_bytes().saturating_mul(4);

@@ -27,7 +27,7 @@ const CHUNK_BYTES_MAX: usize = 256 << 10;
 const CHUNKS_PER_READ: u64 = 8;
 const LOAN_BYTES_MAX: usize = 4 << 20;
 /// The log is kept for a member that has been silent for less than this.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct Outgoing {
     /// With its task while the result waits to be sent.
