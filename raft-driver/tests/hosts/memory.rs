@@ -23,11 +23,13 @@ fn a_state_that_hung_kept_the_reserve_from_all_groups() {
     world.create(&["hung", "other"], &Placement::any(1));
     let (hung, number) = (world.group(1, "hung"), world.number(1, "hung"));
     world.hang(1, &[number]);
-    // They are more than may wait for a state.
-    let calls = [(); 20].map(|()| hung.execute(&push(1, 250_000)));
-    world.run_for(5 * SECOND);
+    // Once no more may wait for the state, an entry stays in the window.
+    while world.host(1).status().window_bytes == 0 {
+        assert!(world.elapsed() < 60 * SECOND);
+        let _call = hung.execute(&push(1, 250_000));
+        world.run_for(2 * SECOND);
+    }
     world.push(1, "other", 1..=2, 100_000);
-    assert!(!calls[0].is_finished());
 }
 
 #[test]

@@ -173,7 +173,8 @@ impl Window {
             *seat == self.seat && (is_repaid(*index) || !raft.is_leader())
         });
         let all = all.min(self.bytes_max / 4).max(first);
-        let mut wanted = self.size_for(self.bytes, used, all);
+        // Without room for one more it is cut at once, and a new member never counts as caught up.
+        let mut wanted = self.size_for(self.bytes, used, all + first);
         if is_cut_often && self.bytes < BUSY_BYTES_MAX.min(self.bytes_max / 2) {
             wanted = wanted.max(2 * self.bytes);
         }
