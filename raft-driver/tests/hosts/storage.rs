@@ -205,7 +205,7 @@ fn a_later_backup_under_the_same_path_counted_as_restored() {
     world.push(1, "a", 1..=30, 0);
     world.block_on(host.backup(&directory)).unwrap();
     let refused = world.block_on(restore());
-    assert!(matches!(refused, Err(Error::Invalid(why)) if why.contains("destroy it first")));
+    assert!(matches!(refused, Err(Error::Invalid(why)) if why.contains("destroy the group")));
 }
 
 #[test]
