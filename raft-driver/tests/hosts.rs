@@ -5,6 +5,7 @@ mod fixtures;
 mod isolation;
 mod journal;
 mod memory;
+mod overload;
 mod quiet;
 mod repairs;
 mod simulation;

@@ -2,6 +2,7 @@
 
 pub(crate) mod child;
 
+use std::num::NonZeroU64;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -13,7 +14,7 @@ use crate::child::Child;
 use crate::cluster::{free_addresses, wait_until};
 
 const NODES: u64 = 100;
-const IDLE_TIME: Duration = Duration::from_secs(10);
+const IDLE_TIME: Duration = Duration::from_secs(5);
 
 struct Three {
     /// They are killed before the directory is removed.
@@ -60,13 +61,18 @@ impl Three {
         Ok(three)
     }
 
+    const fn are_hosts(&self) -> bool {
+        self.addresses.len() == 3
+    }
+
+    /// The missing ones are the first.
     fn start_missing(&mut self) -> Result<()> {
-        for id in (self.children.len() + 1..=3).map(|it| it.to_string()) {
+        for id in (1..=3 - self.children.len()).rev().map(|it| it.to_string()) {
             let path = self.directory.path().join(&id);
-            let as_host = if self.addresses.len() == 3 { "1" } else { "0" };
+            let as_host = if self.are_hosts() { "1" } else { "0" };
             let mut arguments = vec!["host", path.to_str().context("no UTF-8")?, &id, as_host];
             arguments.extend(self.addresses.iter().map(String::as_str));
-            self.children.push(Child::spawn(&arguments)?);
+            self.children.insert(0, Child::spawn(&arguments)?);
         }
         Ok(())
     }
@@ -80,92 +86,87 @@ impl Three {
         Ok((answer, micros as f64 / 1e6))
     }
 
+    /// Nodes never sleep.
     fn fall_asleep(&mut self, groups: u64) -> Result<()> {
-        for child in &mut self.children {
-            let order = format!("awake {groups}");
+        let (order, are_hosts) = (format!("awake {groups}"), self.are_hosts());
+        for child in self.children.iter_mut().filter(|_| are_hosts) {
             wait_until("groups are awake", || Ok(child.ask::<2>(&order)?[0] == 0))?;
         }
         // For the catalog's own group.
-        thread::sleep(Duration::from_secs(3));
+        thread::sleep(Duration::from_millis(1500));
         Ok(())
     }
 
-    fn idle(&mut self, what: &str, groups: u64) -> Result<()> {
+    fn idle(&mut self, groups: u64) -> Result<()> {
+        self.fall_asleep(groups)?;
         let child = &self.children[1];
         let (time, written) = (processor_time(child)?, child.written_bytes()?);
         thread::sleep(IDLE_TIME);
-        let share = processor_time(child)?
-            .saturating_sub(time)
-            .div_duration_f64(IDLE_TIME);
+        let used = processor_time(child)?.saturating_sub(time);
         println!(
-            "{groups} idle {what}: {:.2} % of a core, {:.1} KB each, {} threads, {} bytes written",
-            100.0 * share,
-            status_of(child, "VmRSS:")? as f64 / groups as f64,
-            status_of(child, "Threads:")?,
+            "  idle: {:.2} % of a core, {:.1} MB, {} bytes written",
+            100.0 * used.div_duration_f64(IDLE_TIME),
+            status_of(child, "VmRSS:")? as f64 * 1024.0 / 1e6,
             child.written_bytes()? - written,
         );
         Ok(())
     }
 
-    fn load(&mut self, what: &str, groups: u64) -> Result<()> {
-        let (before, _) = self.ask("syncs", groups)?;
+    fn load(&mut self, groups: u64) -> Result<()> {
+        let time = |it: &Self| -> Result<Duration> { it.children.iter().map(processor_time).sum() };
+        let (syncs, before) = (self.ask("syncs", groups)?.0, time(self)?);
         let (commands, seconds) = self.ask("load", groups)?;
+        let micros = time(self)?.saturating_sub(before).as_secs_f64() * 1e6 / commands as f64;
         let threads = status_of(&self.children[0], "Threads:")?;
-        let syncs = self.ask("syncs", groups)?.0 - before;
+        let syncs = self.ask("syncs", groups)?.0 - syncs;
         let [commands, syncs] = [commands, syncs].map(|it| it as f64 / seconds);
         println!(
-            "writes over {groups} {what}: {commands:.0} and {syncs:.0} syncs a second, {threads} threads"
+            "  {commands:.0} writes and {syncs:.0} syncs a second, {micros:.1} CPU µs a write, \
+             {threads} threads"
         );
         Ok(())
     }
 
-    fn verify(&mut self, groups: u64) -> Result<()> {
-        let (found, _) = self.ask("sum", groups)?;
-        ensure!(
-            found == self.acknowledged,
-            "{found} of {} commands",
-            self.acknowledged
-        );
+    fn measure(&mut self, groups: u64) -> Result<()> {
+        self.ask("each", groups)?;
+        self.idle(groups)?;
+
+        self.children.clear();
+        let began = Instant::now();
+        self.start_missing()?;
+        self.ask("each", groups)?;
+        println!("  all restart: {:.2} s", began.elapsed().as_secs_f64());
+        self.fall_asleep(groups)?;
+
+        self.load(groups)?;
+        self.fall_asleep(groups)?;
+
+        let began = Instant::now();
+        self.children.remove(0);
+        self.ask("each", groups)?;
+        println!("  one is killed: {:.2} s", began.elapsed().as_secs_f64());
+        self.start_missing()?;
+        let (found, acknowledged) = (self.ask("sum", groups)?.0, self.acknowledged);
+        ensure!(found == acknowledged, "{found} of {acknowledged} commands");
         Ok(())
     }
 }
 
 pub(crate) fn measure(directory: &Path) -> Result<()> {
-    // A quick run takes fewer.
-    let many = std::env::var("GROUPS").map_or(Ok(10_000), |it| it.parse::<u64>());
-    let many = many
-        .ok()
-        .filter(|it| *it >= 10)
-        .context("GROUPS is at least 10")?;
-    let (some, mut hosts) = (many / 10, Three::start(directory, 1)?);
-    hosts.ask("create", some)?;
-    hosts.fall_asleep(some)?;
-    hosts.load("group", 1)?;
-    hosts.load("groups", some)?;
-    hosts.fall_asleep(some)?;
-    hosts.children.pop();
-    let (_, seconds) = hosts.ask("each", some)?;
-    println!("a host is killed: all {some} groups have taken a write after {seconds:.2} s");
-    hosts.start_missing()?;
-
-    let (_, seconds) = hosts.ask("create", many)?;
-    println!("{} more groups are created in {seconds:.1} s", many - some);
-    hosts.ask("each", many)?;
-    hosts.fall_asleep(many)?;
-    hosts.idle("groups", many)?;
-    hosts.children.clear();
-    let began = Instant::now();
-    hosts.start_missing()?;
-    hosts.ask("each", many)?;
-    let seconds = began.elapsed().as_secs_f64();
-    println!("all three restart: all {many} groups have taken a write after {seconds:.2} s");
-    hosts.verify(many)?;
-    drop(hosts);
-
-    let count = NODES.min(some).max(2);
-    let mut nodes = Three::start(directory, count)?;
-    nodes.ask("each", count)?;
-    nodes.idle("nodes", count)?;
-    nodes.load("nodes", count)?;
-    nodes.verify(count)
+    // `GROUPS=1,500` measures only hosts, with these numbers.
+    let chosen = std::env::var("GROUPS").ok();
+    for groups in chosen.as_deref().unwrap_or("1,100,1000,10000").split(',') {
+        let groups = groups.parse::<NonZeroU64>();
+        let groups = groups.context("GROUPS is a list such as 1,500")?.get();
+        let mut hosts = Three::start(directory, 1)?;
+        hosts.ask("create", 1)?;
+        let (_, seconds) = hosts.ask("create", groups)?;
+        println!("hosts with {groups} groups, created in {seconds:.1} s");
+        hosts.measure(groups)?;
+    }
+    if chosen.is_none() {
+        println!("{NODES} nodes in each process");
+        Three::start(directory, NODES)?.measure(NODES)?;
+    }
+    Ok(())
 }

@@ -46,6 +46,7 @@ mod handle;
 mod journal;
 mod links;
 pub(crate) mod node;
+mod pace;
 mod peers;
 mod placement;
 mod pool;

@@ -33,7 +33,6 @@ mod verify;
 
 use std::collections::BTreeMap;
 use std::slice;
-use std::time::SystemTime;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
@@ -136,6 +135,10 @@ impl Replica {
     }
 
     pub(crate) fn poll_timeout(&self) -> Instant {
+        self.first_timer(self.report.next_review)
+    }
+
+    fn first_timer(&self, review: Instant) -> Instant {
         let raft = self.raft();
         let timers = [
             raft.and_then(Machine::poll_timeout),
@@ -143,24 +146,18 @@ impl Replica {
             self.pacing.held_until,
         ];
         // All slower timers are checked in `review`.
-        let first = self.report.next_review.min(self.deadlines.next);
+        let deadline = (self.deadlines.next.as_micros()).saturating_sub_signed(self.env.lag);
+        let first = review.min(Instant::from_micros(deadline));
         timers.into_iter().flatten().fold(first, Instant::min)
-    }
-
-    pub(crate) fn set_wall_clock(&mut self, now: Instant, wall: SystemTime) {
-        let wall = Duration::from(
-            wall.duration_since(SystemTime::UNIX_EPOCH)
-                .unwrap_or_default(),
-        );
-        self.env.wall_offset = wall.as_micros().saturating_sub(now.as_micros());
     }
 
     pub(crate) fn handle_mail(&mut self, now: Instant, mail: Mail) -> Result<(), Stop> {
         self.env.now = now;
+        let real = self.env.real();
         let (request, reply, timeout) = match mail {
             Mail::Call(request, reply, timeout) => (request, reply, timeout),
             Mail::Commands(bundle, timeout) => {
-                (self.deadlines).push(now.saturating_add(timeout.into()), &bundle.calls);
+                (self.deadlines).push(real.saturating_add(timeout.into()), &bundle.calls);
                 self.proposals.push_bundle(bundle);
                 return Ok(());
             }
@@ -171,7 +168,7 @@ impl Replica {
             }
         };
         self.deadlines
-            .push(now.saturating_add(timeout.into()), slice::from_ref(&reply));
+            .push(real.saturating_add(timeout.into()), slice::from_ref(&reply));
         match request {
             Request::Command(bytes) => self.proposals.push(bytes, reply),
             Request::Read(look) => {
@@ -324,7 +321,7 @@ impl Replica {
         if now >= self.report.next_review || self.report.is_stale(self.machine.raft()) {
             self.review(link)?;
         }
-        if now >= self.deadlines.next {
+        if self.env.real() >= self.deadlines.next {
             self.expire();
         }
         if self.raft().is_some() {

@@ -1,6 +1,7 @@
 //! Hosts of many groups in one thread, on virtual time. It does for them what `server::host::runtime`
 //! does.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::IntoFuture;
 use std::io::{self, ErrorKind};
@@ -38,12 +39,14 @@ struct Process {
     hung: (BTreeSet<u32>, Vec<Task>),
     began: u64,
     due: u64,
+    /// When its last turn has ended.
+    busy_until: u64,
     spins: u32,
 }
 
 impl Process {
     fn clock(&self, now: u64) -> Instant {
-        Instant::from_micros(now - self.began)
+        Instant::from_micros(now.max(self.busy_until) - self.began)
     }
 
     fn give_out(&mut self, task: Task, has_run: bool, network: &mut Network) {
@@ -52,7 +55,7 @@ impl Process {
         (self.away).insert((network.now + delay, self.tasks), (task, has_run));
     }
 
-    fn turn(&mut self, network: &mut Network) -> Result<(), Stop> {
+    fn turn(&mut self, network: &mut Network, step: u64) -> Result<(), Stop> {
         while let Some(first) = self
             .away
             .first_entry()
@@ -63,10 +66,12 @@ impl Process {
                 (task, false) => self.give_out(task.run(), true, network),
             }
         }
-        let now = self.clock(network.now);
+        let now = Cell::new(network.now);
         network.is_congested = network.random.happens(network.chaos.congestion);
         self.node.collect();
-        self.node.serve(&|| now, network)?;
+        let clock = || Instant::from_micros(now.replace(now.get() + step) - self.began);
+        self.node.serve(&clock, network)?;
+        self.busy_until = now.get();
         while let Some(task) = self.node.poll_task() {
             let is_hung = task.seat().is_some_and(|it| self.hung.0.contains(&it));
             match is_hung && (task.lane() == Lane::Apply || matches!(task, Task::Open(..))) {
@@ -75,7 +80,7 @@ impl Process {
             }
         }
         let timeout = (self.node.poll_timeout().as_micros()).saturating_add(self.began);
-        self.spins = (self.spins + 1) * u32::from(timeout <= network.now);
+        self.spins = (self.spins + 1) * u32::from(timeout <= network.now && step == 0);
         assert!(self.spins < SPINS_MAX, "{:?} never waits", self.host);
         let task = self.away.first_key_value().map_or(u64::MAX, |it| it.0.0);
         self.due = timeout.min(task).max(network.now + 1);
@@ -117,6 +122,8 @@ pub struct Hosts {
     make: Box<dyn Fn(u64) -> Builder>,
     /// The hosts from 1 to this one bootstrap, and all others join.
     initial: u64,
+    /// The microseconds that pass on a host whenever it reads its clock.
+    steps: BTreeMap<u64, u64>,
 }
 
 impl Hosts {
@@ -130,6 +137,7 @@ impl Hosts {
             network: Network::new(seed),
             make: Box::new(make),
             initial: hosts,
+            steps: BTreeMap::new(),
         };
         (1..=hosts).for_each(|id| all.restart(id));
         all.run_until(|all| (1..=hosts).all(|id| all.host(id).status().is_ready()));
@@ -266,6 +274,7 @@ impl Hosts {
             hung: Default::default(),
             began,
             due: began,
+            busy_until: began,
             spins: 0,
         }));
         Ok(())
@@ -295,6 +304,7 @@ impl Hosts {
             if !process.node.board().fall_asleep() {
                 process.due = network.now;
             }
+            process.due = process.due.max(process.busy_until);
             next = next.min(process.due);
         }
         network.now = next.min(until).max(network.now);
@@ -304,7 +314,7 @@ impl Hosts {
         while let Some(frame) = network.poll() {
             let machine = self.machines.get_mut(&frame.to.value());
             if let Some(process) = machine.and_then(|it| it.process.as_mut()) {
-                (network.sender, process.due) = (frame.to, network.now);
+                (network.sender, process.due) = (frame.to, network.now.max(process.busy_until));
                 let now = process.clock(network.now);
                 (process.node).handle_packet(now, frame.from, &frame.bytes, network);
             }
@@ -313,7 +323,8 @@ impl Hosts {
         for (id, machine) in &mut self.machines {
             if let Some(process) = machine.process.as_mut().filter(|it| it.due <= network.now) {
                 network.sender = NodeId::new(*id);
-                if let Err(stop) = process.turn(network) {
+                let step = self.steps.get(id).copied().unwrap_or(0);
+                if let Err(stop) = process.turn(network, step) {
                     machine.end(stop);
                 }
             }
@@ -333,6 +344,11 @@ impl Hosts {
 
     pub const fn set_chaos(&mut self, chaos: Chaos) {
         self.network.chaos = chaos;
+    }
+
+    /// From now on each turn of a replica on this host takes this long, also after a restart.
+    pub fn set_turn_time(&mut self, id: u64, time: Duration) {
+        self.steps.insert(id, micros(time));
     }
 
     /// The replicas with these numbers are not opened and apply nothing more, and all others go on.

@@ -39,6 +39,8 @@ pub(super) enum Message {
     /// For a member of the catalog's group: the sender's start, a number, and a command.
     Request(u64, u64, Command),
     Answer(u64, u64, Answer),
+    /// How much the sender needs the clocks [to be slowed](super::pace).
+    Slowdown(u8),
 }
 
 pub(super) enum Packet<'a> {

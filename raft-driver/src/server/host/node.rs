@@ -38,7 +38,8 @@ use crate::server::replica::hosted::{Budget, Hosted, Progress, Turn};
 use crate::server::shared::{self, Shared};
 use crate::server::storage::Storage;
 
-/// After this many replicas a turn ends, so that their records are written and frames are read.
+/// After this many replicas, or a quarter of a heartbeat interval, a turn ends, so that their records
+/// are written and frames are read.
 const TURNS_MAX: usize = 256;
 /// For one host, this many jobs read old entries or snapshots at a time, and none begins while its
 /// link has this backlog. So members catch up in turns, and leave room for the other groups.
@@ -55,6 +56,7 @@ struct Fetches {
 pub(crate) struct Node {
     setup: Arc<Setup>,
     board: Arc<Board>,
+    /// By the clock of the groups, which [may be slowed](super::pace). The runtime uses real time.
     now: Instant,
     /// Gives each replica its seed.
     random: clocks::Jitter,
@@ -180,7 +182,7 @@ impl Node {
         let waking = Some(self.timers.waking).filter(|_| !self.waking.is_empty());
         let timers = [waking, self.timers.fetches, self.closing];
         let first = self.table.poll_timeout().min(self.timers.heartbeat);
-        timers.into_iter().flatten().fold(first, Instant::min)
+        (self.table.pace).real_at(timers.into_iter().flatten().fold(first, Instant::min))
     }
 
     pub(crate) fn handle_packet(
@@ -190,7 +192,7 @@ impl Node {
         bytes: &[u8],
         link: &mut dyn Link,
     ) {
-        self.now = now;
+        let now = self.set_time(now);
         let (own, Some((cluster, packet))) = (self.view.cluster(), Packet::read(bytes)) else {
             return;
         };
@@ -214,7 +216,13 @@ impl Node {
 
     /// A long frame is arriving from a host.
     pub(crate) fn handle_contact(&mut self, now: Instant, host: NodeId) {
+        let now = self.set_time(now);
         self.peers.note_heard(now, host);
+    }
+
+    fn set_time(&mut self, real: Instant) -> Instant {
+        self.now = self.table.pace.read(real);
+        self.now
     }
 
     /// Takes the mail. Call it before [`serve`](Self::serve), and read the clock in between: a command
@@ -229,13 +237,23 @@ impl Node {
         clock: &dyn Fn() -> Instant,
         link: &mut dyn Link,
     ) -> Result<(), Stop> {
-        self.now = clock();
+        self.set_time(clock());
         self.handle_mail(link)?;
         self.serve_cluster(link);
         self.table.handle_timeout(self.now);
+        self.set_time(clock());
+        let interval = Duration::from(self.setup.settings.heartbeat_interval);
+        let until = self
+            .table
+            .pace
+            .real()
+            .saturating_add(interval.saturating_div(4));
         for _ in 0..self.table.ready_len().min(TURNS_MAX) {
             if let Some(seat) = self.table.poll_ready() {
                 self.serve_replica(seat, clock, link);
+            }
+            if self.table.pace.real() >= until {
+                break;
             }
         }
         self.answer_requests(link);
@@ -291,11 +309,12 @@ impl Node {
             return;
         };
         let (id, mut has_more) = (entry.group, false);
-        if mem::take(&mut entry.has_mail) {
+        let (has_mail, writes) = (mem::take(&mut entry.has_mail), self.commit.logs.len());
+        if has_mail {
             entry.shared.collect(&mut self.replica_mail);
             has_more = !entry.shared.fall_asleep();
             // A command must not get a time from before its call, since leases count from it.
-            self.now = clock();
+            self.now = self.table.pace.read(clock());
         }
         let now = self.now;
         // A leader that has fallen quiet may get no further turn.
@@ -340,6 +359,11 @@ impl Node {
         if has_more && let Some(entry) = self.table.schedule(seat) {
             entry.has_mail = true;
         }
+        let ended = clock();
+        if !has_mail && jobs.is_empty() && self.commit.logs.len() == writes {
+            self.table.pace.note_turn(ended);
+        }
+        self.set_time(ended);
         for job in jobs {
             (self.table.entries.entry(seat)).and_modify(|entry| entry.away += 1);
             match fetched_for(&job) {

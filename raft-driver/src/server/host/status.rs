@@ -45,6 +45,9 @@ pub struct Status {
     pub leading: usize,
     /// Those that are idle, and cost no time.
     pub asleep: usize,
+    /// How many times longer than in the settings heartbeats and elections take, from 1 to 64. It is
+    /// above 1 while some host has more members awake than it could otherwise keep up with.
+    pub slowdown: usize,
     /// What counts against [`memory_bytes_max`](super::Builder::memory_bytes_max).
     pub window_bytes: u64,
     /// The commands and snapshot chunks from other hosts that wait for that memory or for the disk.
@@ -102,6 +105,7 @@ impl Status {
     pub(super) fn new(id: u64) -> Self {
         Status {
             id,
+            slowdown: 1,
             ..Self::default()
         }
     }
@@ -150,6 +154,7 @@ impl Status {
             ),
             ("replicas_leading", "The members that lead.", self.leading),
             ("replicas_asleep", "The members that are idle.", self.asleep),
+            ("slowdown", "The factor of all timeouts.", self.slowdown),
         ];
         let (written, copied) = (self.journal_written_bytes, self.journal_copied_bytes);
         let sizes = [

@@ -14,6 +14,7 @@ use std::time::SystemTime;
 use clocks::{Duration, Instant};
 
 use super::links::{Flight, GroupLink, Links};
+use super::pace::Pace;
 use crate::network::Link;
 use crate::server::prelude::*;
 use crate::server::replica::hosted::{Budget, Hosted, Turn};
@@ -61,7 +62,8 @@ pub(super) struct Table {
     pub(super) counts: [usize; 4],
     pub(super) links: Links,
     pub(super) budget: Budget,
-    /// The wall clock when the host's clock was zero.
+    pub(super) pace: Pace,
+    /// The wall clock when the host started.
     pub(super) wall: SystemTime,
     frame: Vec<u8>,
 }
@@ -78,13 +80,14 @@ impl Table {
             counts: [0; 4],
             links: Links::default(),
             budget,
+            pace: Pace::new(),
             wall: SystemTime::UNIX_EPOCH,
             frame: vec![0; frame_bytes],
         }
     }
 
     /// Adds a replica whose first task is to open it.
-    pub(super) fn insert(&mut self, now: Instant, seat: u32, group: u32, shared: Arc<Shared>) {
+    pub(super) fn insert(&mut self, seat: u32, group: u32, shared: Arc<Shared>) {
         let entry = Entry {
             group,
             shared,
@@ -103,13 +106,13 @@ impl Table {
         };
         self.entries.insert(seat, entry);
         self.seats.insert(group, seat);
-        self.opening.insert(seat, now);
+        self.opening.insert(seat, self.pace.real());
     }
 
     /// A replica that is not open does not know when its calls came. So once opening it has taken
     /// longer than a call's timeout, that call fails.
-    pub(super) fn expire_early_calls(&self, now: Instant) {
-        let error = Error::Unavailable(Waiting::CatchingUp);
+    pub(super) fn expire_early_calls(&self) {
+        let (now, error) = (self.pace.real(), Error::Unavailable(Waiting::CatchingUp));
         for (seat, since) in &self.opening {
             if let Some(entry) = self.entries.get(seat) {
                 (entry.shared).fail_waiting(&error, now.saturating_since(*since).into());
@@ -184,6 +187,7 @@ impl Table {
     ) -> Option<(T, bool)> {
         let entry = self.entries.get_mut(&seat)?;
         let replica = entry.replica.as_mut()?;
+        replica.set_lag(self.pace.lag());
         let mut link = GroupLink {
             link,
             links: &mut self.links,

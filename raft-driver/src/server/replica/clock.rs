@@ -4,9 +4,12 @@
 //! commands had been stamped by then. So its first stamp is at most the time since the command before,
 //! whichever leader accepted that, and the clocks of two nodes are never compared.
 
-use clocks::Instant;
+use std::time::SystemTime;
+
+use clocks::{Duration, Instant};
 use raft_core::{EntryId, Term};
 
+use super::Replica;
 use super::env::Env;
 use crate::server::Machine;
 
@@ -31,7 +34,17 @@ impl LeaderClock {
 
     /// The wall clock and the monotonic clock for a command, in microseconds.
     pub(super) const fn stamps(&self, env: &Env) -> (u64, u64) {
-        let wall = env.now.as_micros().saturating_add(env.wall_offset);
-        (wall, env.since(self.origin.1).as_micros())
+        let wall = env.real().as_micros().saturating_add(env.wall_offset);
+        (wall, env.real().saturating_since(self.origin.1).as_micros())
+    }
+}
+
+impl Replica {
+    pub(crate) fn set_wall_clock(&mut self, now: Instant, wall: SystemTime) {
+        let wall = Duration::from(
+            wall.duration_since(SystemTime::UNIX_EPOCH)
+                .unwrap_or_default(),
+        );
+        self.env.wall_offset = wall.as_micros().saturating_sub(now.as_micros());
     }
 }

@@ -99,7 +99,7 @@ impl Replica {
         let waiting = self.waiting().unwrap_or(Waiting::Backlog);
         let expired = self
             .deadlines
-            .expire(self.env.now, &Error::Unavailable(waiting));
+            .expire(self.env.real(), &Error::Unavailable(waiting));
         if expired > 0 {
             self.env.counters.calls_timed_out += expired;
             self.proposals.purge();

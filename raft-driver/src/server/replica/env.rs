@@ -20,7 +20,9 @@ use crate::server::{Counters, Error, Event, Settings};
 
 pub(super) struct Env {
     pub(super) now: Instant,
-    /// The offset of the wall clock from `now`, in microseconds.
+    /// On a host of many groups: the microseconds by which `now` is behind [real](Self::real) time.
+    pub(super) lag: i64,
+    /// The offset of the wall clock from real time, in microseconds.
     pub(super) wall_offset: u64,
     /// When the last frame of the leader arrived.
     pub(super) leader_heard: Instant,
@@ -60,6 +62,11 @@ impl Env {
 
     pub(super) const fn since(&self, earlier: Instant) -> Duration {
         self.now.saturating_since(earlier)
+    }
+
+    /// The time for deadlines and for the clocks of commands.
+    pub(super) const fn real(&self) -> Instant {
+        Instant::from_micros(self.now.as_micros().saturating_add_signed(self.lag))
     }
 
     pub(super) const fn is_hosted(&self) -> bool {

@@ -4,6 +4,7 @@
 //! A sleeping replica has no timer, no review and no buffers. It watches no member, so its host has
 //! to [wake](Hosted::wake) it when another host fails or returns.
 
+mod clock;
 mod placement;
 mod window;
 
@@ -19,6 +20,7 @@ use super::Replica;
 use super::env::Env;
 use super::open::{Found, Parts, unusable};
 use super::outgoing::SILENCE_MAX;
+use super::report::REVIEW_INTERVAL_MAX;
 use crate::network::Link;
 use crate::protocol::Server as _;
 use crate::server::job::Job;
@@ -28,6 +30,7 @@ use crate::server::storage::Storage;
 use crate::server::storage::index::{Index, Summary};
 use crate::server::storage::stream::{OVERHEAD_BYTES, Place, Records, Stream};
 use crate::server::{Machine, Stop};
+use clock::Clock;
 pub(crate) use placement::Progress;
 use placement::Steering;
 pub(crate) use window::Budget;
@@ -37,7 +40,7 @@ use window::Window;
 pub(crate) struct Turn<'a> {
     /// By the host's clock.
     pub(crate) now: Instant,
-    /// The wall clock when the host's clock was zero.
+    /// The wall clock when the host started.
     pub(crate) wall: SystemTime,
     pub(crate) link: &'a mut dyn Link,
     pub(crate) frame: &'a mut Vec<u8>,
@@ -47,8 +50,9 @@ pub(crate) struct Turn<'a> {
 pub(crate) struct Hosted {
     replica: Replica,
     stream: Stream,
-    /// The host's clock when the replica's began.
-    began: Duration,
+    clock: Clock,
+    /// After a restart, until its first record is written: whether it is the one that is to lead.
+    is_first: Option<bool>,
     window: Window,
     steering: Steering,
     was_quiet: bool,
@@ -107,7 +111,8 @@ impl Hosted {
         Ok(Box::new(Hosted {
             replica,
             stream,
-            began: Duration::ZERO,
+            clock: Clock::default(),
+            is_first: None,
             window,
             steering: Steering::new(seat),
             was_quiet: false,
@@ -120,14 +125,29 @@ impl Hosted {
         self.replica.limit_run_time();
     }
 
+    /// Before the first turn: names the member that is to lead.
+    pub(crate) fn prefer(&mut self, first: Option<NodeId>) {
+        let raft = self.replica.raft().filter(|raft| raft.is_voter());
+        self.is_first = raft.zip(first).map(|(raft, it)| raft.identity().node == it);
+    }
+
+    /// Precedes each use: says how far the host's clock is behind real time.
+    pub(crate) const fn set_lag(&mut self, lag: Duration) {
+        self.clock.host_lag = lag;
+    }
+
     /// Starts the replica's clock.
-    pub(crate) fn begin(&mut self, now: Instant, budget: &mut Budget) {
-        self.began = now.saturating_since(Instant::ZERO);
+    pub(crate) fn begin(&mut self, now: Instant, lag: Duration, budget: &mut Budget) {
+        self.clock.begin(now, lag);
         self.window.enter(budget);
     }
 
     pub(crate) fn raft(&self) -> Option<&Machine> {
         self.replica.raft()
+    }
+
+    pub(crate) fn has_applied_all(&self) -> bool {
+        self.replica.has_applied_all()
     }
 
     pub(crate) const fn is_asleep(&self) -> bool {
@@ -167,7 +187,8 @@ impl Hosted {
 
     /// Precedes each input. Returns the replica's own time.
     fn prepare(&mut self, now: Instant) -> Instant {
-        let (now, replica) = (now.saturating_sub(self.began), &mut self.replica);
+        self.replica.env.lag = self.clock.lag(now);
+        let (now, replica) = (self.clock.read(now), &mut self.replica);
         let is_quiet = replica.raft().is_some_and(Machine::is_quiet);
         if let Some((from, until)) = replica.env.quiet.as_mut().filter(|_| is_quiet) {
             (*from, *until) = (if self.was_quiet { *from } else { now }, now);
@@ -196,6 +217,12 @@ impl Hosted {
     ) -> Result<(), Stop> {
         let now = self.prepare(turn.now);
         if self.handle_claim(from, frame) {
+            return Ok(());
+        }
+        // A candidate asks again unless it is refused, and in a moment this member would not refuse.
+        let is_early = self.is_first.is_some()
+            && now < Instant::ZERO.saturating_add(self.replica.env.election_min);
+        if is_early && self.raft().is_some_and(|raft| raft.is_campaign(frame)) {
             return Ok(());
         }
         (self.window).make_room(&mut self.replica, frame.len(), turn.budget);
@@ -229,7 +256,7 @@ impl Hosted {
     /// Does all pending work, and returns when the next turn is due, by the host's clock.
     pub(crate) fn serve(&mut self, turn: Turn<'_>) -> Result<Instant, Stop> {
         let (now, replica) = (self.prepare(turn.now), &mut self.replica);
-        let wall = turn.wall.checked_add(self.began.into());
+        let wall = turn.wall.checked_add(self.clock.began.into());
         replica.set_wall_clock(Instant::ZERO, wall.unwrap_or(turn.wall));
         let reviews = now >= replica.report.next_review;
         if reviews {
@@ -245,14 +272,14 @@ impl Hosted {
         self.window.count_queues(replica, turn.budget);
         self.is_asleep = reviews && self.fall_asleep();
         Ok(match self.is_asleep {
-            true => self.next_verification(),
-            false => self.replica.poll_timeout().saturating_add(self.began),
+            true => self.next_verification(turn.now),
+            false => self.next_turn(turn.now),
         })
     }
 
     /// When a sleeping leader wakes for `verify_interval`. The groups of a host do so at different
     /// times, up to a quarter of the interval late.
-    fn next_verification(&self) -> Instant {
+    fn next_verification(&self, now: Instant) -> Instant {
         let leads = self.raft().is_some_and(Machine::is_leader);
         let Some(interval) = self.replica.env.settings.verify_interval.filter(|_| leads) else {
             return Instant::MAX;
@@ -262,7 +289,24 @@ impl Hosted {
             (interval.saturating_div(1024)).saturating_mul(u64::from(self.window.seat % 256));
         let soonest = self.replica.report.next_review;
         let due = last.saturating_add(interval).saturating_add(late);
-        due.max(soonest).saturating_add(self.began)
+        self.clock.host_at(now, due.max(soonest))
+    }
+
+    fn next_turn(&mut self, now: Instant) -> Instant {
+        let (replica, env) = (&self.replica, &self.replica.env);
+        let led = replica.raft().filter(|raft| raft.leader().is_some());
+        match self.is_first.take_if(|_| replica.store.log.is_some()) {
+            _ if led.is_some() => self.clock.end_pause(now),
+            Some(true) => self.clock.skip(now, env.election_max, Duration::ZERO),
+            Some(false) => self.clock.skip(now, env.election_min, env.election_min),
+            None => {}
+        }
+        // The regular review takes no turn of its own if one for a heartbeat comes soon.
+        let mut review = replica.report.next_review;
+        if review > env.now && led.is_some_and(|raft| !raft.is_quiet()) {
+            review = review.saturating_add(env.heartbeat.min(REVIEW_INTERVAL_MAX));
+        }
+        self.clock.host_at(now, replica.first_timer(review))
     }
 
     /// Frees the buffers, and says whether the status is final and nothing else needs a timer.

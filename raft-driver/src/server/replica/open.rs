@@ -383,6 +383,7 @@ impl Replica {
             machine,
             env: Env {
                 now,
+                lag: 0,
                 wall_offset: 0,
                 leader_heard: now,
                 quiet: is_hosted.then_some((now, now)),

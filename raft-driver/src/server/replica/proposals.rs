@@ -121,7 +121,7 @@ impl Proposals {
         link: &mut dyn Link,
         is_open: bool,
     ) -> bool {
-        self.clock.observe(env.now, raft);
+        self.clock.observe(env.real(), raft);
         while let Some(proposal) = self.retries.pop() {
             self.queue.push_front(Queued::Local(proposal));
         }

@@ -16,7 +16,7 @@ use crate::server::prelude::*;
 use crate::server::{Event, MemberStatus, Status, Waiting};
 
 /// Newcomers ask in the review, so it is at least this frequent.
-const REVIEW_INTERVAL_MAX: Duration = Duration::from_millis(100);
+pub(super) const REVIEW_INTERVAL_MAX: Duration = Duration::from_millis(100);
 /// A seed that has sent nothing for four election timeouts, and for this long, is called silent.
 const SEED_SILENCE_MIN: Duration = Duration::from_secs(2);
 

@@ -31,6 +31,11 @@ impl Node {
         self.setup.settings.election_timeout_max.into()
     }
 
+    /// The real time after which a request is repeated.
+    fn request_pause(&self) -> Duration {
+        (self.election_max()).saturating_mul(self.table.pace.slowdown.into())
+    }
+
     fn is_unfit(&self) -> bool {
         let waited = self.now.saturating_since(self.timers.journal);
         let is_stalled =
@@ -77,6 +82,10 @@ impl Node {
                     self.timers.pull = self.now;
                 }
             }
+            Message::Slowdown(slowdown) => {
+                let until = self.now.saturating_add(self.election_max());
+                self.table.pace.handle_slowdown(from, slowdown, until);
+            }
             Message::Request(..) if cluster.is_none() => {}
             Message::Request(start, number, command) => {
                 self.requests.propose(from, start, number, &command);
@@ -93,6 +102,7 @@ impl Node {
 
     /// There is evidence that a host's process has ended. Call it after that host's last packets.
     pub(crate) fn handle_peer_down(&mut self, now: clocks::Instant, host: NodeId) {
+        let now = self.set_time(now);
         if !self.peers.note_down(now, host) {
             return;
         }
@@ -107,14 +117,18 @@ impl Node {
     pub(super) fn serve_cluster(&mut self, link: &mut dyn Link) {
         if self.now >= self.timers.heartbeat {
             let interval = self.setup.settings.heartbeat_interval.into();
-            self.timers.heartbeat = self.now.saturating_add(interval);
             self.peers.handle_timeout(self.now);
+            let ([running, _, asleep], pace) = (self.table.counts, &mut self.table.pace);
+            let is_heard = |host| self.peers.heard().any(|it| it == host);
+            pace.review(running - asleep, interval, is_heard);
+            let (real, slowdown) = (pace.real(), u64::from(pace.slowdown));
+            self.timers.heartbeat = self.now.saturating_add(interval.saturating_div(slowdown));
             self.bootstrap();
             self.send_heartbeats(link);
-            for (number, command) in self.requests.handle_timeout(self.now, self.election_max()) {
+            for (number, command) in self.requests.handle_timeout(real, self.request_pause()) {
                 self.send_request(number, command, link);
             }
-            self.table.expire_early_calls(self.now);
+            self.table.expire_early_calls();
             self.shed_logs(link);
             self.publish();
         }
@@ -164,6 +178,9 @@ impl Node {
             let mut heartbeat = (self.peers).heartbeat(to, self.view.disk, self.view.version());
             heartbeat.is_unfit = self.is_unfit();
             self.send(link, to, &Message::Heartbeat(heartbeat));
+            if let Some(slowdown) = self.table.pace.announcement() {
+                self.send(link, to, &Message::Slowdown(slowdown));
+            }
         }
     }
 
@@ -213,7 +230,11 @@ impl Node {
             let hosts = catalog.hosts.keys().copied().map(NodeId::new);
             *down = hosts.filter(is_down).map(NodeId::value).collect();
         }
-        (self.requests).push(command, reply, self.now.saturating_add(timeout));
+        (self.requests).push(
+            command,
+            reply,
+            self.table.pace.real().saturating_add(timeout),
+        );
     }
 
     /// What the host itself has to tell the catalog: its directory, or the progress of its groups.
@@ -260,14 +281,14 @@ impl Node {
             && let Some(command) = self.own_command()
         {
             let reply = self.own_request.insert(Slot::<()>::new(None)).clone();
-            self.request(command, reply, self.election_max().saturating_mul(8));
+            self.request(command, reply, self.request_pause().saturating_mul(8));
         }
         let group = self.view.catalog.as_ref();
         let Some(is_formed) = group.and_then(|it| Some(it.groups.get(&CATALOG)?.is_formed()))
         else {
             return;
         };
-        let again = self.now.saturating_add(self.election_max());
+        let again = self.table.pace.real().saturating_add(self.request_pause());
         while let Some((number, command)) = self.requests.poll_unsent(is_formed, again) {
             self.send_request(number, command, link);
         }
@@ -328,6 +349,7 @@ impl Node {
             with_leader,
             leading,
             asleep,
+            slowdown: self.table.pace.slowdown.into(),
             window_bytes: self.table.budget.used_bytes as u64,
             queued_bytes: self.table.budget.queued_bytes as u64,
             log_bytes: self.usage.needed_bytes,

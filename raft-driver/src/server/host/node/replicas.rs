@@ -183,7 +183,7 @@ impl Node {
         });
         shared.set_waker(self.board.waker_for(Some(seat)));
         let shared = Arc::new(shared);
-        self.table.insert(self.now, seat, id, Arc::clone(&shared));
+        self.table.insert(seat, id, Arc::clone(&shared));
         if id == CATALOG {
             let running = Running::hosted(Arc::clone(&shared), Arc::new(()));
             self.requests.catalog = Some(Handle::new(running, &settings));
@@ -196,6 +196,7 @@ impl Node {
         let (state, storage) = (self.state_of(id, seat, group), self.files.of(seat));
         let (frame_bytes, seed) = (Self::frame_bytes(&self.setup), self.random.next_u64());
         let is_real_time = self.setup.directory.is_some();
+        let first = group.staying().next().filter(|_| group.is_settled);
         let open = move || {
             let open = || {
                 let (app, format) = state()?;
@@ -218,6 +219,7 @@ impl Node {
             });
             stream.table().cached = Default::default();
             (opened.iter_mut().filter(|_| is_real_time)).for_each(|it| it.limit_run_time());
+            opened.iter_mut().for_each(|it| it.prefer(first));
             opened
         };
         self.tasks.push_back(Task::Open(seat, Box::new(open)));
@@ -235,10 +237,16 @@ impl Node {
 
     /// Passes a job that has run to its replica.
     pub(super) fn give_back(&mut self, seat: u32, job: Job, link: &mut dyn Link) {
-        match self.table.schedule(seat) {
+        match self.table.entries.get_mut(&seat) {
             Some(entry) if entry.replica.is_some() => {
-                let (now, mail) = (self.now, Mail::Done(job));
-                (self.table).call(seat, (now, link), |it, _| it.handle_mail(now, mail));
+                let (now, has_only_applied) = (self.now, job.has_only_applied());
+                let needs_turn = self.table.call(seat, (now, link), |replica, _| {
+                    replica.handle_mail(now, Mail::Done(job))?;
+                    Ok(!has_only_applied || !replica.has_applied_all())
+                });
+                if let Some((true, _)) = needs_turn {
+                    self.table.schedule(seat);
+                }
             }
             Some(entry) => entry.remains.push(Box::new(job)),
             None => {}
@@ -265,7 +273,7 @@ impl Node {
             }
             Task::Opened(_, Ok(replica)) if entry.stop.is_some() => entry.remains.push(replica),
             Task::Opened(_, Ok(mut replica)) => {
-                replica.begin(self.now, &mut self.table.budget);
+                replica.begin(self.now, self.table.pace.lag(), &mut self.table.budget);
                 entry.replica = Some(replica);
                 self.table.schedule(seat);
             }

@@ -1,0 +1,121 @@
+//! Hosts with more groups awake than they can keep up with, and restarts of all hosts.
+
+use std::time::{Duration, SystemTime};
+
+use raft_driver::server::host::Placement;
+use raft_driver::server::{Context, Error, InMemory};
+
+use super::world::{SECOND, World, names, push};
+
+const GROUPS: usize = 30;
+/// One turn for each group takes three heartbeat intervals.
+const TURN_TIME: Duration = Duration::from_millis(10);
+
+/// Answers with the clocks of the command.
+#[derive(Clone, serde::Serialize, serde::Deserialize)]
+struct Clocks;
+
+impl InMemory for Clocks {
+    type Command = ();
+    type Answer = (SystemTime, Duration);
+
+    fn apply(&mut self, (): (), context: &Context) -> Self::Answer {
+        (context.time, context.elapsed)
+    }
+}
+
+fn asleep() -> World {
+    let mut world = World::with(3, 0, |it| it.kind("clocks", |_| Ok(Clocks)));
+    world.create(&names(GROUPS), &Placement::any(3));
+    world.fall_asleep();
+    world
+}
+
+/// Writes to all groups at once. Returns the largest slowdown of the host meanwhile.
+#[track_caller]
+fn write_all(world: &mut World, id: u64, number: u64) -> usize {
+    let (host, mut slowdown) = (world.host(id).with_timeout(60 * SECOND), 1);
+    let group = |name: &String| host.group::<super::world::Ledger>(name).unwrap();
+    let write = |name| group(name).execute(&push(number, 0));
+    let names = names(GROUPS);
+    for call in names.iter().map(write).collect::<Vec<_>>() {
+        assert_eq!(world.block_on(call), Ok(number as usize - 1));
+        slowdown = slowdown.max(host.status().slowdown);
+    }
+    slowdown
+}
+
+#[track_caller]
+fn assert_terms(world: &World, term: u64) {
+    for group in world.host(2).groups() {
+        let status = group.status.unwrap();
+        let leader = status.leader.map(|it| it.value());
+        assert_eq!((status.term, leader), (term, Some(group.hosts[0])));
+    }
+}
+
+#[test]
+fn too_many_groups_that_woke_at_once_held_elections_and_never_slept_again() {
+    for slow in [&[1, 2, 3][..], &[1]] {
+        let mut world = asleep();
+        (slow.iter()).for_each(|id| world.set_turn_time(*id, TURN_TIME));
+        assert!(write_all(&mut world, 2, 1) > 1);
+        world.fall_asleep();
+        assert_terms(&world, 1);
+        assert!((1..=3).all(|id| world.host(id).status().slowdown == 1));
+    }
+}
+
+#[test]
+fn a_restart_of_all_hosts_elects_each_first_member_once_however_slow_they_are() {
+    let mut world = asleep();
+    for (number, turn_time) in [(1, Duration::ZERO), (2, TURN_TIME)] {
+        for id in 1..=3 {
+            world.set_turn_time(id, turn_time);
+            world.restart(id);
+        }
+        let began = world.elapsed();
+        write_all(&mut world, 1, number);
+        assert!(turn_time > Duration::ZERO || world.elapsed() - began < SECOND / 4);
+        world.fall_asleep();
+        assert_terms(&world, 1 + number);
+    }
+}
+
+#[test]
+fn a_slow_host_that_has_ended_slows_no_failover() {
+    let mut world = asleep();
+    world.set_turn_time(1, TURN_TIME);
+    assert!(write_all(&mut world, 2, 1) > 10);
+    world.kill(1);
+    (2..=3).for_each(|id| world.report_down(id, 1));
+    let began = world.elapsed();
+    write_all(&mut world, 2, 2);
+    assert!(world.elapsed() - began < 2 * SECOND);
+}
+
+#[test]
+fn deadlines_and_the_clocks_of_commands_are_not_slowed() {
+    let mut world = asleep();
+    let created = (world.host(1)).create::<Clocks>("clocks", Placement::on(&[1, 2, 3]));
+    world.block_on(created).unwrap();
+    world.fall_asleep();
+    world.set_turn_time(3, TURN_TIME);
+    write_all(&mut world, 1, 1);
+    let host = world.host(1).with_timeout(5 * SECOND);
+    let group = host.group::<Clocks>("clocks").unwrap();
+    let mut stamp = || {
+        world.run_for(5 * SECOND);
+        assert!(host.status().slowdown > 10);
+        (world.elapsed(), world.block_on(group.execute(&())).unwrap())
+    };
+    let [(began, first), (ended, second)] = [stamp(), stamp()];
+    let wall = second.0.duration_since(first.0).unwrap();
+    assert_eq!([wall, second.1 - first.1], [ended - began; 2]);
+
+    world.partition(&[1]);
+    let began = world.elapsed();
+    assert_eq!(world.block_on(group.execute(&())), Err(Error::Unknown));
+    let waited = world.elapsed() - began;
+    assert!(waited >= 5 * SECOND && waited < 10 * SECOND, "{waited:?}");
+}
