@@ -17,6 +17,8 @@ use quorum::NodeId;
 
 /// A heartbeat interval is to be as long as this many turns for each replica that is awake.
 const TURNS_IN_A_HEARTBEAT: u64 = 16;
+/// All turns of earlier intervals together count as this many.
+const TURNS_KEPT: u64 = 16;
 const SLOWDOWN_MAX: u8 = 64;
 /// A turn counts as at most this long, so that one pause of the process slows nothing.
 const TURN_TIME_MAX: Duration = Duration::from_millis(10);
@@ -95,9 +97,8 @@ impl Pace {
         let own = needed.div_ceil(heartbeat.as_micros().max(1));
         let own = u8::try_from(own).map_or(SLOWDOWN_MAX, |it| it.clamp(1, SLOWDOWN_MAX));
         self.has_changed = mem::replace(&mut self.own, own) != own;
-        // Older turns count less, but a few are too few to forget any.
-        if turns >= 256 {
-            self.turns = (micros / 2, turns / 2);
+        if turns > TURNS_KEPT {
+            self.turns = (micros * TURNS_KEPT / turns, TURNS_KEPT);
         }
         (self.others).retain(|host, (_, until)| self.last.1 < *until && is_heard(*host));
         self.slowdown = self.others.values().map(|it| it.0).fold(own, u8::max);
