@@ -150,8 +150,8 @@ pub(crate) trait Program: Sync {
         1
     }
 
-    /// A folder with a file for each write. One of them is damaged in place of all.
-    fn bulk_folder(&self) -> Option<&'static str> {
+    /// How the paths of many like files begin. One of them is damaged in place of all.
+    fn bulk_prefix(&self) -> Option<&'static str> {
         None
     }
 

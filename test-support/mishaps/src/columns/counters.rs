@@ -35,13 +35,17 @@ impl Program for Counters {
     fn start(&self, node: &Node) -> Result<()> {
         let mut command = examples::command(&self.0, node);
         // Counters are small, and spread over many logs.
-        node.spawn(command.args(node.settings(&["--snapshot-log-bytes=2048"], self)))
+        node.spawn(command.args(node.settings(&["--snapshot-log-bytes=1024"], self)))
     }
 
     fn add(&self, member: Contact, new: Contact) -> Result<()> {
         let (request, address) = (format!("PUT /hosts/{}", new.id), new.peer.to_string());
         let mut client = Client::connect(member.metrics, REQUEST_TIMEOUT)?;
         client.send(&request, &[], &address)?.text().map(drop)
+    }
+
+    fn bulk_prefix(&self) -> Option<&'static str> {
+        Some("replica-")
     }
 
     fn write(&self, node: &Node, write: Write) -> Result<()> {

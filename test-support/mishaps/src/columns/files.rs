@@ -144,8 +144,8 @@ impl Program for Store {
         2
     }
 
-    fn bulk_folder(&self) -> Option<&'static str> {
-        Some("chunks")
+    fn bulk_prefix(&self) -> Option<&'static str> {
+        Some("chunks/")
     }
 
     fn write(&self, node: &Node, write: Write) -> Result<()> {

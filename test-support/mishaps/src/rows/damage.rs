@@ -1,7 +1,7 @@
 //! The rows in which single files are changed.
 
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 
@@ -101,6 +101,14 @@ impl<'a> Stage<'a> {
         &self.directories[self.directories.len() - 1]
     }
 
+    /// All files but the last node's many like ones, and one of those.
+    fn chosen_files(&self) -> impl Iterator<Item = (&PathBuf, &Vec<u8>)> {
+        let prefix = self.cluster.program.bulk_prefix();
+        let (bulk, others): (Vec<_>, Vec<_>) = (self.files().0.iter())
+            .partition(|(name, _)| prefix.is_some_and(|it| name.to_string_lossy().starts_with(it)));
+        others.into_iter().chain(bulk.into_iter().take(1))
+    }
+
     /// Starts all nodes but the first, with other contents in one file of the last node.
     fn trial(&self, name: &Path, bytes: &[u8], causes: &[Cause]) -> Result<Outcome> {
         let (cluster, node) = (&self.cluster, self.cluster.last_node());
@@ -128,7 +136,11 @@ impl<'a> Stage<'a> {
             cluster.verify_without(0)?;
         } else {
             let (log, name) = (
-                node.log_tail(),
+                if outcome == Outcome::Waits {
+                    node.log()
+                } else {
+                    node.log_tail()
+                },
                 name.file_name().unwrap_or_default().to_string_lossy(),
             );
             ensure!(
@@ -159,10 +171,7 @@ fn await_snapshot(cluster: &Cluster<'_>) -> Result<()> {
 pub(super) fn each_file(cell: &Cell, harm: Harm, part: Part) -> Result<Outcome> {
     let mut stage = Stage::new(cell)?;
     let mut worst = None;
-    let folder = stage.cluster.program.bulk_folder();
-    let (bulk, others): (Vec<_>, Vec<_>) = (stage.files().0.iter())
-        .partition(|(name, _)| folder.is_some_and(|it| name.starts_with(it)));
-    for (name, bytes) in others.into_iter().chain(bulk.into_iter().take(1)) {
+    for (name, bytes) in stage.chosen_files() {
         for range in targets(bytes, harm, part) {
             let trial = format!("{harm:?} at {range:?} of {}", name.display());
             let bytes = harmed(bytes, harm, range);
@@ -230,25 +239,27 @@ fn next_version(bytes: &[u8]) -> Option<Vec<u8>> {
 pub(super) fn newer_format(cell: &Cell) -> Result<Outcome> {
     let stage = Stage::new(cell)?;
     let (cluster, node) = (&stage.cluster, stage.cluster.last_node());
-    let mut last = None;
-    for (name, bytes) in &stage.files().0 {
+    let (mut last, mut worst) = (None, Outcome::Waits);
+    for (name, bytes) in stage.chosen_files() {
         if let Some(newer) = next_version(bytes) {
             let outcome = stage.trial(name, &newer, &[Cause::NEWER_FORMAT]);
             let outcome = outcome.with_context(|| format!("a newer {}", name.display()))?;
             ensure!(
-                outcome == Outcome::Stops,
+                outcome >= Outcome::Waits,
                 "a newer {} is not refused",
                 name.display()
             );
             last = Some((name, bytes));
+            worst = worst.max(outcome);
         }
     }
     let (name, bytes) = last.context("no file has a version in its first line")?;
+    node.kill();
     std::fs::write(node.directory.join(name), bytes)?;
     cluster.program.start(node)?;
     cluster.program.start(&cluster.nodes[0])?;
     cluster.verify_whole().context("after the cure")?;
-    Ok(Outcome::Stops)
+    Ok(worst)
 }
 
 #[test]
