@@ -118,7 +118,7 @@ impl Node {
         if self.now >= self.timers.heartbeat {
             let interval = self.setup.settings.heartbeat_interval.into();
             self.peers.handle_timeout(self.now);
-            let ([running, _, asleep], pace) = (self.table.counts, &mut self.table.pace);
+            let ([running, _, asleep, _], pace) = (self.table.counts, &mut self.table.pace);
             let is_heard = |host| self.peers.heard().any(|it| it == host);
             pace.review(running - asleep, interval, is_heard);
             let (real, slowdown) = (pace.real(), u64::from(pace.slowdown));

@@ -34,6 +34,11 @@ const REBUILD: &str = "or replace only this member, with `move_member` from this
 
 type MakeState = Box<dyn FnOnce() -> io::Result<(Box<dyn App>, Format)> + Send>;
 
+/// A replica knows its snapshots without the prefix that they have in the host's directory.
+fn with_paths(error: &io::Error, seat: u32) -> String {
+    (error.to_string()).replace(" snapshot-", &format!(" replica-{seat}.snapshot-"))
+}
+
 impl Node {
     /// Refuses the directory of another host, whose replicas this one would remove. Usually the file
     /// `identity` does that, but it may be lost.
@@ -212,9 +217,10 @@ impl Node {
                 Hosted::open(parts, (stream.clone(), &storage), shared, (seat, seed))
             };
             let mut opened = open().map_err(|error| match error.kind() {
-                ErrorKind::InvalidData => {
-                    io::Error::new(error.kind(), format!("{error}; {REBUILD}"))
+                kind @ ErrorKind::InvalidData => {
+                    io::Error::new(kind, format!("{}; {REBUILD}", with_paths(&error, seat)))
                 }
+                kind @ ErrorKind::Unsupported => io::Error::new(kind, with_paths(&error, seat)),
                 _ => error,
             });
             stream.table().cached = Default::default();
