@@ -86,6 +86,10 @@ impl Three {
         Ok((answer, micros as f64 / 1e6))
     }
 
+    fn processor_time(&self) -> Result<Duration> {
+        self.children.iter().map(processor_time).sum()
+    }
+
     /// Nodes never sleep.
     fn fall_asleep(&mut self, groups: u64) -> Result<()> {
         let (order, are_hosts) = (format!("awake {groups}"), self.are_hosts());
@@ -113,10 +117,10 @@ impl Three {
     }
 
     fn load(&mut self, groups: u64) -> Result<()> {
-        let time = |it: &Self| -> Result<Duration> { it.children.iter().map(processor_time).sum() };
-        let (syncs, before) = (self.ask("syncs", groups)?.0, time(self)?);
+        let (syncs, before) = (self.ask("syncs", groups)?.0, self.processor_time()?);
         let (commands, seconds) = self.ask("load", groups)?;
-        let micros = time(self)?.saturating_sub(before).as_secs_f64() * 1e6 / commands as f64;
+        let micros =
+            self.processor_time()?.saturating_sub(before).as_secs_f64() * 1e6 / commands as f64;
         let threads = status_of(&self.children[0], "Threads:")?;
         let syncs = self.ask("syncs", groups)?.0 - syncs;
         let [commands, syncs] = [commands, syncs].map(|it| it as f64 / seconds);
@@ -135,7 +139,8 @@ impl Three {
         let began = Instant::now();
         self.start_missing()?;
         self.ask("each", groups)?;
-        println!("  all restart: {:.2} s", began.elapsed().as_secs_f64());
+        let [wall, used] = [began.elapsed(), self.processor_time()?].map(|it| it.as_secs_f64());
+        println!("  all restart: {wall:.2} s, {used:.2} CPU s");
         self.fall_asleep(groups)?;
 
         self.load(groups)?;

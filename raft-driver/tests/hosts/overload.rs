@@ -86,7 +86,8 @@ fn a_restart_of_all_hosts_elects_each_first_member_once_however_slow_they_are() 
 fn a_slow_host_that_has_ended_slows_no_failover() {
     let mut world = asleep();
     world.set_turn_time(1, TURN_TIME);
-    assert!(write_all(&mut world, 2, 1) > 10);
+    write_all(&mut world, 2, 1);
+    world.wait(|it| it.host(2).status().slowdown > 10);
     world.kill(1);
     (2..=3).for_each(|id| world.report_down(id, 1));
     let began = world.elapsed();

@@ -23,6 +23,7 @@ use super::catalog::CATALOG;
 use super::files::Files;
 use super::journal::{Commit, Journal, Usage};
 use super::links::{HEADER_BYTES, Packet};
+use super::pace::IDLE_TURN_WEIGHT;
 use super::peers::Peers;
 use super::requests::Requests;
 use super::setup::Setup;
@@ -360,9 +361,8 @@ impl Node {
             entry.has_mail = true;
         }
         let ended = clock();
-        if !has_mail && jobs.is_empty() && self.commit.logs.len() == writes {
-            self.table.pace.note_turn(ended);
-        }
+        let is_idle = !has_mail && jobs.is_empty() && self.commit.logs.len() == writes;
+        (self.table.pace).note_turn(ended, if is_idle { IDLE_TURN_WEIGHT } else { 1 });
         self.set_time(ended);
         for job in jobs {
             (self.table.entries.entry(seat)).and_modify(|entry| entry.away += 1);

@@ -17,8 +17,11 @@ use quorum::NodeId;
 
 /// A heartbeat interval is to be as long as this many turns for each replica that is awake.
 const TURNS_IN_A_HEARTBEAT: u64 = 16;
-/// All turns of earlier intervals together count as this many.
-const TURNS_KEPT: u64 = 16;
+/// A turn with a call or a job may be much longer than one for a heartbeat. So its weight is one,
+/// and matters only when there are no others, as at a start.
+pub(super) const IDLE_TURN_WEIGHT: u64 = 16;
+/// The weight of all turns of earlier intervals together.
+const WEIGHT_KEPT: u64 = 16 * IDLE_TURN_WEIGHT;
 const SLOWDOWN_MAX: u8 = 64;
 /// A turn counts as at most this long, so that one pause of the process slows nothing.
 const TURN_TIME_MAX: Duration = Duration::from_millis(10);
@@ -34,7 +37,7 @@ pub(super) struct Pace {
     /// The real time and the clock when the slowdown last changed, and when the clock was last read.
     base: (Instant, Instant),
     last: (Instant, Instant),
-    /// The microseconds and the number of recent turns that have only kept a group alive.
+    /// The weighted microseconds of recent turns, and their weight.
     turns: (u64, u64),
 }
 
@@ -75,10 +78,11 @@ impl Pace {
         (self.base.0).saturating_add(passed.saturating_mul(self.slowdown.into()))
     }
 
-    /// A turn without a call or a job has lasted from the last reading until this real time.
-    pub(super) fn note_turn(&mut self, real: Instant) {
-        self.turns.0 += (real.saturating_since(self.last.0).min(TURN_TIME_MAX)).as_micros();
-        self.turns.1 += 1;
+    /// A turn has lasted from the last reading until this real time.
+    pub(super) fn note_turn(&mut self, real: Instant, weight: u64) {
+        let time = real.saturating_since(self.last.0).min(TURN_TIME_MAX);
+        self.turns.0 += weight * time.as_micros();
+        self.turns.1 += weight;
     }
 
     pub(super) fn handle_slowdown(&mut self, host: NodeId, slowdown: u8, until: Instant) {
@@ -97,8 +101,8 @@ impl Pace {
         let own = needed.div_ceil(heartbeat.as_micros().max(1));
         let own = u8::try_from(own).map_or(SLOWDOWN_MAX, |it| it.clamp(1, SLOWDOWN_MAX));
         self.has_changed = mem::replace(&mut self.own, own) != own;
-        if turns > TURNS_KEPT {
-            self.turns = (micros * TURNS_KEPT / turns, TURNS_KEPT);
+        if turns > WEIGHT_KEPT {
+            self.turns = (micros * WEIGHT_KEPT / turns, WEIGHT_KEPT);
         }
         (self.others).retain(|host, (_, until)| self.last.1 < *until && is_heard(*host));
         self.slowdown = self.others.values().map(|it| it.0).fold(own, u8::max);
