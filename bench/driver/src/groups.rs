@@ -2,8 +2,9 @@
 
 pub(crate) mod child;
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU64;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -35,18 +36,26 @@ fn status_of(child: &Child, name: &str) -> Result<u64> {
     .parse()?)
 }
 
-fn processor_time(child: &Child) -> Result<Duration> {
-    let mut nanos = 0;
-    for task in fs::read_dir(format!("/proc/{}/task", child.id()))? {
-        // A thread may have ended.
-        let text = fs::read_to_string(task?.path().join("schedstat")).unwrap_or_default();
-        nanos += text
-            .split(' ')
-            .next()
-            .and_then(|it| it.parse().ok())
-            .unwrap_or(0);
+/// The processor time of each thread of these processes, in nanoseconds.
+fn threads_of(children: &[Child]) -> Result<BTreeMap<PathBuf, u64>> {
+    let mut threads = BTreeMap::new();
+    for child in children {
+        for task in fs::read_dir(format!("/proc/{}/task", child.id()))? {
+            let path = task?.path().join("schedstat");
+            // A thread may have ended.
+            let text = fs::read_to_string(&path).unwrap_or_default();
+            let nanos = text.split(' ').next().and_then(|it| it.parse().ok());
+            threads.extend(nanos.map(|nanos| (path, nanos)));
+        }
     }
-    Ok(Duration::from_nanos(nanos))
+    Ok(threads)
+}
+
+/// The processor seconds since `before`. A thread that has ended meanwhile was idle, and is left out.
+fn used_since(children: &[Child], before: &BTreeMap<PathBuf, u64>) -> Result<f64> {
+    let used =
+        |(path, nanos): (PathBuf, u64)| nanos.saturating_sub(*before.get(&path).unwrap_or(&0));
+    Ok(threads_of(children)?.into_iter().map(used).sum::<u64>() as f64 / 1e9)
 }
 
 impl Three {
@@ -86,10 +95,6 @@ impl Three {
         Ok((answer, micros as f64 / 1e6))
     }
 
-    fn processor_time(&self) -> Result<Duration> {
-        self.children.iter().map(processor_time).sum()
-    }
-
     /// Nodes never sleep.
     fn fall_asleep(&mut self, groups: u64) -> Result<()> {
         let (order, are_hosts) = (format!("awake {groups}"), self.are_hosts());
@@ -103,13 +108,13 @@ impl Three {
 
     fn idle(&mut self, groups: u64) -> Result<()> {
         self.fall_asleep(groups)?;
-        let child = &self.children[1];
-        let (time, written) = (processor_time(child)?, child.written_bytes()?);
+        let (child, second) = (&self.children[1], &self.children[1..2]);
+        let (time, written) = (threads_of(second)?, child.written_bytes()?);
         thread::sleep(IDLE_TIME);
-        let used = processor_time(child)?.saturating_sub(time);
+        let used = used_since(second, &time)?;
         println!(
             "  idle: {:.2} % of a core, {:.1} MB, {} bytes written",
-            100.0 * used.div_duration_f64(IDLE_TIME),
+            100.0 * used / IDLE_TIME.as_secs_f64(),
             status_of(child, "VmRSS:")? as f64 * 1024.0 / 1e6,
             child.written_bytes()? - written,
         );
@@ -117,10 +122,9 @@ impl Three {
     }
 
     fn load(&mut self, groups: u64) -> Result<()> {
-        let (syncs, before) = (self.ask("syncs", groups)?.0, self.processor_time()?);
+        let (syncs, before) = (self.ask("syncs", groups)?.0, threads_of(&self.children)?);
         let (commands, seconds) = self.ask("load", groups)?;
-        let micros =
-            self.processor_time()?.saturating_sub(before).as_secs_f64() * 1e6 / commands as f64;
+        let micros = used_since(&self.children, &before)? * 1e6 / commands as f64;
         let threads = status_of(&self.children[0], "Threads:")?;
         let syncs = self.ask("syncs", groups)?.0 - syncs;
         let [commands, syncs] = [commands, syncs].map(|it| it as f64 / seconds);
@@ -139,7 +143,8 @@ impl Three {
         let began = Instant::now();
         self.start_missing()?;
         self.ask("each", groups)?;
-        let [wall, used] = [began.elapsed(), self.processor_time()?].map(|it| it.as_secs_f64());
+        let wall = began.elapsed().as_secs_f64();
+        let used = used_since(&self.children, &BTreeMap::new())?;
         println!("  all restart: {wall:.2} s, {used:.2} CPU s");
         self.fall_asleep(groups)?;
 
@@ -158,11 +163,13 @@ impl Three {
 }
 
 pub(crate) fn measure(directory: &Path) -> Result<()> {
-    // `GROUPS=1,500` measures only hosts, with these numbers.
-    let chosen = std::env::var("GROUPS").ok();
+    // `GROUP_COUNTS=1,500` measures only hosts, with these numbers.
+    let chosen = std::env::var("GROUP_COUNTS").ok();
     for groups in chosen.as_deref().unwrap_or("1,100,1000,10000").split(',') {
         let groups = groups.parse::<NonZeroU64>();
-        let groups = groups.context("GROUPS is a list such as 1,500")?.get();
+        let groups = groups
+            .context("GROUP_COUNTS is a list such as 1,500")?
+            .get();
         let mut hosts = Three::start(directory, 1)?;
         hosts.ask("create", 1)?;
         let (_, seconds) = hosts.ask("create", groups)?;
