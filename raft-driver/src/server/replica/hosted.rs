@@ -324,6 +324,7 @@ impl Hosted {
             && replica.deadlines.is_empty()
             && replica.health.alarms.is_empty()
             && replica.closing.is_none()
+            && !self.steering.is_busy
             && self.window.is_smallest()
             && replica.waiting().is_none()
             && replica.proposals.trim()

@@ -47,6 +47,8 @@ pub(super) struct Steering {
     /// The seats that the other members have claimed.
     claims: Vec<(Identity, u32)>,
     next_claim: Instant,
+    /// The group has not settled, so its progress may have to be reported again.
+    pub(super) is_busy: bool,
 }
 
 impl Steering {
@@ -100,6 +102,7 @@ impl Hosted {
         let Some((id, leads)) = self.raft().map(|it| (it.group().value(), it.is_leader())) else {
             return Ok(None);
         };
+        self.steering.is_busy = !group.is_settled;
         // An old directory that has got its seat back may have been replaced meanwhile.
         let (replica, own) = (&mut self.replica, self.steering.seat);
         replica.membership.is_in_doubt = !leads
