@@ -14,11 +14,14 @@ use crate::server::storage::stream::{Location, OVERHEAD_BYTES, Stream, Table, sp
 /// No stream has this many records. The bytes with which a node's record begins are more.
 const NUMBER_MAX: u64 = 1 << 48;
 
+/// A record's bytes, if there was room to keep them.
+type Contents = Option<Box<[u8]>>;
+
 /// The records of one stream so far. A later copy of a record takes the place of an earlier one.
 #[derive(Default)]
 struct Scanned {
     first: u64,
-    records: BTreeMap<u64, (Location, Option<Box<[u8]>>)>,
+    records: BTreeMap<u64, (Location, Contents)>,
 }
 
 impl Scanned {
