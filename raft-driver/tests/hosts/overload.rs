@@ -59,9 +59,10 @@ fn too_many_groups_that_woke_at_once_held_elections_and_never_slept_again() {
     for slow in [&[1, 2, 3][..], &[1]] {
         let mut world = asleep();
         (slow.iter()).for_each(|id| world.set_turn_time(*id, TURN_TIME));
-        assert!(write_all(&mut world, 2, 1) > 1);
+        let slowdown = write_all(&mut world, 2, 1);
         world.fall_asleep();
         assert_terms(&world, 1);
+        assert!(slowdown > 1);
         assert!((1..=3).all(|id| world.host(id).status().slowdown == 1));
     }
 }
@@ -90,8 +91,9 @@ fn a_slow_host_that_has_ended_slows_no_failover() {
     world.wait(|it| it.host(2).status().slowdown > 10);
     world.kill(1);
     (2..=3).for_each(|id| world.report_down(id, 1));
+    world.run_for(SECOND / 4);
     let began = world.elapsed();
-    write_all(&mut world, 2, 2);
+    assert_eq!(write_all(&mut world, 2, 2), 1);
     assert!(world.elapsed() - began < 2 * SECOND);
 }
 
