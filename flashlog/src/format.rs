@@ -38,7 +38,13 @@ pub(crate) const BLANK: Field = [0xff; 8];
 pub(crate) const MARKER: Field = *b"is whole";
 /// Set in place of a record's length: the records in the next bytes replace all earlier ones.
 pub(crate) const REWRITE: u32 = 1 << 31;
-pub(crate) static CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
+pub(crate) static CRC: Crc<u32, Lookup> = Crc::<u32, Lookup>::new(&CRC_32_ISO_HDLC);
+
+/// On a board, a table would take 1 KB of flash to save less time than programming a byte takes.
+#[cfg(target_os = "none")]
+type Lookup = crc::NoTable;
+#[cfg(not(target_os = "none"))]
+type Lookup = crc::Table<1>;
 
 const VERSION: u32 = 2;
 const LABEL_BYTES: u32 = 24;

@@ -1,5 +1,7 @@
-//! A log window that grows and shrinks, which `raft-driver` uses on a host of many groups. Like
+//! Limits that change while a node runs, which `raft-driver` uses on a host of many groups. Like
 //! [`adapter`](crate::adapter), it is not a stable API.
+
+use core::num::NonZeroU8;
 
 use super::Raft;
 use crate::node::Node;
@@ -18,5 +20,11 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Raft<B, N> {
         node.update_entry_limits();
         self.memory = memory;
         true
+    }
+
+    /// Sets after how many idle heartbeats a leader quiesces, if its configuration lets it.
+    pub fn set_idle_heartbeats(&mut self, count: NonZeroU8) {
+        let node: &mut Node = &mut self.node;
+        node.config.quiet_after = node.config.quiet_after.and(Some(count));
     }
 }

@@ -480,7 +480,7 @@ impl Replica {
                 RaftEvent::Removed => self.membership.is_removed |= self.admission.was_admitted(),
                 RaftEvent::Faulted(fault) => Err(HandleError::Faulted(fault))?,
                 RaftEvent::Dropped { from, reason, .. } => {
-                    self.verifier.handle_dropped(from, reason)?;
+                    self.verifier.handle_dropped(from, reason, raft.commit())?;
                 }
                 _ => self.report.next_review = self.env.now,
             }

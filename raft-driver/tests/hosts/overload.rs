@@ -120,5 +120,45 @@ fn deadlines_and_the_clocks_of_commands_are_not_slowed() {
     let began = world.elapsed();
     assert_eq!(world.block_on(group.execute(&())), Err(Error::Unknown));
     let waited = world.elapsed() - began;
-    assert!(waited >= 5 * SECOND && waited < 10 * SECOND, "{waited:?}");
+    assert!(waited >= 5 * SECOND && waited < 6 * SECOND, "{waited:?}");
+}
+
+fn slowed() -> World {
+    let mut world = asleep();
+    world.set_turn_time(1, TURN_TIME);
+    write_all(&mut world, 2, 1);
+    world.wait(|it| it.host(2).status().slowdown > 30);
+    world
+}
+
+#[test]
+fn a_slowdown_kept_idle_groups_awake_and_so_fed_itself() {
+    let mut world = slowed();
+    let began = world.elapsed();
+    world.wait(|it| it.host(2).status().slowdown == 1);
+    // A slowed election timeout is more than this.
+    let waited = world.elapsed() - began;
+    assert!(waited < 30 * SECOND, "{waited:?}");
+}
+
+#[test]
+fn a_slowdown_lengthened_the_shutdown() {
+    let mut world = slowed();
+    let (began, shutdown) = (world.elapsed(), world.host(2).shutdown());
+    world.partition(&[2]);
+    assert_eq!(world.block_on(shutdown), Ok(()));
+    assert!(world.elapsed() - began < 2 * SECOND);
+}
+
+#[test]
+fn the_pause_after_a_restart_delayed_the_deadline_of_a_call() {
+    let mut world = asleep();
+    let name = (names(GROUPS).into_iter()).find(|it| world.hosts_of(it)[0] != 2);
+    (1..=3).for_each(|id| world.kill(id));
+    world.restart(2);
+    world.run_for(SECOND / 20);
+    let group = world.group(2, &name.unwrap()).with_timeout(SECOND / 10);
+    let began = world.elapsed();
+    assert!(world.block_on(group.execute(&push(1, 0))).is_err());
+    assert!(world.elapsed() - began < SECOND / 4);
 }

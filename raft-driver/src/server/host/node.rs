@@ -88,7 +88,7 @@ pub(crate) struct Node {
     timers: Timers,
     /// The hosts and their addresses have changed.
     has_new_hosts: bool,
-    /// When a graceful shutdown ends at the latest.
+    /// The real time at which a graceful shutdown ends at the latest.
     closing: Option<Instant>,
     mail: Mail,
     replica_mail: Vec<shared::Mail>,
@@ -181,9 +181,10 @@ impl Node {
 
     pub(crate) fn poll_timeout(&self) -> Instant {
         let waking = Some(self.timers.waking).filter(|_| !self.waking.is_empty());
-        let timers = [waking, self.timers.fetches, self.closing];
+        let timers = [waking, self.timers.fetches];
         let first = self.table.poll_timeout().min(self.timers.heartbeat);
-        (self.table.pace).real_at(timers.into_iter().flatten().fold(first, Instant::min))
+        let first = timers.into_iter().flatten().fold(first, Instant::min);
+        (self.table.pace.real_at(first)).min(self.closing.unwrap_or(Instant::MAX))
     }
 
     pub(crate) fn handle_packet(
@@ -404,16 +405,16 @@ impl Node {
 
     /// Shuts each replica down as a node of its own would, and then ends in [`Stop::Shutdown`].
     fn close(&mut self) -> Result<(), Stop> {
-        let entries = || self.table.entries.values();
+        let (entries, real) = (|| self.table.entries.values(), self.table.pace.real());
         match self.closing {
             None if self.board.life.is_closed() => {
                 entries().for_each(|entry| entry.shared.post(shared::Mail::Shutdown));
                 let time = Duration::from(self.setup.settings.election_timeout_min);
-                self.closing = Some(self.now.saturating_add(time.saturating_mul(3)));
+                self.closing = Some(real.saturating_add(time.saturating_mul(3)));
                 self.timers.heartbeat = self.now;
                 Ok(())
             }
-            Some(until) if self.now >= until => Err(Stop::Shutdown),
+            Some(until) if real >= until => Err(Stop::Shutdown),
             Some(_) if self.table.counts[0] == 0 => match self.table.of_group(CATALOG) {
                 Some((_, entry)) if entry.replica.is_some() => Ok(()),
                 Some(_) | None => Err(Stop::Shutdown),

@@ -197,6 +197,7 @@ impl Table {
         };
         let turn = Turn {
             now,
+            slowdown: self.pace.slowdown.into(),
             wall: self.wall,
             link: &mut link,
             frame: &mut self.frame,

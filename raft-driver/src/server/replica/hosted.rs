@@ -34,12 +34,14 @@ use clock::Clock;
 pub(crate) use placement::Progress;
 use placement::Steering;
 pub(crate) use window::Budget;
-use window::Window;
+use window::{Window, raft_of};
 
 /// What a host lends to the replica whose turn it is.
 pub(crate) struct Turn<'a> {
     /// By the host's clock.
     pub(crate) now: Instant,
+    /// How many times slower than real time that clock runs.
+    pub(crate) slowdown: u64,
     /// The wall clock when the host started.
     pub(crate) wall: SystemTime,
     pub(crate) link: &'a mut dyn Link,
@@ -263,6 +265,13 @@ impl Hosted {
             // The probes of all followers together must leave an election timeout without a read.
             let members = replica.raft().map_or(0, |raft| raft.members().count());
             replica.reads.probe_delay = replica.env.election_max.saturating_mul(2 * members as u64);
+            // Idle time is real time. Otherwise a slowdown keeps more groups awake, and so grows.
+            let interval = replica.env.heartbeat.as_micros().max(1);
+            let count = replica.env.election_max.as_micros().div_ceil(interval);
+            let count = u8::try_from((count / turn.slowdown).max(2)).unwrap_or(u8::MAX);
+            if let (Some(raft), Ok(count)) = (raft_of(&mut replica.machine), count.try_into()) {
+                raft.set_idle_heartbeats(count);
+            }
         }
         self.window.fit(replica, turn.budget);
         mem::swap(&mut replica.env.frame, turn.frame);
@@ -273,7 +282,7 @@ impl Hosted {
         self.is_asleep = reviews && self.fall_asleep();
         Ok(match self.is_asleep {
             true => self.next_verification(turn.now),
-            false => self.next_turn(turn.now),
+            false => self.next_turn(turn.now, turn.slowdown),
         })
     }
 
@@ -292,7 +301,7 @@ impl Hosted {
         self.clock.host_at(now, due.max(soonest))
     }
 
-    fn next_turn(&mut self, now: Instant) -> Instant {
+    fn next_turn(&mut self, now: Instant, slowdown: u64) -> Instant {
         let (replica, env) = (&self.replica, &self.replica.env);
         let led = replica.raft().filter(|raft| raft.leader().is_some());
         match self.is_first.take_if(|_| replica.store.log.is_some()) {
@@ -306,7 +315,11 @@ impl Hosted {
         if review > env.now && led.is_some_and(|raft| !raft.is_quiet()) {
             review = review.saturating_add(env.heartbeat.min(REVIEW_INTERVAL_MAX));
         }
-        self.clock.host_at(now, replica.first_timer(review))
+        // Deadlines are in real time, and pass while this clock is slowed or stands still.
+        let left = replica.deadlines.next.saturating_since(env.real());
+        let left = Duration::from_micros(left.as_micros().div_ceil(slowdown));
+        let timer = self.clock.host_at(now, replica.first_timer(review));
+        timer.min(now.saturating_add(left))
     }
 
     /// Frees the buffers, and says whether the status is final and nothing else needs a timer.

@@ -376,7 +376,7 @@ impl Replica {
             origin.check_owner(&*state.app)?;
         }
         let (files, quota) = (&state.storage, Quota::new(&settings, &*state.app)?);
-        verifier.replayed = last;
+        (verifier.replayed, verifier.contained) = (last, contained);
         let own_shared = || Arc::new(Shared::new(parts.id, settings.queue_bytes_max));
         let mut replica = Replica {
             admission,

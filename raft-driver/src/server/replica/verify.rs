@@ -44,6 +44,8 @@ pub(super) struct Verifier {
     storage: Storage,
     /// Entries up to here were in the log at the start. They are not acted on again.
     pub(super) replayed: LogIndex,
+    /// What a state on disk had applied at the start, perhaps in a term that was not stored.
+    pub(super) contained: Option<LogIndex>,
     /// The entry whose digest was begun last, and when.
     pub(super) begun: (LogIndex, Instant),
     pub(super) digested: Digested,
@@ -73,6 +75,7 @@ impl Verifier {
         Ok(Verifier {
             storage,
             replayed: LogIndex::ZERO,
+            contained: None,
             begun: Default::default(),
             digested: Digested::default(),
             unsent: Vec::new(),
@@ -185,9 +188,15 @@ impl Verifier {
 
     /// A leader contradicts a committed entry only if a member has started from an older copy of its
     /// directory. This node may then have the only copy of some commands, and its reads are wrong.
-    pub(super) fn handle_dropped(&mut self, from: NodeId, reason: DropReason) -> Result<(), Stop> {
+    pub(super) fn handle_dropped(
+        &mut self,
+        from: NodeId,
+        reason: DropReason,
+        commit: LogIndex,
+    ) -> Result<(), Stop> {
         tracing::debug!("dropped a message of node {from}: {reason:?}");
-        match reason == DropReason::ConflictBelowCommit {
+        // A node that has forgotten the term of a commit may listen to a leader from before it.
+        match reason == DropReason::ConflictBelowCommit && Some(commit) > self.contained {
             true => Err(self.mark_diverged(format_args!(
                 "since the leader, node {from}, has lost committed commands that this node has applied"
             ))),

@@ -153,6 +153,7 @@ pub(super) const PIECES: &[Piece] = &[
             "committed_run",
             "skip_committed",
             "resize_window",
+            "set_idle_heartbeats",
             "in_flight",
             "uncommitted_bytes",
             "held",

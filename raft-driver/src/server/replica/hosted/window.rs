@@ -204,6 +204,6 @@ type Holder = crate::admission::Machine<
 >;
 
 /// A host runs only Raft.
-fn raft_of(machine: &mut Holder) -> Option<&mut crate::Machine> {
+pub(super) fn raft_of(machine: &mut Holder) -> Option<&mut crate::Machine> {
     (machine.raft_mut()? as &mut dyn Any).downcast_mut()
 }
