@@ -104,15 +104,15 @@ fn deadlines_and_the_clocks_of_commands_are_not_slowed() {
     world.block_on(created).unwrap();
     world.fall_asleep();
     world.set_turn_time(3, TURN_TIME);
-    write_all(&mut world, 1, 1);
     let host = world.host(1).with_timeout(5 * SECOND);
     let group = host.group::<Clocks>("clocks").unwrap();
-    let mut stamp = || {
-        world.run_for(5 * SECOND);
+    let mut stamp = |number| {
+        write_all(&mut world, 1, number);
+        world.run_for(SECOND);
         assert!(host.status().slowdown > 10);
         (world.elapsed(), world.block_on(group.execute(&())).unwrap())
     };
-    let [(began, first), (ended, second)] = [stamp(), stamp()];
+    let [(began, first), (ended, second)] = [stamp(1), stamp(2)];
     let wall = second.0.duration_since(first.0).unwrap();
     assert_eq!([wall, second.1 - first.1], [ended - began; 2]);
 
