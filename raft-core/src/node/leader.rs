@@ -95,6 +95,7 @@ impl Node {
     }
 
     /// How long a leader continues without a response from a quorum.
+    #[cfg_attr(target_pointer_width = "32", inline(never))]
     pub(super) fn quorum_timeout(&self) -> Duration {
         let configured = self.config.election_timeout_max;
         self.with_backoff(configured.max(self.membership.stickiness))
