@@ -369,6 +369,9 @@ impl Node {
 
     /// Refuses a command that the firmware of a revert does not know.
     pub(crate) fn command(&self, bytes: &[u8]) -> Result<Command, Error> {
+        if const { STATE_VERSION == 0 } {
+            return Command::new(bytes).ok_or(Error::TooLarge);
+        }
         self.check_running()?;
         // It asks the program for the command's version.
         self.phase.set(Phase::Polling);
@@ -376,9 +379,7 @@ impl Node {
         self.phase.set(Phase::Outside);
         let command = command.ok_or(Error::TooLarge)?;
         match self.handle.trial() {
-            Some(old) if const { STATE_VERSION != 0 } && old < command.version => {
-                Err(Error::OnTrial)
-            }
+            Some(old) if old < command.version => Err(Error::OnTrial),
             _ => Ok(command),
         }
     }
