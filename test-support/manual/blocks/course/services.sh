@@ -2,7 +2,7 @@ ready() { for id in "$@"; do eventually curl 127.0.0.1:900$id/ready; done; }
 
 @page examples/services/README.md
 @run cargo build
-@run --join
+@run node 4 --join
 prints 'hello world' curl 127.0.0.1:8004/keys/greeting
 @run --restore
 eventually prints 'hello world' curl 127.0.0.1:8005/keys/greeting
