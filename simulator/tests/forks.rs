@@ -8,7 +8,8 @@ fn forks_see_more_situations_than_chance_alone() {
     let explore = |forks| {
         let seen = [1, 2, 3, 4].map(|first| {
             let mut explorer = Explorer::<World>::new(first * 1000, Options::default(), forks);
-            while explorer.explored().events < 300_000 {
+            // At first there is little to fork from, and the seed matters more.
+            while explorer.explored().events < 1_000_000 {
                 assert!(explorer.run(), "{:?}", explorer.explored().finding);
             }
             explorer.explored().novelty.1

@@ -37,6 +37,7 @@ impl Subject {
     fn over_by(&self) -> Instant {
         let stickiness = self.raft.stickiness();
         let longest = stickiness.max(ELECTION_MAX);
+        let longest = longest.saturating_mul(self.raft.backoff_factor().into());
         // One microsecond more, because a timer is due at its deadline.
         let longest = longest.saturating_add(Duration::from_micros(1));
         self.now.saturating_add(longest)

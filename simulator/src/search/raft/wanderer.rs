@@ -163,6 +163,8 @@ impl Wanderer {
             hosts: own.hosts,
             founders: own.founders,
             heartbeat: own.heartbeat,
+            // The settled machines were started with it.
+            lease_drift_ppm: own.lease_drift_ppm,
             persist_timeout: own.persist_timeout,
             window_bytes: own.window_bytes,
             frame_bytes: own.frame_bytes,
