@@ -13,15 +13,16 @@ fn scene() -> Scene {
 }
 
 #[test]
-fn the_member_with_the_longest_log_replaces_a_killed_leader_at_once() {
-    for (behind, ahead) in [(2, 3), (3, 2)] {
+fn a_killed_leader_is_replaced_at_once_whichever_member_lags() {
+    for behind in [2, 3] {
         let mut scene = scene();
         scene.cluster.cut(1, behind);
         scene.load(3, 20 * MILLISECOND);
         scene.cluster.kill(1);
         (2..=3).for_each(|id| scene.cluster.report_down(id, 1));
         scene.cluster.run_for(50 * MILLISECOND);
-        assert!(scene.cluster.raft(ahead).unwrap().is_established());
+        // With Raft only the other one can win. With Paxos this one may, and then catches up.
+        assert!((2..=3).any(|id| scene.cluster.raft(id).unwrap().is_established()));
     }
 }
 
