@@ -103,8 +103,10 @@ pub(crate) type Machine = dyn crate::protocol::Hosted;
 /// The loom models replace these.
 mod sync {
     pub(super) use std::sync::atomic::AtomicU64;
-    pub(super) use std::sync::{Mutex, MutexGuard};
+    pub(super) use std::sync::{Condvar, Mutex, MutexGuard};
+    pub(super) use std::thread::JoinHandle;
 
+    pub(super) use super::runtime::spawn;
     pub(super) use crate::network::lock;
 }
 

@@ -9,6 +9,8 @@
 mod bundle;
 #[path = "call.rs"]
 mod call;
+#[path = "host/models.rs"]
+mod host;
 #[path = "shared.rs"]
 mod shared;
 #[path = "standby.rs"]
@@ -16,10 +18,27 @@ mod standby;
 
 mod sync {
     pub(super) use loom::sync::atomic::AtomicU64;
-    pub(super) use loom::sync::{Mutex, MutexGuard};
+    pub(super) use loom::sync::{Condvar, Mutex, MutexGuard};
 
     pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
         mutex.lock().unwrap()
+    }
+
+    pub(super) struct JoinHandle<T>(loom::thread::JoinHandle<T>);
+
+    impl<T> JoinHandle<T> {
+        /// Loom's waits never time out, so no thread of a pool ends before the pool does.
+        pub(super) fn is_finished(&self) -> bool {
+            false
+        }
+
+        pub(super) fn join(self) -> std::thread::Result<T> {
+            self.0.join()
+        }
+    }
+
+    pub(super) fn spawn(_: &str, run: impl FnOnce() + 'static) -> std::io::Result<JoinHandle<()>> {
+        Ok(JoinHandle(loom::thread::spawn(run)))
     }
 }
 

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::mem;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use super::super::call::Reply;
+use super::super::shared::Shared;
+use super::super::sync::{Mutex, lock};
 use super::Status;
 use super::catalog::Command;
 use super::task::Task;
-use crate::network::lock;
 use crate::server::Error;
-use crate::server::call::Reply;
 use crate::server::prelude::*;
-use crate::server::shared::Shared;
 
 #[derive(Default)]
 pub(super) struct Mail {

@@ -5,16 +5,14 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::thread::JoinHandle;
+use std::sync::{Arc, PoisonError};
 
 use clocks::{Duration, Instant};
 
+use super::super::sync::{Condvar, JoinHandle, Mutex, lock, spawn};
 use super::board::Board;
 use super::task::Task;
-use crate::network::lock;
 use crate::server::prelude::*;
-use crate::server::runtime::spawn;
 
 const STALL_TIME: Duration = Duration::from_millis(20);
 const IDLE_TIME: std::time::Duration = std::time::Duration::from_secs(10);

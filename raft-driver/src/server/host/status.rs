@@ -102,7 +102,7 @@ pub struct Group {
 }
 
 impl Status {
-    pub(super) fn new(id: u64) -> Self {
+    pub(crate) fn new(id: u64) -> Self {
         Status {
             id,
             slowdown: 1,

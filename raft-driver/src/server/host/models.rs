@@ -1,0 +1,137 @@
+//! Loom models of a host's mailbox and pools. Tasks and commands are stand-ins.
+
+#[path = "board.rs"]
+mod board;
+#[path = "pool.rs"]
+mod pool;
+
+mod catalog {
+    pub(super) type Command = ();
+}
+
+mod task {
+    use std::sync::Arc;
+
+    use super::Signal;
+
+    pub(crate) enum Task {
+        Open(),
+        Waits(Arc<Signal>),
+        Sets(Arc<Signal>),
+    }
+
+    impl Task {
+        pub(super) fn run(self) -> Self {
+            match &self {
+                Task::Open() => {}
+                Task::Waits(signal) => signal.wait(),
+                Task::Sets(signal) => signal.set(),
+            }
+            self
+        }
+    }
+}
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use clocks::Instant;
+use loom::thread::spawn;
+use quorum::NodeId;
+
+use super::call::Slot;
+use super::shared::Shared;
+use super::{Signal, model, wait};
+use crate::server::host::Status;
+use crate::server::{Error, Stop};
+use board::{Board, Mail};
+use pool::Pool;
+use task::Task;
+
+/// A board, and what wakes its loop.
+fn board() -> (Arc<Board>, Arc<Signal>) {
+    let board = Board::new(Shared::new(NodeId::new(1), 1 << 20));
+    let signal = Arc::new(Signal::default());
+    let waker = Arc::clone(&signal);
+    board.set_waker(Arc::new(move || waker.set()));
+    (board, signal)
+}
+
+/// Runs the loop until that many tasks are done and replicas are woken.
+fn collect(board: &Board, signal: &Signal, mut count: usize) {
+    while count > 0 {
+        if board.fall_asleep() {
+            signal.wait();
+        }
+        let mut mail = Mail::default();
+        board.collect(&mut mail);
+        count -= mail.done.len() + mail.woken.len();
+    }
+}
+
+#[test]
+fn a_host_never_sleeps_through_the_mail_of_a_replica() {
+    model(|| {
+        let (board, signal) = board();
+        let callers = [1, 2].map(|seat| {
+            let wake = board.waker_for(Some(seat));
+            spawn(move || wake())
+        });
+        collect(&board, &signal, 2);
+        callers.into_iter().for_each(|it| it.join().unwrap());
+    });
+}
+
+#[test]
+fn a_call_that_races_with_the_stop_of_a_host_fails() {
+    model(|| {
+        let (board, _) = board();
+        let own = Arc::clone(&board);
+        let caller = spawn(move || {
+            let slot = Slot::<()>::new(None);
+            let call = slot.call();
+            own.post_call((), slot, Duration::MAX);
+            wait(call)
+        });
+        board.life.close(&Stop::Removed);
+        board.fail_calls();
+        assert_eq!(caller.join().unwrap(), Err(Error::Stopped(Stop::Removed)));
+    });
+}
+
+/// The first round starts the two threads, and the second one finds them idle or about to be.
+#[test]
+fn a_task_that_hangs_keeps_no_idle_thread_from_the_next_one() {
+    let mut builder = loom::model::Builder::new();
+    // A third preemption takes half a minute.
+    builder.preemption_bound = Some(2);
+    builder.check(|| {
+        let ((board, signal), latch) = (board(), Arc::new(Signal::default()));
+        let mut pool = Pool::new("model", (2, 2), &board);
+        let tasks = || [Task::Waits, Task::Sets].map(|task| task(Arc::clone(&latch)));
+        for task in tasks() {
+            pool.new.push(task);
+            pool.serve(Instant::ZERO).unwrap();
+        }
+        collect(&board, &signal, 2);
+        pool.new.extend(tasks());
+        pool.serve(Instant::ZERO).unwrap();
+        collect(&board, &signal, 2);
+        pool.finish();
+    });
+}
+
+#[test]
+fn a_pool_that_ends_runs_its_queue() {
+    model(|| {
+        let (board, _) = board();
+        let mut pool = Pool::new("model", (1, 1), &board);
+        pool.new
+            .extend([(); 2].map(|()| Task::Sets(Arc::default())));
+        pool.serve(Instant::ZERO).unwrap();
+        pool.finish();
+        let mut mail = Mail::default();
+        board.collect(&mut mail);
+        assert_eq!(mail.done.len(), 2);
+    });
+}
