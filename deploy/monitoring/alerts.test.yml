@@ -47,6 +47,29 @@ tests:
           - { labels: '{alertname="MemberDown", member="3"}', value: 1 }
           - { labels: '{alertname="NoRedundancy"}', value: 1 }
 
+  - name: hosts of many groups raise nothing until one is cut off
+    interval: 1m
+    input_series:
+      - { series: 'up{job="raft", instance="a"}', values: 1x80 }
+      - { series: 'raft_host_catalog_ready{job="raft", instance="a"}', values: 1x80 }
+      - { series: 'raft_host_groups_unsettled{job="raft", instance="a"}', values: 0x9 4x70 }
+      - { series: 'raft_host_slowdown{job="raft", instance="a"}', values: 1x9 2x70 }
+      - { series: 'raft_host_up{job="raft", instance="a", host="2"}', values: 1x9 0x70 }
+      - { series: 'raft_host_ready{job="raft", instance="b"}', values: 1x80 }
+      - { series: 'raft_host_catalog_ready{job="raft", instance="b"}', values: 1x9 0x70 }
+      - { series: 'raft_host_replicas{job="raft", instance="b"}', values: 9x80 }
+      - { series: 'raft_host_replicas_with_leader{job="raft", instance="b"}', values: 9x9 0x70 }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 9m, exp_samples: [] }
+      - expr: *firing
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="HostDown"}', value: 1 }
+          - { labels: '{alertname="HostNotReady"}', value: 1 }
+          - { labels: '{alertname="HostLacksLeaders"}', value: 1 }
+          - { labels: '{alertname="HostGroupsUnsettled"}', value: 1 }
+          - { labels: '{alertname="HostOverloaded"}', value: 1 }
+
   - name: five voters can lose a second one
     interval: 1m
     input_series:

@@ -20,7 +20,7 @@ groups:
 
       - alert: NoLeader
         # A dead process exports nothing, and service discovery may even drop its `up`.
-        expr: group by (job) (last_over_time(up{job=~"(kv|files|raft).*"}[1d])) unless on (job) (raft_role{role="leader"} == 1 or raft_is_leader == 1)
+        expr: group by (job) (last_over_time(up{job=~"(kv|files|raft).*"}[1d])) unless on (job) (raft_role{role="leader"} == 1 or raft_is_leader == 1 or raft_host_catalog_ready == 1)
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -87,6 +87,44 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within 14 days."
           action: Replace its files. The node reads them without a restart.
+
+  - name: hosts
+    rules:
+      - alert: HostLacksLeaders
+        expr: raft_host_replicas - raft_host_replicas_with_leader > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} groups take no calls on {{ $labels.instance }}."
+          action: Bring back the hosts that are down. `Host::groups` says why a member has stopped.
+      - alert: HostDown
+        expr: min by (job, host) (raft_host_up) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Host {{ $labels.host }} of {{ $labels.job }} is not heard by all others, or waits for its disk."
+          action: Start or reconnect it. If its disk is lost, replace it as docs/many-groups.md says.
+      - alert: HostNotReady
+        expr: raft_host_ready * raft_host_catalog_ready == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} takes no part in its cluster, or cannot change the catalog."
+          action: See `has_joined`, `catalog` and `stop` in its status.
+      - alert: HostGroupsUnsettled
+        expr: min by (job) (raft_host_groups_unsettled) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} groups of {{ $labels.job }} wait for a member."
+          action: Find them with `Host::groups`, and check the hosts to which they move.
+      - alert: HostOverloaded
+        expr: max by (job) (raft_host_slowdown) > 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} notices failures {{ $value }} times later than its settings say."
+          action: Add hosts, and rebalance.
 
   - name: kv
     rules:

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use harness::monitoring::{Server, missing};
 use raft_driver::server::host::{Host, Placement};
 use raft_driver::server::{Error, Stop};
 use raft_driver::testing::Hosts;
@@ -24,11 +25,11 @@ fn a_state_that_fails_stops_only_its_own_replica_which_can_be_rebuilt() {
     world.run_for(SECOND);
     let status = world.host(1).status();
     assert_eq!((status.replicas, status.running), (2, 1));
-    assert!(
-        status
-            .to_prometheus()
-            .contains("\nraft_host_replicas_running 1\n")
-    );
+    let scrape = status.to_prometheus();
+    assert!(scrape.contains("\nraft_host_replicas_running 1\n"));
+    // The alert for it fires, and the other rules find their metrics.
+    assert!(scrape.contains("\nraft_host_replicas_with_leader 1\n"));
+    assert_eq!(missing(Server::Host, &scrape, &[]), [""; 0]);
 
     let call = world.host(1).move_member("broken", 1, 1);
     world.block_on(call).unwrap();

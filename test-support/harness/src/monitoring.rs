@@ -4,7 +4,7 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/monitori
 
 /// Prefixes of the metrics that only kv has.
 const ONLY_KV: [&str; 4] = ["kv_", "raft_peer_", "raft_role", "raft_snapshots_total"];
-/// Metrics that both have. All others are expected of files, which has those of the drivers too.
+/// Metrics of both kv and files. Files has those of the drivers too.
 const SHARED: [&str; 5] = [
     "raft_applied_index",
     "raft_commit_index",
@@ -22,12 +22,19 @@ pub enum Server {
     Kv,
     /// The leader of a files cluster.
     Files,
+    /// A host of many groups.
+    Host,
 }
 
 impl Server {
     fn has(self, metric: &str) -> bool {
         let is_kv = ONLY_KV.iter().any(|prefix| metric.starts_with(prefix));
-        SHARED.contains(&metric) || is_kv == matches!(self, Self::Kv)
+        let is_host = metric.starts_with("raft_host_");
+        match self {
+            Self::Kv => is_kv || SHARED.contains(&metric),
+            Self::Files => !is_kv && !is_host,
+            Self::Host => is_host,
+        }
     }
 }
 
