@@ -12,8 +12,10 @@ use crate::types::{Identity, Snapshot};
 /// region; offset zero starts a new one. Once it is durable, call
 /// [`handle_stored`](crate::Raft::handle_stored).
 ///
-/// A chunk that you drop is sent again. If earlier chunks turn out to be corrupt,
-/// [`handle_store_failed`](crate::Raft::handle_store_failed) restarts the transfer.
+/// A chunk that you drop is sent again. Other snapshots wait for its report for an election
+/// timeout, and for that of a last chunk for up to the
+/// [`persist_timeout`](crate::ConfigBuilder::persist_timeout). If earlier chunks turn out to be
+/// corrupt, [`handle_store_failed`](crate::Raft::handle_store_failed) restarts the transfer.
 #[doc(alias = "chunk")]
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "defmt", derive(defmt::Format))]

@@ -1,4 +1,4 @@
-//! A snapshot with a stored chunk that is corrupted before the last one arrives.
+//! A snapshot with a chunk that the driver drops, or that is corrupted before the last one arrives.
 
 use quorum::NodeId;
 use raft_core::Receipt;
@@ -66,5 +66,31 @@ fn leader_restarts_the_transfer_when_nothing_is_stored() {
         let sent = solo.say(3, term, answer).to(3);
         let is_next = |msg: &Msg| matches!(msg, Msg::Chunk { offset: it, .. } if *it == offset);
         assert!(sent.len() == 1 && sent.iter().all(is_next), "{sent:?}");
+    }
+}
+
+/// Delivers the first four bytes of a snapshot of `size` bytes, which ends at the index `last`.
+fn offer(solo: &mut Solo, last: u64, size: u64) -> Option<Receipt> {
+    chunk_at((last, 1), b"four", 0, size).with(1, 1, 0, |message| {
+        let piece = solo.raft.handle_message(solo.now, NodeId::new(1), message);
+        piece.unwrap().map(|piece| piece.into_receipt())
+    })
+}
+
+/// The leader had a newer snapshot by then, and the follower ignored that for ten seconds.
+#[test]
+fn a_dropped_chunk_blocked_later_snapshots_for_the_whole_write_timeout() {
+    for (size, is_busy, is_awaited) in [(8, false, false), (4, true, false), (4, false, true)] {
+        let mut solo = Past::new(2).term(1).start();
+        let (now, first) = (solo.now, offer(&mut solo, 5, 4).unwrap());
+        solo.raft.handle_stored(now, first).unwrap();
+        if !is_busy {
+            solo.drain();
+        }
+        assert!(offer(&mut solo, 9, size).is_some());
+        assert!(offer(&mut solo, 12, size).is_none());
+        solo.now = now.saturating_add(solo.raft.stickiness());
+        let is_ignored = offer(&mut solo, 12, size).is_none();
+        assert_eq!(is_ignored, is_awaited, "{size} bytes, busy: {is_busy}");
     }
 }

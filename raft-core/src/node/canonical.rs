@@ -347,7 +347,7 @@ impl IncomingSnapshot {
         form.identity(self.leader);
         form.snapshot(self.snapshot);
         form.put(self.stored);
-        form.flag(self.storing_since.is_some());
+        form.flag(self.storing_until.is_some());
     }
 }
 

@@ -229,8 +229,8 @@ pub(crate) struct IncomingSnapshot {
     pub(crate) snapshot: Snapshot,
     /// The number of bytes that the driver has stored.
     pub(crate) stored: u64,
-    /// When the driver was given a chunk that it has not yet reported as stored.
-    pub(crate) storing_since: Option<Instant>,
+    /// Until when other snapshots wait for a chunk that the driver has not yet reported as stored.
+    pub(crate) storing_until: Option<Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
