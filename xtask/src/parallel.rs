@@ -88,7 +88,7 @@ pub(crate) fn run(context: &Context, steps: &[&'static Step]) -> Result<Vec<Repo
         lanes.find_map(|lane| waiting[lane].pop_front())
     };
     let scratch = Scratch::new("lanes")?;
-    let program = copy_of(&std::env::current_exe()?, &scratch)?;
+    let program = copy_of(&tools::this_program()?, &scratch)?;
     let work = |lane| {
         let steps = std::iter::from_fn(|| next(lane));
         let reports = steps.map(|step| run_apart(context, step, &mut command(&program, step)));

@@ -247,6 +247,19 @@ pub(crate) fn program(name: &str, package: &str) -> Result<()> {
     Ok(())
 }
 
+/// The path of this program, also if cargo has rebuilt it since, as another shard of a soak test does.
+pub(crate) fn this_program() -> Result<PathBuf> {
+    Ok(replacement_of(std::env::current_exe()?))
+}
+
+/// Linux appends a note to the path of a program whose file was replaced.
+fn replacement_of(program: PathBuf) -> PathBuf {
+    let path = program
+        .to_str()
+        .and_then(|it| it.strip_suffix(" (deleted)"));
+    path.map(PathBuf::from).unwrap_or(program)
+}
+
 /// Installs Debian packages; a skip where there is no apt-get, where we are not root, or where apt-get fails.
 pub(crate) fn debian(packages: &[&str]) -> Result<()> {
     let list = packages.join(" ");
@@ -261,7 +274,7 @@ pub(crate) fn debian(packages: &[&str]) -> Result<()> {
             "not installed: {list}; sudo apt-get install {list}"
         ));
     }
-    let _alone = alone(&std::env::current_exe()?)?;
+    let _alone = alone(&this_program()?)?;
     println!("   installing {list}");
     let mut update = Command::new("apt-get");
     update.args(["update", "-q"]);
@@ -400,6 +413,13 @@ mod tests {
         let (success, output) =
             capture(Command::new("sh").args(["-c", "echo a; echo b >&2; exit 3"])).unwrap();
         assert_eq!((success, output.as_str()), (false, "a\nb\n"));
+    }
+
+    #[test]
+    fn a_step_failed_when_another_process_had_rebuilt_xtask() {
+        for path in ["/a/xtask", "/a/xtask (deleted)"] {
+            assert_eq!(replacement_of(path.into()), Path::new("/a/xtask"));
+        }
     }
 
     #[test]

@@ -45,7 +45,7 @@ struct Test {
 
 /// Runs all tests on each board, and those that have to fail.
 pub(super) fn run(context: &Context, sysroot: &Sysroot) -> Result<()> {
-    let runner = std::env::current_exe()?;
+    let runner = tools::this_program()?;
     for (machine, target) in BOARDS {
         let test = |choice: &[&str]| {
             let mut cargo = sysroot.cargo(context, &["test", "--release", "-p", ON_TARGET]);
