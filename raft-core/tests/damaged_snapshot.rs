@@ -90,6 +90,8 @@ fn a_dropped_chunk_blocked_later_snapshots_for_the_whole_write_timeout() {
         assert!(offer(&mut solo, 9, size).is_some());
         assert!(offer(&mut solo, 12, size).is_none());
         solo.now = now.saturating_add(solo.raft.stickiness());
+        // A repeat does not renew the wait.
+        assert!(offer(&mut solo, 9, size).is_some());
         let is_ignored = offer(&mut solo, 12, size).is_none();
         assert_eq!(is_ignored, is_awaited, "{size} bytes, busy: {is_busy}");
     }

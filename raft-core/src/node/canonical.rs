@@ -347,7 +347,7 @@ impl IncomingSnapshot {
         form.identity(self.leader);
         form.snapshot(self.snapshot);
         form.put(self.stored);
-        form.flag(self.storing_until.is_some());
+        form.option(self.storing, |form, (_, is_last)| form.flag(is_last));
     }
 }
 

@@ -229,8 +229,9 @@ pub(crate) struct IncomingSnapshot {
     pub(crate) snapshot: Snapshot,
     /// The number of bytes that the driver has stored.
     pub(crate) stored: u64,
-    /// Until when other snapshots wait for a chunk that the driver has not yet reported as stored.
-    pub(crate) storing_until: Option<Instant>,
+    /// When the driver was given a chunk that it has not yet reported as stored, and whether
+    /// that chunk may complete the snapshot.
+    pub(crate) storing: Option<(Instant, bool)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
