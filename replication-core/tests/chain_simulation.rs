@@ -28,6 +28,8 @@ const ANY_LENGTH: &str = "requires-no-copies";
 const HEAD_STAYS: &str = "head-stays";
 /// No fault: the head queues one command of each client, and proposes them in order of arrival.
 const QUEUES: &str = "queues";
+/// No fault: the lease is four round trips of the slowdown hazard.
+const LONG_LEASE: &str = "long-lease";
 /// A command belongs to the client with its number modulo this. The window holds four commands.
 const CLIENTS: usize = 16;
 /// The files of a member.
@@ -265,7 +267,7 @@ impl Process for Peer {
     type Wish = Wish;
     type Fact = Fact;
 
-    const FAULTS: &'static [&'static str] = &[DIRTY, HEAD_STAYS, QUEUES];
+    const FAULTS: &'static [&'static str] = &[DIRTY, HEAD_STAYS, QUEUES, LONG_LEASE];
 
     fn plan(chance: &mut Random) -> (usize, Plan) {
         let (members, is_small) = (3 + chance.index(3), false);
@@ -299,6 +301,7 @@ impl Process for Peer {
             Hazard::ForeignCluster => "Keep the messages of other chains away.",
             Hazard::Overload => "Queue the commands that `propose` refuses, in order of arrival.",
             Hazard::SlowMember => "Every write passes through every member, so remove a slow one.",
+            Hazard::Slowdown => "Choose a lease of at least four round trips.",
             _ => return Some(Response::Survives),
         }))
     }
@@ -313,7 +316,7 @@ impl Process for Peer {
         let first = View::new(&first).unwrap();
         let config = Config {
             me: member(seat.me),
-            lease: LEASE,
+            lease: LEASE.saturating_mul(if seat.fault == LONG_LEASE { 5 } else { 1 }),
             drift: 50_000,
             life: seat.seed,
         };
@@ -439,4 +442,23 @@ fn head_that_queues_under_the_overload_hazard_serves_every_client() {
         ..Default::default()
     };
     support::withstands::<Peer, Checker>(Hazard::Overload, 2, options);
+}
+
+/// With a round trip that is longer than the lease, members remove each other and few reads succeed.
+#[test]
+fn a_slowdown_needs_a_long_lease_for_progress_but_not_for_safety() {
+    let options = |fault, only| storm::Options {
+        fault,
+        only,
+        ..Default::default()
+    };
+    let long_lease = options(Fault::Own(LONG_LEASE), None);
+    support::withstands::<Peer, Checker>(Hazard::Slowdown, 20, long_lease);
+    for law in Checker::laws() {
+        let intact = options(Fault::None, Some(law.name));
+        support::withstands::<Peer, Checker>(Hazard::Slowdown, 10, intact);
+    }
+    let planted = options(Fault::Own(NO_LEASE), Some("fresh-reads"));
+    let run = |seed| hazard::run::<Peer, Checker>(Hazard::Slowdown, seed, planted);
+    assert!((1..=500).any(|seed| run(seed).breach.is_some()));
 }
