@@ -93,8 +93,13 @@ impl Process for Miner {
         words::<Packet<Header>>(packet)
     }
 
-    fn response(_: Hazard) -> Option<Response> {
-        Some(Response::Survives)
+    fn response(hazard: Hazard) -> Option<Response> {
+        Some(match hazard {
+            Hazard::Slowdown => {
+                Response::CallersDuty("Make the time between blocks longer than a block travels.")
+            }
+            _ => Response::Survives,
+        })
     }
 }
 
@@ -193,4 +198,20 @@ fn hazards_have_the_declared_effects() {
 fn a_foreign_tick_froze_the_simulated_clock() {
     let history = hazard::run::<Miner, Checker>(Hazard::ForeignCluster, 195, Default::default());
     assert_eq!(history.breach, None);
+}
+
+/// If blocks come faster than they travel, the miners may never have the same head at one moment.
+#[test]
+fn a_slowdown_keeps_miners_apart_but_each_follows_the_most_work() {
+    let is_violated = |fault| {
+        let options = storm::Options {
+            fault,
+            only: Some("most-work"),
+            ..Default::default()
+        };
+        let run = |seed| hazard::run::<Miner, Checker>(Hazard::Slowdown, seed, options);
+        harness::soak::seeds(1..11).any(|seed| run(seed).breach.is_some())
+    };
+    assert!(!is_violated(Fault::None));
+    assert!(is_violated(Fault::Own("follows-longest")));
 }
