@@ -18,7 +18,8 @@ use crate::flash_chips::{Chip, Defect, Kind};
 
 /// Socket `i + SOCKETS` takes a second board with the id of socket `i`.
 pub const SOCKETS: usize = 5;
-/// The pages that a board must be able to lose. Its flash has that many spare ones.
+/// The pages that a board must be able to lose, one after the other. Its flash has that many spare
+/// ones. Two that fail at once can be all that the records leave free, which no journal survives.
 const SPARE_PAGES: usize = 2;
 const VISITS: usize = 30;
 
@@ -250,9 +251,10 @@ impl<S: Site<WRITE, PAGE>, const WRITE: usize, const PAGE: usize> Technician<'_,
         let at = self.site.random((S::PAGES + SPARE_PAGES) * PAGE);
         let mask = 1 << self.site.random(8);
         let board = &mut self.boards[socket];
+        let has_noticed = self.site.bad_pages(socket) as usize == board.worn_pages;
         let mut cells = board.chip.cells();
         let case = match choice {
-            0..3 if board.worn_pages < SPARE_PAGES => {
+            0..3 if board.worn_pages < SPARE_PAGES && has_noticed => {
                 board.worn_pages += 1;
                 match choice {
                     0 => cells.dead_pages.push(at / PAGE),
@@ -351,7 +353,11 @@ impl<S: Site<WRITE, PAGE>, const WRITE: usize, const PAGE: usize> Technician<'_,
                 None => {
                     let is_true = bad_pages as usize <= board.worn_pages;
                     assert!(is_true, "board {socket} reports a sound page as bad");
-                    *self.reached.entry("bad page reported").or_default() += 1;
+                    let case = match bad_pages {
+                        1 => "bad page reported",
+                        _ => "two bad pages reported",
+                    };
+                    *self.reached.entry(case).or_default() += 1;
                 }
             }
         }
