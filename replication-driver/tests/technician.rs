@@ -191,7 +191,7 @@ impl Site<8, 2048> for Group {
 #[test]
 fn a_service_technician_loses_no_write_and_stops_no_healthy_device() {
     let number = |name| std::env::var(name).ok().map(|it| it.parse().unwrap());
-    let all = harness::soak::seeds(0..number("SEEDS").unwrap_or(4));
+    let all = harness::soak::seeds(0..number("SEEDS").unwrap_or(8));
     let mut reached = Reached::new();
     for seed in number("SEED").map_or(all, |it| it..it + 1) {
         println!("replay: SEED={seed} cargo test -p replication-driver technician");
@@ -209,5 +209,7 @@ fn a_service_technician_loses_no_write_and_stops_no_healthy_device() {
     }
     if number("SEED").is_none() {
         assert_thorough(&reached);
+        // A journal that skips only one page stops a board here.
+        assert!(reached.contains_key("two bad pages reported"));
     }
 }
