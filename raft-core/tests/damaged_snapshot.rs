@@ -8,6 +8,14 @@ use crate::support::solo::{Msg, Solo, chunk_at, reject};
 
 const SNAPSHOT: &[u8] = b"snapshot";
 
+/// Delivers a chunk from the leader. There is no receipt if the follower ignores it.
+fn deliver(solo: &mut Solo, chunk: &Msg) -> Option<Receipt> {
+    chunk.with(1, 1, 0, |message| {
+        let piece = solo.raft.handle_message(solo.now, NodeId::new(1), message);
+        piece.unwrap().map(|piece| piece.into_receipt())
+    })
+}
+
 /// Delivers the half of the snapshot at `offset`. The driver has not reported it yet.
 fn half(solo: &mut Solo, offset: usize) -> Receipt {
     let half = chunk_at(
@@ -16,10 +24,7 @@ fn half(solo: &mut Solo, offset: usize) -> Receipt {
         offset as u64,
         SNAPSHOT.len() as u64,
     );
-    half.with(1, 1, 0, |message| {
-        let piece = solo.raft.handle_message(solo.now, NodeId::new(1), message);
-        piece.unwrap().expect("to be stored").into_receipt()
-    })
+    deliver(solo, &half).expect("to be stored")
 }
 
 /// The number of stored bytes that the follower reports.
@@ -71,10 +76,7 @@ fn leader_restarts_the_transfer_when_nothing_is_stored() {
 
 /// Delivers the first four bytes of a snapshot of `size` bytes, which ends at the index `last`.
 fn offer(solo: &mut Solo, last: u64, size: u64) -> Option<Receipt> {
-    chunk_at((last, 1), b"four", 0, size).with(1, 1, 0, |message| {
-        let piece = solo.raft.handle_message(solo.now, NodeId::new(1), message);
-        piece.unwrap().map(|piece| piece.into_receipt())
-    })
+    deliver(solo, &chunk_at((last, 1), b"four", 0, size))
 }
 
 /// The leader had a newer snapshot by then, and the follower ignored that for ten seconds.
