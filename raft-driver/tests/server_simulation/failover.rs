@@ -14,7 +14,7 @@ fn scene() -> Scene {
 
 #[test]
 fn a_killed_leader_is_replaced_at_once_whichever_member_lags() {
-    for behind in [2, 3] {
+    for (behind, ahead) in [(2, 3), (3, 2)] {
         let mut scene = scene();
         scene.cluster.cut(1, behind);
         scene.load(3, 20 * MILLISECOND);
@@ -22,7 +22,8 @@ fn a_killed_leader_is_replaced_at_once_whichever_member_lags() {
         (2..=3).for_each(|id| scene.cluster.report_down(id, 1));
         scene.cluster.run_for(50 * MILLISECOND);
         // With Raft only the other one can win. With Paxos this one may, and then catches up.
-        assert!((2..=3).any(|id| scene.cluster.raft(id).unwrap().is_established()));
+        let leads = |id| scene.cluster.raft(id).unwrap().is_established();
+        assert!(by_protocol!(leads(ahead), leads(ahead) || leads(behind)));
     }
 }
 
