@@ -87,9 +87,11 @@ const STATIONS: &[(&str, &[&str], Lines)] = &[
         };
         Vec::from_iter(PROFILES.get(number as usize).map(line))
     }),
-    // Which share of a small model's states the random runs visit.
+    // Which share of a small model's states the random runs visit. The last percent takes luck: after
+    // 140,000 runs six seeds had 97.6 to 100 %, and the worst passed 99 % at 262,144. With `--tame`
+    // in place of `--forks`, a simulator that injects no faults, the share stays near 2 %.
     ("coverage", RELEASE, |number| match number {
-        0 => vec!["coverage --shapes --forks --runs 140000 --least 9900 --seconds 600".into()],
+        0 => vec!["coverage --shapes --forks --runs 600000 --least 9900 --seconds 600".into()],
         1 => vec!["coverage --forks --seconds 1800".into()],
         _ => Vec::new(),
     }),
