@@ -129,7 +129,7 @@ impl Arguments {
             !arguments.is_hand_written || (arguments.shard.is_none() && !arguments.lists),
             "--hand-written takes only crates; {USAGE}"
         );
-        if arguments.subjects.is_empty() {
+        if arguments.subjects.is_empty() && !arguments.is_hand_written {
             arguments.subjects.extend(&SUBJECTS);
         }
         Ok(arguments)

@@ -21,10 +21,11 @@ pub(super) fn misfits(context: &Context) -> Result<Vec<String>> {
     Ok(misfits)
 }
 
-/// Checks for each mutant of these crates that its tests pass without it and fail with it.
+/// Checks for each mutant of these crates, or of all if none is named, that its tests pass without it
+/// and fail with it.
 pub(crate) fn verify(context: &Context, copy: &Copy, crates: &[&str]) -> Result<()> {
     let mut mutants = mutant::read_all(&context.root, MUTANTS)?;
-    mutants.retain(|mutant| crates.contains(&crate_of(mutant)));
+    mutants.retain(|mutant| crates.is_empty() || crates.contains(&crate_of(mutant)));
     ensure!(!mutants.is_empty(), "{MUTANTS} has none of these crates");
     // All controls come first, so that the unchanged code is built once.
     for mutant in &mutants {
@@ -70,6 +71,7 @@ pub(crate) fn verify(context: &Context, copy: &Copy, crates: &[&str]) -> Result<
 /// The crate whose tests must catch it. raft-driver has those of paxos-driver.
 fn crate_of(mutant: &Mutant) -> &str {
     let file = mutant.edits.first().map_or("", |edit| &edit.file);
+    let file = file.strip_prefix("servers/").unwrap_or(file);
     match file.split('/').next().unwrap_or_default() {
         "paxos-driver" => "raft-driver",
         name => name,
