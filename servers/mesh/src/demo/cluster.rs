@@ -79,11 +79,21 @@ impl Cluster {
         for _ in 0..count {
             cluster.add().await?;
         }
-        for index in 0..count {
-            let is_level = |nodes: &str| nodes.matches("level").count() == count - 1;
-            cluster.wait(index, &["MESH.NODES"], is_level).await?;
-        }
+        cluster.wait_until_caught_up().await?;
         Ok(cluster)
+    }
+
+    /// Waits until each node has caught up with all others, and so executes requests for its own
+    /// keys instead of forwarding them.
+    pub async fn wait_until_caught_up(&self) -> anyhow::Result<()> {
+        let is_level = |nodes: &str| nodes.matches("level").count() == self.nodes.len() - 1;
+        // A node of 14c6d6c0 can say `level` too early. One of a278bbd8 has no such field.
+        let has_caught_up = |info: &str| !info.contains("mesh_caught_up:0");
+        for index in 0..self.nodes.len() {
+            self.wait(index, &["MESH.NODES"], is_level).await?;
+            self.wait(index, &["INFO"], has_caught_up).await?;
+        }
+        Ok(())
     }
 
     /// Sets the program for the nodes that are added or restarted from now on.

@@ -75,6 +75,7 @@ async fn kill_under_writes(cluster: &mut Cluster, index: usize, key: &str) -> u6
 /// Restarts a node with the cluster's current program. `reads` is the script that reads all that
 /// was acknowledged so far; this adds to it.
 async fn replace(cluster: &mut Cluster, index: usize, name: &str, reads: &mut String) {
+    cluster.wait_until_caught_up().await.unwrap();
     // While the node is partitioned, repair cannot make up for a journal that it misreads.
     cluster.cut(&[index]);
     let other = (index + 1) % NODES;
@@ -109,11 +110,7 @@ async fn converge(cluster: &Cluster, count: usize, name: &str, reads: &mut Strin
 /// the releases have to agree on the owners.
 async fn add_and_forward(cluster: &mut Cluster, reads: &mut String) {
     cluster.add().await.unwrap();
-    for index in 0..=NODES {
-        let has_caught_up = |nodes: &str| nodes.matches("level").count() == NODES;
-        let caught_up = cluster.wait(index, &["MESH.NODES"], has_caught_up).await;
-        caught_up.unwrap();
-    }
+    cluster.wait_until_caught_up().await.unwrap();
     for round in 0..3 {
         converge(cluster, NODES + 1, &format!("added{round}"), reads).await;
     }
@@ -156,6 +153,18 @@ async fn both_releases_join_a_mixed_cluster_and_forward_to_each_other() {
     if is_migrated() {
         talk(&cluster, 2, "SCAN 0 -> -ERR node 1 is to be upgraded first").await;
     }
+}
+
+#[tokio::test]
+#[ignore = "cargo xtask upgrade"]
+async fn a_released_node_said_level_while_it_still_forwarded() {
+    let released = variable("MESH_RELEASED");
+    let cluster = Cluster::start(Path::new(&released), NODES).await.unwrap();
+    // The newest node catches up last. The order of the siblings shows which node executed a write.
+    cluster.cut(&[1]);
+    let merged = write_conflicts(&cluster, [2, 1], "both").await;
+    cluster.cut(&[]);
+    comes_true(&cluster, 0, &merged).await;
 }
 
 #[tokio::test]
