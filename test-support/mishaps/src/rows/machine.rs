@@ -23,11 +23,14 @@ pub(super) fn disk_full(cell: &Cell) -> Result<Outcome> {
     let members = cluster.members(node)?;
     fill(&cluster)?;
     let watch = watch(&cluster, &members);
-    let mut outcome = watch.outcome(&cluster)?;
-    node.shim()?.set(Field::CapacityBlocks, 1)?;
+    let (shim, mut outcome) = (node.shim()?, Outcome::Works);
     cluster.write_ballast("the node has used up its files", 10, || {
+        // Measured first, so that a reserve is taken only from a node that works without it.
+        let used = image(cell, node).map(|files| files.blocks());
+        outcome = watch.outcome(&cluster)?;
         if outcome < Outcome::Waits {
-            outcome = watch.outcome(&cluster)?;
+            let capacity = shim.value(Field::CapacityBlocks)?;
+            shim.set(Field::CapacityBlocks, capacity.min(used?.try_into()?))?;
         }
         Ok(outcome >= Outcome::Waits)
     })?;
