@@ -25,15 +25,15 @@ jobs:
           - name: test
             command: cargo test
           - name: integration
-            command: cargo xtask integration counts on-paxos
+            command: cargo xtask integration slow-tests counts on-paxos
           - name: text
             command: cargo xtask fmt style deny workflows monitoring scripts book
           - name: lints
-            command: cargo xtask clippy doc compat
+            command: cargo xtask clippy doc compat bench
           - name: faults
             command: cargo xtask chaos upgrade
           - name: files
-            command: cargo xtask files mishaps deploy
+            command: cargo xtask files s3-clients mishaps deploy
           - name: manual
             command: cargo xtask clients course c-api ntp playground
           - name: models

@@ -37,6 +37,7 @@ fn passes<const WORD: usize, const PAGE: usize, const READ: usize>(options: &Opt
 }
 
 #[test]
+#[ignore = "cargo xtask slow-tests"]
 fn nothing_acknowledged_is_lost_whenever_power_fails() {
     passes::<8, 16384, 1>(&QUICK);
 }

@@ -101,7 +101,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     println!("   flash: code and constants; RAM: variables, and the stack where it was deepest");
     on_target::run(context, &sysroot)?;
     journals::run(context, &sysroot)?;
-    size_report::compare_instructions(context, &sysroot)?;
+    size_report::compare_rest(context, &sysroot)?;
     cluster::run(context, &sysroot)?;
     lamps::run(context, &sysroot)?;
     live::run(context, &sysroot)?;

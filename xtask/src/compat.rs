@@ -2,12 +2,12 @@
 //!
 //! `xtask/promises` lists the public API of every released library, one line per item, and the
 //! command line of every released program. Each line must still hold. Deprecating or adding an item
-//! is no break. The examples in each release's documentation are also run against today's crates.
+//! is no break. `--examples` runs the examples in each release's documentation against today's crates.
 //!
 //! `cargo-semver-checks` sees less (it does not compare the types of arguments), and takes longer to
 //! install than any CI step takes to run.
 
-mod commands;
+pub(crate) mod commands;
 mod control;
 mod defaulted;
 mod examples;
@@ -21,7 +21,6 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail, ensure};
 
 use crate::tools::{self, Context, skip};
-use crate::upgrade;
 use crate::usable;
 use crate::workspace::{self, Package};
 
@@ -92,7 +91,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     );
     usable_alone(context, &libraries)?;
     commands::check(context)?;
-    examples::run(context, &libraries, upgrade::CI_SINCE)
+    println!("   left to the soak test: `cargo xtask compat --examples`");
+    Ok(())
 }
 
 /// No library is exempt: any commit may become a release, and then an exemption would outlive it.
@@ -137,9 +137,7 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     match arguments {
         [] => step(context),
         [write] if write == "--write" => write_lists(context),
-        [word] if word == "--examples" => {
-            examples::run(context, &workspace::libraries(context)?, 0)
-        }
+        [word] if word == "--examples" => examples::run(context, &workspace::libraries(context)?),
         _ => bail!(USAGE),
     }
 }

@@ -1,10 +1,11 @@
-//! The CI step `files`. The file store is no default member, so `cargo test` leaves it out.
+//! The steps `files` and `s3-clients`. The file store is no default member, so `cargo test` leaves
+//! it out.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::{fs, thread};
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 
 use crate::book::blocks;
 use crate::tools::{self, Context};
@@ -35,20 +36,15 @@ pub(crate) fn build(context: &Context) -> Result<()> {
 }
 
 pub(crate) fn step(context: &Context) -> Result<()> {
+    context.stream(&mut test(context)?)
+}
+
+pub(crate) fn clients(context: &Context) -> Result<()> {
     let home = context.target.join("files-clients");
     fs::create_dir_all(&home)?;
     let probe = "for (const it of ['client-s3', 'lib-storage', 's3-request-presigner']) require('@aws-sdk/' + it)";
-    // Installations mostly wait for downloads, so they run beside the tests that need no client.
-    let (programs, modules) = thread::scope(|scope| {
-        let programs = scope.spawn(|| current_programs(&home));
-        let modules = scope.spawn(|| install::node(&home, &NODE, probe));
-        context.stream(&mut test(context)?)?;
-        let panicked = |_| anyhow!("an installation panicked");
-        anyhow::Ok((
-            programs.join().map_err(panicked)??,
-            modules.join().map_err(panicked)??,
-        ))
-    })?;
+    let programs = current_programs(&home)?;
+    let modules = install::node(&home, &NODE, probe)?;
     let python = install::python(&home, &PYTHON, "import boto3, pyarrow")?;
     // The tests without TLS and the manual use the distribution's rclone, which may be old.
     tools::program("rclone", "rclone")?;
@@ -60,7 +56,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
             .env("FILES_BROWSER", tools::line(&playground::browser()?))
             .env("NODE_PATH", modules),
     )?;
-    blocks::run(context, "files", &[("PYTHON", &python)])
+    blocks::run(context, "s3_clients", &[("PYTHON", &python)])
 }
 
 /// The machine's own programs if both are current, or else those of conda-forge.

@@ -32,6 +32,7 @@ mod proof;
 mod release;
 mod scripts;
 mod size_report;
+mod slow_tests;
 mod soak;
 mod source;
 mod steps;

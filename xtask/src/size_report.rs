@@ -20,7 +20,7 @@ use std::fs;
 
 use anyhow::{Result, bail};
 
-use crate::sysroot::Sysroot;
+use crate::sysroot::{CORTEX_M0, Sysroot};
 use crate::tools::Context;
 use page::Table;
 pub(crate) use program::Size;
@@ -39,14 +39,18 @@ treats the figures as limits, with a margin of one eighth.
 ";
 
 /// Compares the flash, RAM and stack sizes, and the list of unmeasured functions, with the page.
+/// CI has time to link the pieces for one CPU.
 pub(crate) fn compare_memory(context: &Context, sysroot: &Sysroot) -> Result<()> {
     compare(context, sysroot, &omission::exceptions(context)?)?;
     compare(context, sysroot, &runner::measure(context, sysroot)?)?;
-    compare(context, sysroot, &memory::measure(context, sysroot)?)
+    let pieces = memory::measure(context, sysroot, &[CORTEX_M0])?;
+    compare(context, sysroot, &pieces)
 }
 
-/// Compares the instruction counts with the page.
-pub(crate) fn compare_instructions(context: &Context, sysroot: &Sysroot) -> Result<()> {
+/// Compares what [`compare_memory`] leaves out: the pieces on both CPUs, and the instruction counts.
+pub(crate) fn compare_rest(context: &Context, sysroot: &Sysroot) -> Result<()> {
+    let pieces = memory::measure(context, sysroot, &memory::TARGETS)?;
+    compare(context, sysroot, &pieces)?;
     compare(context, sysroot, &instructions::measure(context, sysroot)?)
 }
 
@@ -61,7 +65,7 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     crate::tools::program("qemu-system-arm", "qemu-system-arm")?;
     let exceptions = omission::exceptions(context)?;
     let tables = [
-        memory::measure(context, &sysroot)?,
+        memory::measure(context, &sysroot, &memory::TARGETS)?,
         runner::measure(context, &sysroot)?,
         exceptions,
         instructions::measure(context, &sysroot)?,

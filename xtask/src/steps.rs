@@ -25,6 +25,7 @@ use crate::playground;
 use crate::proof;
 use crate::scripts;
 use crate::size_report;
+use crate::slow_tests;
 use crate::style;
 use crate::sysroot::{self, Sysroot};
 use crate::templates;
@@ -65,8 +66,13 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "integration",
-        what: "the long test programs of raft-driver, the simulator, kv and mesh",
+        what: "the long test programs of raft-driver, the simulator, kv and mesh, without `slow-tests`",
         run: unit::integration,
+    },
+    Step {
+        word: "slow-tests",
+        what: "kv's tests on Paxos, and the slowest tests of the libraries and the simulator",
+        run: slow_tests::step,
     },
     Step {
         word: "counts",
@@ -95,8 +101,13 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "files",
-        what: "the file store: its tests, and the everyday work of five S3 clients and a browser",
+        what: "the tests of the file store",
         run: files::step,
+    },
+    Step {
+        word: "s3-clients",
+        what: "five S3 clients and a browser do their everyday work with the file store",
+        run: files::clients,
     },
     Step {
         word: "mishaps",
@@ -154,13 +165,18 @@ pub(crate) const STEPS: &[Step] = &[
         run: compat::step,
     },
     Step {
+        word: "bench",
+        what: "the benchmarks build and keep their command line, and the charts match their tables",
+        run: compat::commands::bench,
+    },
+    Step {
         word: "release",
         what: "the README's map and a no_std program run with a release's packages, from a local registry",
         run: outside::release_step,
     },
     Step {
         word: "bare-metal",
-        what: "the core crates compile without alloc, cannot panic, and take what docs/flash-and-ram.md says",
+        what: "the core crates compile without alloc, cannot panic, and take on a Cortex-M0 what docs/flash-and-ram.md says",
         run: bare_metal,
     },
     Step {
@@ -175,7 +191,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "boards",
-        what: "the core crates run on six CPUs in QEMU, with the instruction counts of docs/flash-and-ram.md",
+        what: "the core crates run on six CPUs in QEMU, with the sizes and instruction counts of docs/flash-and-ram.md",
         run: boards::step,
     },
     Step {
@@ -227,10 +243,14 @@ pub(crate) const STEPS: &[Step] = &[
 
 /// The steps that do not fit into the time of `.ci/run`. The workflows and the soak test run them.
 pub(crate) const LONG: &[&str] = &[
+    "slow-tests",
     "on-paxos",
     "features",
+    "s3-clients",
     "clients",
     "course",
+    "doc",
+    "bench",
     "release",
     "templates",
     "big-endian",

@@ -6,6 +6,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use serde_json::Value;
 
+use crate::slow_tests;
 use crate::tools::Context;
 
 /// An example of `raft-core` that builds quickly.
@@ -22,9 +23,10 @@ pub(crate) fn integration(context: &Context) -> Result<()> {
     let mut cargo = context.cargo(&["test", "--test", "all"]);
     let programs = test_programs(&mut cargo, |artifact| artifact["target"]["test"] == false)?;
     ensure!(!programs.is_empty(), "no test program has `test = false`");
+    let skips = Vec::from_iter(slow_tests::SKIPPED.iter().map(|it| format!("--skip={it}")));
     let failures: Vec<_> = programs
         .into_iter()
-        .filter_map(|mut program| context.stream(&mut program).err())
+        .filter_map(|mut program| context.stream(program.args(&skips)).err())
         .map(|error| error.to_string())
         .collect();
     ensure!(failures.is_empty(), "{}", failures.join("; "));

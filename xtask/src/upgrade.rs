@@ -22,7 +22,7 @@ pub(crate) const RELEASES: [&str; 3] = [
 /// they speak another handshake, so some tests are only for them.
 const NODE_IO: usize = 2;
 /// The index of the first release that CI builds and runs. The soak test takes all.
-pub(crate) const CI_SINCE: usize = 2;
+const CI_SINCE: usize = 2;
 
 /// Tests in which the nodes of a program are replaced.
 struct Program {

@@ -160,6 +160,7 @@ fn every_history<S: Subject>(changes: usize, kinds: u8) -> usize {
 }
 
 #[test]
+#[ignore = "cargo xtask slow-tests"]
 fn joins_match_the_model_in_every_short_history() {
     let counts = [
         every_history::<GrowCounter<3>>(4, 2),

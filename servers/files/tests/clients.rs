@@ -1,4 +1,4 @@
-//! Real S3 clients do their everyday work. `cargo xtask files` installs them.
+//! Real S3 clients do their everyday work. `cargo xtask s3-clients` installs them.
 
 use std::{env, fs};
 
@@ -50,7 +50,7 @@ async fn boto3_rclone_and_pyarrow_work_unchanged() -> Result<()> {
 
 /// Only over TLS do the SDKs send unsigned chunks with a checksum after them.
 #[tokio::test]
-#[ignore = "needs the clients and the variables that `cargo xtask files` provides"]
+#[ignore = "needs the clients and the variables that `cargo xtask s3-clients` provides"]
 async fn the_aws_cli_rclone_javascript_and_a_browser_work_over_tls() -> Result<()> {
     let mut cluster = start(4, "").await?;
     let names = ["127.0.0.1".into(), "*.s3.files.test".into()];

@@ -26,7 +26,10 @@ const WITHOUT_PARSER: [&str; 8] = [
     "kv-bench",
 ];
 
-/// Every program has a list, and every list is compared by a test that passes.
+/// The program whose list the step `bench` compares, because it needs a build of its own.
+const BENCH: &str = "bench";
+
+/// Every program has a list, and every list but that of [`BENCH`] is compared by a test that passes.
 pub(super) fn check(context: &Context) -> Result<()> {
     let lists = listed(&context.root.join(LISTS).join("commands"))?;
     let mut packages = workspace::packages(context)?;
@@ -45,41 +48,43 @@ pub(super) fn check(context: &Context) -> Result<()> {
     for mut cargo in tests(context)? {
         passed += tools::passed_tests(&mut cargo)?.len();
     }
+    let expected = lists.iter().filter(|it| *it != BENCH).count();
     ensure!(
-        passed == lists.len(),
-        "{passed} tests `{TEST}` ran for {} lists: a program or its test is gone",
-        lists.len()
+        passed == expected,
+        "{passed} tests `{TEST}` ran for {expected} lists: a program or its test is gone"
     );
     println!("   {passed} command lines are as promised");
-    // Here, because no other step builds `bench`.
-    let passed = tools::passed_tests(&mut bench_tests(context, "charts::"))?;
-    ensure!(!passed.is_empty(), "the tests of the charts are gone");
-    println!("   the charts match their tables");
+    Ok(())
+}
+
+/// The step `bench`.
+pub(crate) fn bench(context: &Context) -> Result<()> {
+    for name in [TEST, "charts::"] {
+        let passed = tools::passed_tests(&mut bench_tests(context, name))?;
+        ensure!(!passed.is_empty(), "{BENCH} has no test `{name}`");
+    }
     Ok(())
 }
 
 /// Adds what is new to the lists.
 pub(super) fn write(context: &Context) -> Result<()> {
-    for mut cargo in tests(context)? {
+    let bench = bench_tests(context, TEST);
+    for mut cargo in tests(context)?.into_iter().chain([bench]) {
         context.run(cargo.env("WRITE_PROMISES", "1"))?;
     }
     Ok(())
 }
 
-fn tests(context: &Context) -> Result<[Command; 3]> {
+fn tests(context: &Context) -> Result<[Command; 2]> {
     let mut files = crate::files::test(context)?;
     files.arg(TEST);
-    Ok([
-        context.cargo(&["test", "--lib", "--bins", TEST]),
-        bench_tests(context, TEST),
-        files,
-    ])
+    Ok([context.cargo(&["test", "--lib", "--bins", TEST]), files])
 }
 
 /// `bench` is not a default member, because it depends on the libraries that it compares with.
 /// Those change the features of shared crates, so it is built apart, and without optimisation.
 fn bench_tests(context: &Context, name: &str) -> Command {
-    let mut bench = context.cargo(&["test", "--release", "-p", "bench", "--bin", "bench", name]);
+    let mut bench = context.cargo(&["test", "--release", "-p", BENCH, "--bin", BENCH, name]);
     bench.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
     bench.env("CARGO_TARGET_DIR", context.target.join("bench-unoptimised"));
     bench

@@ -26,9 +26,8 @@ done
 exec rustdoc "$@"
 "#;
 
-/// Runs those of [`RELEASES`] from the index `since` on.
-pub(super) fn run(context: &Context, libraries: &[Package], since: usize) -> Result<()> {
-    for (release, expected) in RELEASES.into_iter().zip(EXAMPLES).skip(since) {
+pub(super) fn run(context: &Context, libraries: &[Package]) -> Result<()> {
+    for (release, expected) in RELEASES.into_iter().zip(EXAMPLES) {
         let scratch = Scratch::new("examples")?;
         let released = scratch.path().join("released");
         upgrade::extract(context, release, &released)?;

@@ -23,7 +23,7 @@ use super::program::{Functions, Size};
 use crate::sysroot::{CORTEX_M0, CORTEX_M4, Sysroot};
 use crate::tools::{self, Context};
 
-const TARGETS: [&str; 2] = [CORTEX_M0, CORTEX_M4];
+pub(super) const TARGETS: [&str; 2] = [CORTEX_M0, CORTEX_M4];
 const MEANING: &str = "\
 Bytes. RAM is the state itself, on the target where it takes more. Flash is the code and the constants of all functions in a
 row, helpers for 64-bit arithmetic included: those that one usually needs, and in a row of their own the rest. Stack is what a
@@ -123,12 +123,13 @@ const DEPTHS: Piece = Piece {
     ..NOTHING
 };
 
-/// Links every piece and reads its price.
+/// Links every piece for some of the [`TARGETS`], and reads its sizes. Cells that depend on another
+/// target stay empty.
 ///
 /// # Errors
 ///
 /// A piece does not build, can panic, or has a stack without a limit.
-pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
+pub(super) fn measure(context: &Context, sysroot: &Sysroot, targets: &[&str]) -> Result<Table> {
     let mirror = Mirror::new(context, "pieces", &["pieces"])?;
     mirror.0.write("pieces/Cargo.toml", MANIFEST)?;
     for (index, piece) in [NOTHING, DEPTHS].iter().chain(pieces()).enumerate() {
@@ -145,7 +146,7 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         .chain(bare)
         .collect();
     for arguments in [&[][..], &bare] {
-        let (success, output) = build(context, sysroot, &mirror, arguments)?;
+        let (success, output) = build(context, sysroot, &mirror, targets, arguments)?;
         let has_failed = |index: &u32| output.contains(&format!("(bin \"piece-{index}\") due to"));
         let failed = (2..).zip(pieces()).filter(|(index, _)| has_failed(index));
         let failed: Vec<_> = failed.map(|(_, piece)| piece.state).collect();
@@ -155,7 +156,7 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
         );
     }
 
-    for target in TARGETS {
+    for target in targets {
         let (functions, listed) = Functions::read(&program(context, target, 1), TABLE)?;
         let depths: Vec<_> = listed.iter().map(|at| functions.depth(*at)).collect();
         ensure!(
@@ -175,31 +176,31 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
     ];
     let mut rows = vec![columns.map(str::to_owned).to_vec()];
     for (index, piece) in (2..).zip(pieces()) {
-        let prices = TARGETS.map(|target| piece.price(context, target, index));
-        let [small, large] = prices;
+        let [small, large] = TARGETS.map(|target| {
+            let price = || piece.price(context, target, index);
+            targets.contains(&target).then(price).transpose()
+        });
         let (small, large) = (small?, large?);
         let mut row = vec![
             piece.package.to_owned(),
             format!("`{}`{}", piece.state, piece.note),
         ];
-        row.extend(
-            [
-                small.ram.max(large.ram),
-                small.flash,
-                small.stack,
-                large.flash,
-                large.stack,
-            ]
-            .map(figure),
-        );
-        row.push(format!("`{}`", small.deepest));
+        let sizes = [
+            small.zip(large).map(|(one, other)| one.ram.max(other.ram)),
+            small.map(|it| it.flash),
+            small.map(|it| it.stack),
+            large.map(|it| it.flash),
+            large.map(|it| it.stack),
+        ];
+        row.extend(sizes.map(|size| size.map(figure).unwrap_or_default()));
+        row.push(small.map_or(String::new(), |it| format!("`{}`", it.deepest)));
         rows.push(row);
     }
 
     mirror
         .0
         .write("pieces/src/bin/piece-0.rs", &CAN_PANIC.program())?;
-    let (success, output) = build(context, sysroot, &mirror, &[])?;
+    let (success, output) = build(context, sysroot, &mirror, targets, &[])?;
     ensure!(
         !success,
         "a function that can panic was linked, so the check is vacuous"
@@ -220,6 +221,7 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot) -> Result<Table> {
 }
 
 /// What a piece takes, in bytes.
+#[derive(Clone, Copy)]
 struct Price {
     flash: u64,
     ram: u64,
@@ -290,11 +292,12 @@ fn build(
     context: &Context,
     sysroot: &Sysroot,
     mirror: &Mirror,
+    targets: &[&str],
     arguments: &[String],
 ) -> Result<(bool, String)> {
     let mut cargo = mirror.cargo(context, sysroot, &["build", "--release", "-p", "pieces"]);
     cargo.arg("--keep-going").args(arguments);
-    cargo.args(TARGETS.iter().flat_map(|target| ["--target", target]));
+    cargo.args(targets.iter().flat_map(|target| ["--target", target]));
     // Emitting frame sizes needs an unstable compiler flag.
     let mut flags = "'-Zemit-stack-sizes', '-Clink-arg=--emit-relocs'".to_owned();
     if !arguments.is_empty() {

@@ -7,7 +7,7 @@ pub(super) struct Table {
     pub(super) heading: &'static str,
     pub(super) meaning: &'static str,
     /// The first row names the columns. Numeric cells are measurements, and the others label the
-    /// row.
+    /// row. An empty cell was not measured.
     pub(super) rows: Vec<Vec<String>>,
 }
 
@@ -44,6 +44,7 @@ impl Table {
                 continue;
             };
             let is_well = |(old, new): (&String, &String)| match (number(old), number(new)) {
+                _ if new.is_empty() => true,
                 (Some(old), Some(new)) if !is_exact => new <= old + old / 8,
                 _ => !is_exact || old == new,
             };
@@ -81,7 +82,8 @@ fn number(cell: &str) -> Option<u64> {
 
 /// What a row is about.
 fn names(row: &[String]) -> impl Iterator<Item = &String> {
-    row.iter().take_while(|cell| number(cell).is_none())
+    row.iter()
+        .take_while(|cell| !cell.is_empty() && number(cell).is_none())
 }
 
 /// The rows of a table on the page, without that of the columns.
@@ -137,6 +139,16 @@ mod tests {
             &[["a", "1,000"], ["b", "8"], ["c", "1"]],
         ] {
             assert_eq!(table(other).differences(&page, true).len(), 1, "{other:?}");
+        }
+    }
+
+    #[test]
+    fn cells_beside_one_that_was_not_measured_are_compared() {
+        let page = "## Memory\n| piece | RAM | flash |\n| a | 8 | 100 |\n";
+        for (flash, count) in [("100", 0), ("101", 1)] {
+            let mut now = table(&[["a", ""]]);
+            now.rows[1].push(flash.into());
+            assert_eq!(now.differences(page, true).len(), count);
         }
     }
 
