@@ -1,25 +1,11 @@
-//! The steps `files` and `s3-clients`. The file store is no default member, so `cargo test` leaves
-//! it out.
+//! The CI step `files`. The file store is no default member, so `cargo test` leaves it out.
 
-use std::fs;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
 
-use crate::book::blocks;
-use crate::tools::{self, Context};
-use crate::{install, playground, workspace};
-
-const PYTHON: [&str; 3] = ["boto3==1.45.8", "botocore==1.45.8", "pyarrow==27.0.0"];
-const NODE: [&str; 3] = [
-    "@aws-sdk/client-s3@3.1184.0",
-    "@aws-sdk/lib-storage@3.1184.0",
-    "@aws-sdk/s3-request-presigner@3.1184.0",
-];
-/// Programs, their packages in conda-forge, and the oldest versions that count as current.
-const CURRENT: [(&str, &str, &str); 2] =
-    [("aws", "awscli", "2.36.47"), ("rclone", "rclone", "1.73.3")];
+use crate::tools::Context;
+use crate::workspace;
 
 /// Selects files beside the default members. Alone it would have other features, and cargo would
 /// build all that they share again.
@@ -37,54 +23,4 @@ pub(crate) fn build(context: &Context) -> Result<()> {
 
 pub(crate) fn step(context: &Context) -> Result<()> {
     context.stream(&mut test(context)?)
-}
-
-pub(crate) fn clients(context: &Context) -> Result<()> {
-    let home = context.target.join("files-clients");
-    fs::create_dir_all(&home)?;
-    let probe = "for (const it of ['client-s3', 'lib-storage', 's3-request-presigner']) require('@aws-sdk/' + it)";
-    let programs = current_programs(&home)?;
-    let modules = install::node(&home, &NODE, probe)?;
-    let python = install::python(&home, &PYTHON, "import boto3, pyarrow")?;
-    // The tests without TLS and the manual use the distribution's rclone, which may be old.
-    tools::program("rclone", "rclone")?;
-    context.stream(
-        test(context)?
-            .args(["clients::", "--", "--ignored"])
-            .env("FILES_PYTHON", &python)
-            .envs(["FILES_AWS", "FILES_RCLONE"].into_iter().zip(programs))
-            .env("FILES_BROWSER", tools::line(&playground::browser()?))
-            .env("NODE_PATH", modules),
-    )?;
-    blocks::run(context, "s3_clients", &[("PYTHON", &python)])
-}
-
-/// The machine's own programs if both are current, or else those of conda-forge.
-fn current_programs(home: &Path) -> Result<[PathBuf; 2]> {
-    let packages = CURRENT.map(|(_, package, version)| format!("{package}={version}"));
-    let prefix = home.join(packages.join("+").replace('=', "-"));
-    let programs = |folder: &Path| CURRENT.map(|(name, ..)| folder.join(name));
-    let bin = prefix.join("bin");
-    // An empty folder leaves the search to `PATH`.
-    for folder in [&bin, Path::new("")] {
-        let is_current = |(name, _, oldest): &(&str, &str, &str)| {
-            let answer = tools::capture(Command::new(folder.join(name)).arg("--version"));
-            answer.is_ok_and(|(success, text)| success && version(&text) >= version(oldest))
-        };
-        if CURRENT.iter().all(is_current) {
-            return Ok(programs(folder));
-        }
-    }
-    install::conda(
-        &prefix,
-        &packages,
-        "put these or later versions on the PATH",
-    )?;
-    Ok(programs(&bin))
-}
-
-/// The first three numbers of a text such as `aws-cli/2.36.47 Python/3.12.15`.
-fn version(text: &str) -> Vec<u32> {
-    let words = text.split(|it: char| !it.is_ascii_digit());
-    words.filter_map(|it| it.parse().ok()).take(3).collect()
 }

@@ -30,6 +30,7 @@ mod parallel;
 mod playground;
 mod proof;
 mod release;
+mod s3_clients;
 mod scripts;
 mod size_report;
 mod slow_tests;

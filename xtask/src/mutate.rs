@@ -102,11 +102,16 @@ struct Arguments {
     shard: Option<(u64, u64)>,
     lists: bool,
     is_hand_written: bool,
+    /// Those of `--hand-written`, which need not be among the [`SUBJECTS`].
+    crates: Vec<String>,
 }
 
 impl Arguments {
     fn parse(words: &[String]) -> Result<Self> {
-        let mut arguments = Self::default();
+        let mut arguments = Self {
+            is_hand_written: words.iter().any(|word| word == "--hand-written"),
+            ..Self::default()
+        };
         let mut words = words.iter();
         while let Some(word) = words.next() {
             match word.as_str() {
@@ -115,7 +120,8 @@ impl Arguments {
                     arguments.shard = Some(tools::shard(value)?);
                 }
                 "--list" => arguments.lists = true,
-                "--hand-written" => arguments.is_hand_written = true,
+                "--hand-written" => {}
+                name if arguments.is_hand_written => arguments.crates.push(name.to_owned()),
                 name => match SUBJECTS.iter().find(|subject| subject.name == name) {
                     Some(subject) => arguments.subjects.push(subject),
                     None => {
@@ -141,7 +147,7 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
     let arguments = Arguments::parse(words)?;
     let copy = Copy::make(context, "mutate", &[])?;
     if arguments.is_hand_written {
-        let crates: Vec<&str> = arguments.subjects.iter().map(|it| it.name).collect();
+        let crates: Vec<&str> = arguments.crates.iter().map(String::as_str).collect();
         return by_test::verify(context, &copy, &crates);
     }
     install(context)?;
@@ -282,6 +288,11 @@ mod tests {
         for wrong in ["raft", "--shard", "--shard 4/4", "--hand-written --list"] {
             assert!(parse(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn hand_written_mutants_of_a_server_could_not_be_chosen() {
+        assert_eq!(parse("mesh --hand-written").unwrap().crates, ["mesh"]);
     }
 
     /// cargo-mutants says nothing about a file that was renamed.

@@ -8,8 +8,16 @@ use crate::tools::{self, Context};
 
 /// Parts of the names of tests that the step `integration` skips.
 pub(crate) const SKIPPED: &[&str] = &[
-    // kv's tests on Paxos. `chaos`, `upgrade` and `mishaps` still run it.
-    "::paxos::",
+    // kv. CI runs the same tests on Raft.
+    "cluster::health::paxos::",
+    "cluster::paxos::",
+    "discovery::paxos::",
+    "disk::paxos::",
+    "fault_test::paxos::",
+    "forward::paxos::",
+    "growth::paxos::",
+    "pipelines::paxos::",
+    // raft-driver and the simulator.
     "contract::on_flash_no_power_cut_loses_acknowledged_state",
     "forks::forks_see_more_situations_than_chance_alone",
     "reductions::orders_to_stand_are_reduced_soundly",

@@ -23,6 +23,7 @@ use crate::mutation;
 use crate::outside;
 use crate::playground;
 use crate::proof;
+use crate::s3_clients;
 use crate::scripts;
 use crate::size_report;
 use crate::slow_tests;
@@ -71,7 +72,7 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "slow-tests",
-        what: "kv's tests on Paxos, and the slowest tests of the libraries and the simulator",
+        what: "the slowest tests of the libraries, of the simulator and of kv on Paxos",
         run: slow_tests::step,
     },
     Step {
@@ -107,7 +108,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step {
         word: "s3-clients",
         what: "five S3 clients and a browser do their everyday work with the file store",
-        run: files::clients,
+        run: s3_clients::step,
     },
     Step {
         word: "mishaps",

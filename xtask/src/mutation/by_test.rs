@@ -26,7 +26,13 @@ pub(super) fn misfits(context: &Context) -> Result<Vec<String>> {
 pub(crate) fn verify(context: &Context, copy: &Copy, crates: &[&str]) -> Result<()> {
     let mut mutants = mutant::read_all(&context.root, MUTANTS)?;
     mutants.retain(|mutant| crates.is_empty() || crates.contains(&crate_of(mutant)));
-    ensure!(!mutants.is_empty(), "{MUTANTS} has none of these crates");
+    for name in crates {
+        let has_one = mutants.iter().any(|mutant| crate_of(mutant) == *name);
+        ensure!(
+            has_one,
+            "{MUTANTS} has no mutant that the tests of {name} catch"
+        );
+    }
     // All controls come first, so that the unchanged code is built once.
     for mutant in &mutants {
         let output = test(context, copy, mutant)?;

@@ -17,7 +17,7 @@ use anyhow::{Result, anyhow, ensure};
 
 use super::function;
 use super::mirror::Mirror;
-use super::page::{Table, figure};
+use super::page::{AT_LEAST, Table, figure};
 use super::pieces::{Piece, piece, pieces};
 use super::program::{Functions, Size};
 use crate::sysroot::{CORTEX_M0, CORTEX_M4, Sysroot};
@@ -123,8 +123,8 @@ const DEPTHS: Piece = Piece {
     ..NOTHING
 };
 
-/// Links every piece for some of the [`TARGETS`], and reads its sizes. Cells that depend on another
-/// target stay empty.
+/// Links every piece for some of the [`TARGETS`], and reads its sizes. The cells of another target
+/// stay empty.
 ///
 /// # Errors
 ///
@@ -185,14 +185,13 @@ pub(super) fn measure(context: &Context, sysroot: &Sysroot, targets: &[&str]) ->
             piece.package.to_owned(),
             format!("`{}`{}", piece.state, piece.note),
         ];
-        let sizes = [
-            small.zip(large).map(|(one, other)| one.ram.max(other.ram)),
-            small.map(|it| it.flash),
-            small.map(|it| it.stack),
-            large.map(|it| it.flash),
-            large.map(|it| it.stack),
-        ];
-        row.extend(sizes.map(|size| size.map(figure).unwrap_or_default()));
+        let ram = small.iter().chain(&large).map(|it| it.ram).max();
+        let bound = if targets == TARGETS { "" } else { AT_LEAST };
+        row.push(format!("{bound}{}", figure(ram.unwrap_or_default())));
+        for price in [small, large] {
+            let sizes = price.map(|it| [it.flash, it.stack].map(figure));
+            row.extend(sizes.unwrap_or_default());
+        }
         row.push(small.map_or(String::new(), |it| format!("`{}`", it.deepest)));
         rows.push(row);
     }

@@ -2,6 +2,9 @@
 
 use std::fmt::Write;
 
+/// Begins a figure that is only a lower bound of the one on the page.
+pub(super) const AT_LEAST: &str = "at least ";
+
 /// A heading, what the figures mean, and the figures.
 pub(super) struct Table {
     pub(super) heading: &'static str,
@@ -46,6 +49,7 @@ impl Table {
             let is_well = |(old, new): (&String, &String)| match (number(old), number(new)) {
                 _ if new.is_empty() => true,
                 (Some(old), Some(new)) if !is_exact => new <= old + old / 8,
+                (Some(old), Some(bound)) if new.starts_with(AT_LEAST) => bound <= old,
                 _ => !is_exact || old == new,
             };
             if !old.iter().zip(row).all(is_well) {
@@ -77,13 +81,15 @@ pub(super) fn figure(number: u64) -> String {
 }
 
 fn number(cell: &str) -> Option<u64> {
-    cell.replace(',', "").parse().ok()
+    cell.trim_start_matches(AT_LEAST)
+        .replace(',', "")
+        .parse()
+        .ok()
 }
 
 /// What a row is about.
 fn names(row: &[String]) -> impl Iterator<Item = &String> {
-    row.iter()
-        .take_while(|cell| !cell.is_empty() && number(cell).is_none())
+    row.iter().take_while(|cell| number(cell).is_none())
 }
 
 /// The rows of a table on the page, without that of the columns.
@@ -143,12 +149,12 @@ mod tests {
     }
 
     #[test]
-    fn cells_beside_one_that_was_not_measured_are_compared() {
-        let page = "## Memory\n| piece | RAM | flash |\n| a | 8 | 100 |\n";
-        for (flash, count) in [("100", 0), ("101", 1)] {
-            let mut now = table(&[["a", ""]]);
-            now.rows[1].push(flash.into());
-            assert_eq!(now.differences(page, true).len(), count);
+    fn a_row_of_one_target_is_compared_as_far_as_it_is_measured() {
+        let page = "## Memory\n| piece | RAM | M0 | M4 |\n| a | 8 | 100 | 90 |\n";
+        for (ram, flash, count) in [(8, 100, 0), (4, 100, 0), (9, 100, 1), (8, 99, 1)] {
+            let mut now = table(&[["a", &format!("{AT_LEAST}{ram}")]]);
+            now.rows[1].extend([figure(flash), String::new()]);
+            assert_eq!(now.differences(page, true).len(), count, "{ram} {flash}");
         }
     }
 

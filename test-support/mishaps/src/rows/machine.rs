@@ -25,12 +25,15 @@ pub(super) fn disk_full(cell: &Cell) -> Result<Outcome> {
     let watch = watch(&cluster, &members);
     let (shim, mut outcome) = (node.shim()?, Outcome::Works);
     cluster.write_ballast("the node has used up its files", 10, || {
-        // Measured first, so that a reserve is taken only from a node that works without it.
-        let used = image(cell, node).map(|files| files.blocks());
+        // The larger of two sizes, so that a reserve is taken only from a node that works without
+        // it. A node that has stopped has no image.
+        let blocks = || image(cell, node).map_or(1, |files| files.blocks());
+        let before = blocks();
         outcome = watch.outcome(&cluster)?;
         if outcome < Outcome::Waits {
+            let used = i64::try_from(before.max(blocks()))?;
             let capacity = shim.value(Field::CapacityBlocks)?;
-            shim.set(Field::CapacityBlocks, capacity.min(used?.try_into()?))?;
+            shim.set(Field::CapacityBlocks, capacity.min(used))?;
         }
         Ok(outcome >= Outcome::Waits)
     })?;
