@@ -121,6 +121,7 @@ fn only_voter_learns_to_wait_for_a_slow_learner_and_promotes_it() {
     solo.raft.change(solo.now, &promote).unwrap();
 }
 
+#[cfg(feature = "reads")]
 #[test]
 fn reads_at_a_follower_learn_to_wait_for_two_slow_round_trips() {
     let mut solo = Past::new(1).term(1).start();

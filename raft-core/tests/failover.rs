@@ -1,11 +1,13 @@
 //! Fast failover on the transport's evidence, and what false evidence must not do.
 
-use clocks::{Duration, Jitter};
+use clocks::Duration;
 use quorum::NodeId;
-use raft_core::{Config, ReadOutcome, Ready, Role};
+use raft_core::{Config, Ready, Role};
 
 use crate::support::past::Past;
-use crate::support::{FRAME, World, config};
+use crate::support::{FRAME, World};
+#[cfg(feature = "reads")]
+use {crate::support::config, clocks::Jitter, raft_core::ReadOutcome};
 
 /// The shortest election timeout is 100 ms, and a rank waits 5 ms.
 const FAST_MILLIS: u64 = 20;
