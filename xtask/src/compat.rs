@@ -1,8 +1,9 @@
 //! The compatibility check: `cargo xtask compat`.
 //!
-//! `xtask/promises` lists the public API of every released library, one line per item, and the
-//! command line of every released program. Each line must still hold. Deprecating or adding an item
-//! is no break. `--examples` runs the examples in each release's documentation against today's crates.
+//! `xtask/promises` lists the public API of every released library, one line per item, the C
+//! header of raft-c, and the command line of every released program. Each line must still hold.
+//! Deprecating or adding an item is no break. `--examples` runs the examples in each release's
+//! documentation against today's crates.
 //!
 //! `cargo-semver-checks` sees less (it does not compare the types of arguments), and takes longer to
 //! install than any CI step takes to run.
@@ -11,6 +12,7 @@ pub(crate) mod commands;
 mod control;
 mod defaulted;
 mod examples;
+mod header;
 mod surface;
 mod unstable;
 
@@ -217,6 +219,10 @@ fn offered(context: &Context, library: &Package) -> Result<BTreeSet<String>> {
     let stable = lines.iter().map(|line| unstable::stable_part(line));
     lines = stable.map(as_released).collect();
     lines.extend(features(library));
+    if library.name == header::LIBRARY {
+        let text = fs::read_to_string(context.root.join(header::PATH))?;
+        lines.extend(header::lines(&text));
+    }
     for folder in [library.name.clone(), format!("examples/{}", library.name)] {
         if context.root.join(&folder).join("Cargo.toml").exists() {
             lines.insert(format!("folder {folder}"));
