@@ -1,7 +1,8 @@
 //! Rolling upgrades from each release to today's programs, under writes.
 //!
 //! Each release is built once from the repository's history. The tests that run it beside today's
-//! programs are the ignored ones in the `upgrade` modules of kv, raft-driver, mesh and files.
+//! programs are the ignored ones in the `upgrade` modules of kv, raft-driver, services, mesh and
+//! files.
 
 use std::fs;
 use std::ops::Range;
@@ -13,20 +14,23 @@ use anyhow::{Context as _, Result, ensure};
 use crate::tools::{self, Context, skip};
 
 /// The released commits, oldest first. What they stored and sent stays readable.
-pub(crate) const RELEASES: [&str; 3] = [
+pub(crate) const RELEASES: [&str; 4] = [
     "8e32618ed5f25337aef5d506e95139556def59f9",
     "a278bbd834889ee61be642079a4a2274688bf5b7",
     "14c6d6c0dc4a0050b42ebaa0145f41033435c5b4",
+    "639d299dc7902e990405b8394c8acc8ee2385bea",
 ];
 /// The index of the first release on `node-io`. The directories of earlier ones are migrated, and
 /// they speak another handshake, so some tests are only for them.
 const NODE_IO: usize = 2;
+/// The index of the first release with `Host`, and with tags in `files`.
+const HOSTS: usize = 3;
 /// The index of the first release that CI builds and runs. The soak test takes all.
 const CI_SINCE: usize = 2;
 
 /// Tests in which the nodes of a program are replaced.
 struct Program {
-    /// The tests find its released build in the variable `<NAME>_RELEASED`.
+    /// The tests find its released build in the variable `<NAME>_RELEASED`, with `_` for `-`.
     name: &'static str,
     /// The indices in [`RELEASES`] that it is upgraded from.
     releases: Range<usize>,
@@ -61,6 +65,7 @@ const PROGRAMS: &[Program] = &[
     program("udp", NODE_IO..LATEST, &["upgrade::node_io::udp_"]),
     program("typed_map", NODE_IO..LATEST, &["upgrade::node_io::raft_"]),
     program("paxos_map", NODE_IO..LATEST, &["upgrade::node_io::paxos_"]),
+    program("service-counters", HOSTS..LATEST, &["upgrade::hosts_"]),
     program("mesh", 1..LATEST, &["processes::upgrade::"]),
 ];
 
@@ -76,7 +81,7 @@ const EXAMPLES: [(&str, &str, &str); 3] = [
 const QUICK: &str = "231";
 pub(crate) const ALL: &str = "123 132 213 231 312 321";
 
-/// One order for each program, from the latest release.
+/// One order for each program, from the releases since [`CI_SINCE`].
 pub(crate) fn step(context: &Context) -> Result<()> {
     run(context, QUICK, CI_SINCE)
 }
@@ -98,10 +103,14 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
 /// `files` is built apart from the other programs, and its tests have orders of their own.
 fn files(context: &Context) -> Result<()> {
     let files = program("files", NODE_IO..LATEST, &["upgrade::"]);
-    for release in &RELEASES[files.releases.clone()] {
+    for index in files.releases.clone() {
+        let release = RELEASES[index];
         println!("   files from {}:", short(release));
         let released = build(context, release, &[&files])?.join(files.name);
-        let mut cargo = context.cargo(&["test", "-p", "files", "--test", "store"]);
+        let mut cargo = crate::files::test(context)?;
+        if index < HOSTS {
+            cargo.env("UPGRADE_ADDS_TAGS", "1");
+        }
         run_ignored(context, cargo.env("FILES_RELEASED", released), files.tests)?;
     }
     Ok(())
@@ -118,7 +127,7 @@ fn run(context: &Context, orders: &str, since: usize) -> Result<()> {
         let released = build(context, release, &programs)?;
         let mut cargo = context.cargo(&["test", "--test", "all"]);
         for Program { name, .. } in &programs {
-            let variable = format!("{}_RELEASED", name.to_uppercase());
+            let variable = format!("{}_RELEASED", name.to_uppercase().replace('-', "_"));
             cargo.env(variable, released.join(name));
         }
         for (name, ..) in EXAMPLES {

@@ -23,3 +23,4 @@ macro_rules! on_both_protocols {
 mod cluster;
 mod keys;
 mod locks;
+mod upgrade;

@@ -41,7 +41,7 @@ pub(crate) struct Node {
     /// What each start has beside the flags that it is given.
     pub(crate) flags: Vec<String>,
     pub(crate) protocol: Protocol,
-    program: &'static str,
+    pub(crate) program: &'static str,
     process: Option<Process>,
 }
 
@@ -106,7 +106,10 @@ impl Node {
             format!("--http={}", self.http),
             format!("--admin={}", self.admin),
         ]);
-        command.arg("--backup-dir").arg(self.home.path());
+        // A host refuses this flag.
+        if !self.program.ends_with("service-counters") {
+            command.arg("--backup-dir").arg(self.home.path());
+        }
         let log = File::create(self.home.path().join("log")).unwrap();
         self.process = Some(Process::spawn(command.stdin(Stdio::piped()).stderr(log)).unwrap());
     }

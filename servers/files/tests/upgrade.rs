@@ -1,4 +1,4 @@
-//! A rolling upgrade from the last release. `cargo xtask upgrade` builds that and runs this.
+//! A rolling upgrade from a release. `cargo xtask upgrade` builds each one and runs this.
 
 use anyhow::{Context as _, Result};
 use files::local::Cluster;
@@ -25,6 +25,7 @@ async fn write_and_read(cluster: &Cluster, keys: &mut Vec<String>) -> Result<()>
 /// The servers 1 to 3 hold the names.
 async fn upgrade(order: [u64; 4]) -> Result<()> {
     let released = std::env::var_os("FILES_RELEASED").context("FILES_RELEASED is not set")?;
+    let has_tags = std::env::var_os("UPGRADE_ADDS_TAGS").is_none();
     let mut cluster = Cluster::start(released.as_ref(), 4, "").await?;
     call(&cluster.servers[&1].client, "PUT /bucket", &[], "").await?;
     let mut keys = Vec::new();
@@ -39,7 +40,7 @@ async fn upgrade(order: [u64; 4]) -> Result<()> {
         await_sweeps(&cluster).await?;
         let client = &cluster.servers[&id].client;
         let untag = async || call(client, "DELETE /bucket/object-0?tagging", &[], "").await;
-        if order[done + 1..].iter().all(|it| *it == 4) {
+        if has_tags || order[done + 1..].iter().all(|it| *it == 4) {
             cluster.until(untag).await?;
         } else if id != 4 {
             refused(untag().await, "first upgrade every server");

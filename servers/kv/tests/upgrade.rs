@@ -253,7 +253,7 @@ fn released_trio(protocol: &str, root: &Path) -> Vec<Node> {
 }
 
 /// The latest version of operations that a running node reads. The first release does not say.
-fn version_read_by(node: &Node) -> u8 {
+pub(crate) fn version_read_by(node: &Node) -> u8 {
     node.connect();
     field(node, "reads").map_or(1, |version| version.parse().unwrap())
 }

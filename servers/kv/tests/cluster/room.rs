@@ -6,7 +6,7 @@ use std::process::Command;
 
 use super::{add, assert_refused, call, cluster, field, folder, group};
 use crate::support::{Node, PROGRAM, wait_for};
-use crate::upgrade::Program;
+use crate::upgrade::{Program, version_read_by};
 
 /// The slots of the tags `{a}` and `{b}`.
 const A: &str = "15495";
@@ -179,7 +179,12 @@ fn slots_move_to_and_from_a_released_shard_and_during_its_upgrade() {
         cluster(new, &format!("move --slots {A} --to {target} --rate 0"));
     }
     let long = &format!("move --slots {B} --to 2 --rate 0");
-    assert_refused(new, long, "until all its nodes are upgraded");
+    if version_read_by(old) < 7 {
+        assert_refused(new, long, "until all its nodes are upgraded");
+    } else {
+        cluster(new, long);
+        cluster(new, &format!("move --slots {B} --to 1 --rate 0"));
+    }
     hold(new, "given", &format!("2 {A}"));
     Program::Today.replace(old);
     must(new, "SHARD HOLD none");
