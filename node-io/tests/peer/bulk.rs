@@ -112,3 +112,28 @@ fn pieces_that_exceed_their_frame_or_its_limit_end_the_connection() {
         assert_eq!(pair.acceptor.closed(), Some(&Refusal::Frame.into()));
     }
 }
+
+#[test]
+fn pieces_and_receipts_keep_their_bytes() {
+    let mut pair = Pair::connect(&node(1, 1), &node(1, 2));
+    let frame = queue(&[&long_frame()[..70_000]]);
+    pair.dialer.send_bulk(pair.now, &mut frame.clone());
+    let mut written = Vec::new();
+    while let output @ [_, ..] = pair.dialer.poll_output() {
+        written.extend_from_slice(output);
+        pair.dialer.handle_sent(output.len());
+    }
+    let (first, last) = frame.split_at(65_536);
+    let heads: [&[u8]; 3] = [b"\0\0\0\xc0", b"\0\0\x01\xc0", b"\x74\x11\0\xc0"];
+    assert!(written == [heads[0], heads[1], first, heads[2], last].concat());
+
+    // The empty piece asks for receipts, which also count the handshake and a ping of 29 bytes.
+    let (request, pieces) = written.split_at(4);
+    pair.acceptor.handle_input(pair.now, request);
+    assert_eq!(pair.acceptor.poll_frames(pair.now), None);
+    pair.acceptor.handle_input(pair.now, pieces);
+    let hello = Dialer::new(&node(1, 1), Some(id(2))).connect(pair.now, remote(), b"hello");
+    let arrived = (hello.poll_output().len() + 29 + written.len()) as u64;
+    let receipt = [&b"\x08\0\0\xc0"[..], &arrived.to_le_bytes()].concat();
+    assert_eq!(pair.acceptor.poll_output(), receipt);
+}

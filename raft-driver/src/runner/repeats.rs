@@ -230,6 +230,13 @@ mod tests {
     }
 
     #[test]
+    fn offer_keeps_its_bytes() {
+        let mut receiver = [Peer::UNUSED];
+        let offer = (1..4).find_map(|round| receive(&mut receiver, &heartbeat(round)).1);
+        assert_eq!(offer.unwrap(), b"\x0d\xda\x22\x24\x91");
+    }
+
+    #[test]
     fn frame_that_differs_in_any_other_bit_is_sent_whole() {
         for bit in (0..36 * 8).chain(38 * 8..40 * 8) {
             let ((mut sender, mut receiver), mut frame) = (idle_pair(), heartbeat(5));

@@ -1,10 +1,14 @@
 //! Updates that change the format of the state, and bootloaders that revert them.
 
+use std::num::NonZeroU32;
+
+use raft_driver::links::Link as _;
+use raft_driver::links::sealed::{Sealed, Start};
 use raft_driver::runner::{self, AsyncFlash, Error, Handle, StateMachine};
 use serde::{Deserialize, Serialize};
 
 use super::hardware::id;
-use super::sim::{RANGE, Sim, Small, each_seed};
+use super::sim::{KEY, RANGE, Sim, Small, each_seed};
 use super::states::{Command, Ledger, Old, command};
 
 /// The state of `Old` after a new field, which only the command `NEW_COMMAND` changes.
@@ -141,4 +145,28 @@ fn quiescent_group_stops_telling_an_old_board_its_version() {
 
     let [second, third] = [1, 2].map(|board| sim.start::<Revertible>(board));
     wait_until_updated(&mut sim, &[new, second, third]);
+}
+
+#[test]
+fn version_message_and_its_answer_keep_their_bytes() {
+    let mut sim = Sim::new(1);
+    let old = sim.start_all::<Old>();
+    old.into_iter().for_each(|node| sim.commit(node, 2));
+    (0..3).for_each(|board| sim.cut_power(board));
+    sim.start::<Revertible>(0);
+    // A bare link takes the place of board 2, and announces version 7.
+    let start = Start::next(100, NonZeroU32::MIN, 1).unwrap();
+    let mut link = Sealed::<_, 3, 256>::new(sim.hardware(2), id(2), &KEY, start).unwrap();
+    let heard = sim.finish(async move {
+        let (mut heard, mut buffer) = (Vec::new(), [0; 256]);
+        while heard.len() < 2 {
+            let (from, len) = link.receive(&mut buffer).await.unwrap();
+            if buffer[0] == 12 {
+                heard.push(buffer[..len].to_vec());
+                link.send(from, &[12, 7, 1, 0]).await.unwrap();
+            }
+        }
+        heard
+    });
+    assert_eq!(heard, [[12, 1, 0, 0], [12, 1, 7, 1]]);
 }

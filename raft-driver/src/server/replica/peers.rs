@@ -123,3 +123,19 @@ impl Replica {
         others(raft).for_each(|to| env.send(link, to, DriverMessage::Frame(&bytes)));
     }
 }
+
+/// `tests/server/verify.rs` has the bytes of a digest.
+#[test]
+fn a_summary_keeps_its_bytes() {
+    let summary = Summary {
+        cluster: 300,
+        applied: 4,
+        version: 5,
+        is_ready: true,
+        payload_bytes_max: 6,
+        digested: Digested::default(),
+        is_digesting: false,
+    };
+    let bytes = postcard::to_extend(&summary, vec![KIND]).unwrap();
+    assert_eq!(bytes, [11, 172, 2, 4, 5, 1, 6, 0, 0, 0, 0]);
+}

@@ -190,3 +190,16 @@ impl Inner {
         self.members.push((node, health));
     }
 }
+
+#[test]
+fn a_report_keeps_its_bytes() {
+    let shards = vec![(7, vec![(3, Health::Online)])];
+    let report: Report = (Health::Loading, Some((vec![(2, Health::Failed)], shards)));
+    let fixture = b"\xff\xff\xff\xff\x01\x01\
+        \x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x02\
+        \x01\0\0\0\0\0\0\0\x07\0\x01\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\0";
+    let mut frame = PREFIX.to_vec();
+    report.put(&mut frame);
+    assert_eq!(frame, fixture);
+    assert_eq!(Report::take(&mut &fixture[4..]).unwrap(), report);
+}

@@ -1,4 +1,4 @@
-//! The types that have a serde form since 14c6d6c0. Their fixture is one file.
+//! The types that have a serde form since 14c6d6c0 or later. Each release has one fixture.
 
 use quorum::Majority;
 
@@ -102,6 +102,16 @@ fn the_types_of_14c6d6c0_keep_their_forms() {
         replication_core::quorum_register::Transmit<u32>, replication_core::reconcile::Key<8>,
         replication_core::reconcile::Range<8>, replication_core::chain::Config,
         replication_core::chain::Health, replication_core::quorum_register::sloppy::Quorums,
+    );
+    fixture.finish();
+}
+
+#[test]
+fn the_types_and_variants_of_639d299d_keep_their_forms() {
+    let mut fixture = Fixture::open("639d299d");
+    check_types!(fixture;
+        flashlog::Wear, raft_driver::runner::CallError,
+        raft_driver::runner::Error<u8, u16>, raft_driver::runner::Event,
     );
     fixture.finish();
 }
