@@ -3,6 +3,7 @@
 //! A comment `// style: why` on the same line or the line above suppresses a finding in code, and
 //! tells the reader the reason.
 
+mod budget;
 mod foreign_source;
 mod length;
 mod no_panic;
@@ -81,6 +82,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         &foreign_source::links(context)?,
     ));
     findings.extend(mutation::misfits(context)?);
+    findings.extend(budget::check(&files));
     for finding in &findings {
         println!("   {finding}");
     }
@@ -167,23 +169,29 @@ fn banned_words(files: &[File], findings: &mut Vec<String>) {
             .iter()
             .filter(|file| file.path.starts_with(&directory) && file.path.ends_with(".rs"))
             .collect();
-        let test_modules: Vec<String> = sources
-            .iter()
-            .flat_map(|file| {
-                source::test_modules(&file.text)
-                    .into_iter()
-                    .map(|module| module_path(&file.path, module))
-            })
-            .collect();
+        let test_modules = test_modules(sources.iter().copied());
         for file in sources {
-            let is_test = test_modules.iter().any(|module| {
-                file.path == format!("{module}.rs") || file.path.starts_with(&format!("{module}/"))
-            });
-            if !is_test {
+            if !is_in_any(&file.path, &test_modules) {
                 banned_words_in(file, findings);
             }
         }
     }
+}
+
+/// The paths, without extension, of the test modules that have files of their own.
+fn test_modules<'a>(files: impl IntoIterator<Item = &'a File>) -> Vec<String> {
+    let paths = |file: &'a File| {
+        let names = source::test_modules(&file.text).into_iter();
+        names.map(|name| module_path(&file.path, name))
+    };
+    files.into_iter().flat_map(paths).collect()
+}
+
+fn is_in_any(path: &str, modules: &[String]) -> bool {
+    let mut rests = modules
+        .iter()
+        .filter_map(|module| path.strip_prefix(module));
+    rests.any(|rest| rest == ".rs" || rest.starts_with('/'))
 }
 
 fn banned_words_in(file: &File, findings: &mut Vec<String>) {
@@ -211,6 +219,7 @@ fn module_path(file: &str, module: &str) -> String {
     let stem = file.strip_suffix(".rs").unwrap_or(file);
     let directory = stem
         .strip_suffix("/lib")
+        .or_else(|| stem.strip_suffix("/main"))
         .or_else(|| stem.strip_suffix("/mod"))
         .unwrap_or(stem);
     format!("{directory}/{module}")
