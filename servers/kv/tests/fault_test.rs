@@ -46,6 +46,25 @@ fn a_read_that_is_old_is_found(protocol: &str) {
     assert!(is_read.contains(&true), "{shown}");
 }
 
+/// The proxies between the nodes run there, so a long check would partition the group.
+#[test]
+fn histories_are_checked_outside_the_workers_of_the_runtime() {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.max_blocking_threads(1).build().unwrap();
+    // While the only other thread is held, no check can end.
+    let (release, held) = std::sync::mpsc::channel::<()>();
+    runtime.spawn_blocking(move || held.recv());
+    let clients = Clients::new(Vec::new(), false);
+    runtime.block_on(async {
+        tokio::join!(clients.check(Vec::new()), async {
+            tokio::task::yield_now().await;
+            assert_eq!(clients.tally().explained, 0);
+            drop(release);
+        })
+    });
+    assert_eq!(clients.tally().explained, 1);
+}
+
 /// The group adds the node, but `kv join` fails. With Paxos, an election follows the addition.
 #[tokio::test]
 async fn a_join_that_an_election_left_uncertain_ended_the_run() {

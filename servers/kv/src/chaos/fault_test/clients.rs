@@ -3,14 +3,17 @@
 use core::net::SocketAddr;
 use core::sync::atomic::{AtomicUsize, Ordering};
 use core::time::Duration;
+use std::panic::resume_unwind;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread::available_parallelism;
 use std::time::Instant;
 
 use proof_kit::Random;
 use proof_kit::linear::Timed;
 use proof_kit::random::Stream;
 use resp::reply::Reply;
-use tokio::task::JoinSet;
+use tokio::sync::Semaphore;
+use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
 use super::collections::look;
@@ -58,6 +61,8 @@ pub struct Clients {
     reads_old: bool,
     histories: Mutex<Histories>,
     tally: Mutex<Tally>,
+    /// Allows one check for each core, so that checks do not starve the nodes.
+    checks: Semaphore,
 }
 
 /// What became of an errand.
@@ -86,6 +91,7 @@ impl Clients {
                 false => Histories::default(),
             }),
             tally: Mutex::default(),
+            checks: Semaphore::new(available_parallelism().map_or(1, usize::from)),
         }
     }
 
@@ -133,7 +139,7 @@ impl Clients {
                 .await;
             let history = self.histories().end(&errand, done);
             if let Some(history) = history {
-                self.check(&history);
+                self.check(history).await;
             }
             if !self.histories().is_over() {
                 sleep(Duration::from_millis(chance.below(REST_MILLIS))).await;
@@ -141,11 +147,25 @@ impl Clients {
         }
     }
 
-    fn check(&self, history: &[Done]) {
+    /// Checks the history of one object, and records the result in the tally.
+    ///
+    /// That can take seconds, so it runs outside the runtime's workers. They also run the proxies
+    /// between the nodes, and blocking them would partition the whole group.
+    ///
+    /// # Panics
+    /// The checker has panicked.
+    pub async fn check(&self, history: Vec<Done>) {
+        let _permit = self.checks.acquire().await;
         if self.tally().contradiction.is_some() {
             return;
         }
-        let judgement = judge(history);
+        let judgement = spawn_blocking(move || judge(&history)).await;
+        let judgement = match judgement.map_err(JoinError::try_into_panic) {
+            Ok(judgement) => judgement,
+            Err(Ok(panic)) => resume_unwind(panic),
+            // The runtime is shutting down.
+            Err(Err(_)) => return,
+        };
         let mut tally = self.tally();
         match judgement {
             Judgement::Explained => tally.explained += 1,
