@@ -6,8 +6,8 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::support::{
-    Client, Node, Signal, ask_leader, for_both, leader, remove, run, set_at_leader, signal, trio,
-    wait_for, with_one_leader,
+    Client, Node, Signal, accepted, ask_leader, expect, for_both, leader, remove, run,
+    set_at_leader, signal, trio, wait_for, with_one_leader,
 };
 
 for_both! {
@@ -41,49 +41,34 @@ fn wait_for_answer<'a>(
         let mut nodes = nodes.clone().into_iter();
         let leader = nodes.find(|node| node.leads())?;
         let mut client = Client::connect(leader.client)?;
-        (client.call(words) == answer).then_some(())
+        expect(&client.call(words), answer)
     });
 }
 
 fn three_processes_agree_and_survive_their_leader_and_a_restart(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio(protocol, root.path());
-    let (first, (counted, answers, redirected)) = with_one_leader(&nodes, |first| {
+    let (first, redirected) = with_one_leader(&nodes, |first| {
         let mut client = nodes[first].connect();
-        client.call(&["DEL", "b"]);
-        let counted = [
-            ["SET", "a", "1"].as_slice(),
-            &["GET", "a"],
-            &["INCRBY", "a", "41"],
-        ];
-        let counted = counted.map(|words| client.call(words));
-        for words in [
-            ["GET", "b"].as_slice(),
-            &["SET", "b", "1"],
-            &["GET", "b"],
-            &["PING"],
-            &["SET", "b", "2"],
-            &["MGET", "a", "b"],
-            &["NONSENSE"],
-            &["DEL", "b"],
-            &["GET", "b"],
-        ] {
-            client.push(words);
-        }
-        let answers = [(); 9].map(|()| client.answer());
-        let mut client = nodes[(first + 1) % 3].connect();
-        let redirected = [client.call(&["SET", "a", "x"]), client.call(&["GET", "a"])];
-        (counted, answers, redirected)
-    });
-    assert_eq!(counted, ["+OK", "1", ":42"]);
+        accepted(client.call(&["DEL", "b"]))?;
+        expect(&client.call(&["SET", "a", "1"]), "+OK")?;
+        expect(&client.call(&["GET", "a"]), "1")?;
+        expect(&client.call(&["INCRBY", "a", "41"]), ":42")?;
 
-    // Requests of one connection take effect in their order, reads among them.
-    assert_eq!(answers[..6], ["null", "+OK", "1", "+PONG", "+OK", "42\n2"]);
-    assert!(
-        answers[6].starts_with("-ERR unknown command"),
-        "{answers:?}"
-    );
-    assert_eq!(answers[7..], [":1", "null"]);
+        // Requests of one connection take effect in their order, reads among them.
+        client.send(b"GET b\r\nSET b 1\r\nGET b\r\nPING\r\nSET b 2\r\nMGET a b\r\n");
+        client.send(b"NONSENSE\r\nDEL b\r\nGET b\r\n");
+        for expected in ["null", "+OK", "1", "+PONG", "+OK", "42\n2"] {
+            expect(&client.answer(), expected)?;
+        }
+        let unknown = accepted(client.answer())?;
+        assert!(unknown.starts_with("-ERR unknown command"), "{unknown}");
+        expect(&client.answer(), ":1")?;
+        expect(&client.answer(), "null")?;
+
+        let mut client = nodes[(first + 1) % 3].connect();
+        Some([client.call(&["SET", "a", "x"]), client.call(&["GET", "a"])])
+    });
 
     // The others send clients to the leader, and read by themselves if asked to.
     let follower = (first + 1) % 3;

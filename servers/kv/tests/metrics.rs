@@ -6,7 +6,9 @@ use std::path::Path;
 
 use harness::monitoring::{Server, missing};
 
-use crate::support::{Node, free_addresses, remove, set_at_leader, wait_for, with_one_leader};
+use crate::support::{
+    Node, expect, free_addresses, remove, set_at_leader, wait_for, with_one_leader,
+};
 
 /// Sends bytes and returns everything that comes back.
 fn tell(address: SocketAddr, bytes: &[u8]) -> Option<String> {
@@ -67,18 +69,19 @@ fn three_nodes_are_ready_once_they_have_caught_up_and_not_without_a_leader() {
             (status == 200).then_some(())
         });
     }
-    let (first, (before, answers, scrape)) = with_one_leader(&nodes, |first| {
+    let (first, (before, scrape)) = with_one_leader(&nodes, |first| {
         let before = sample(metrics[first], "kv_commit_seconds_count").unwrap();
         let mut client = nodes[first].connect();
-        let answers = [(); 50].map(|()| client.call(&["SET", "key", "x"]));
+        for _ in 0..50 {
+            expect(&client.call(&["SET", "key", "x"]), "+OK")?;
+        }
         let scrape = wait_for("no lag", || {
             let (_, scrape) = fetch(metrics[first], "/metrics")?;
             let lags = |line: &str| line.starts_with("raft_peer_lag") && !line.ends_with(" 0");
             (!scrape.lines().any(lags)).then_some(scrape)
         });
-        (before, answers, scrape)
+        Some((before, scrape))
     });
-    assert_eq!(answers, ["+OK"; 50]);
     let seen = |name: &str| value(&scrape, name);
     assert_eq!(seen("raft_role{role=\"leader\"}"), Some(1.0));
     assert_eq!(seen("kv_commit_seconds_count"), Some(before + 50.0));

@@ -6,8 +6,8 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::support::{
-    Client, Node, Signal, ask_leader, copy_directory, for_both, leader, refusal, run, signal, trio,
-    wait_for,
+    Client, Node, Signal, ask_leader, copy_directory, expect, for_both, leader, refusal, run,
+    signal, trio, wait_for,
 };
 
 for_both! {
@@ -70,7 +70,7 @@ fn a_node_from_the_past_ends_and_nothing_acknowledged_is_lost(protocol: &str) {
     nodes[other].start();
     wait_for("the value", || {
         let leading = leader(&nodes)?;
-        (nodes[leading].connect().call(&["GET", "key"]) == "kept").then_some(())
+        expect(&nodes[leading].connect().call(&["GET", "key"]), "kept")
     });
 }
 

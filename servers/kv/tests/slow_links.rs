@@ -2,7 +2,7 @@
 
 use harness::slow_link::SlowLink;
 
-use crate::support::{Node, for_both, form_group, free_addresses, leader, wait_for};
+use crate::support::{Node, expect, for_both, form_group, free_addresses, leader, wait_for};
 
 for_both! {
     heartbeats_waited_behind_long_values_until_the_leader_was_replaced;
@@ -28,12 +28,13 @@ fn write_slowly(protocol: &str) -> (bool, usize) {
     links.iter().for_each(|link| link.limit(BYTES_PER_SECOND));
     let mut client = leading.connect();
     let answers = ["x".repeat(VALUE_BYTES), "y".into()].map(|it| client.call(&["SET", "a", &it]));
+    let is_accepted = answers.map(|answer| expect(&answer, "+OK")) == [Some(()); 2];
     wait_for("all nodes to have applied it", || {
         let [first, others @ ..] = field("raft_applied");
         others.iter().all(|it| *it == first).then_some(())
     });
     let bytes = links.iter().map(SlowLink::bytes).max().unwrap();
-    (answers == ["+OK"; 2] && field("raft_term") == terms, bytes)
+    (is_accepted && field("raft_term") == terms, bytes)
 }
 
 /// A loaded machine can cause an election at any time, so one of three attempts has to succeed.

@@ -38,14 +38,14 @@ fn the_table_shows_who_lags_who_is_gone_and_who_was_removed(protocol: &str) {
     set_at_leader(&nodes, "a", "1");
     // Any member can be asked.
     let (first, lines) = with_one_leader(&nodes, |first| {
-        wait_for("rows without lag", || {
+        Some(wait_for("rows without lag", || {
             let lines = status(&nodes[(first + 1) % 3]);
             let is_level = |node: &Node| match row(&lines, node.id) {
                 Some(row) => row[2] == "leader" || (row[2] == "follower" && row[6] == "0"),
                 None => false,
             };
             nodes.iter().all(is_level).then_some(lines)
-        })
+        }))
     });
     let [other, third] = [(first + 1) % 3, (first + 2) % 3];
     let led = format!("led by node {} in term ", nodes[first].id);
@@ -109,6 +109,15 @@ fn transfer_unnoticed(nodes: &[Node], is_named: bool, value: &str) -> Option<()>
     });
     let last_read = reader.call(&["GET", "a"]);
     let answers = [first, client.answer(), client.answer(), last_read];
+    // An election or a timeout excuses errors and redirections, but no wrong value.
+    let replies = answers.iter().zip([value, "+OK", "+OK", value]);
+    for (reply, right) in replies.chain(reads.iter().map(|read| (read, value))) {
+        assert!(
+            reply == right || reply.starts_with('-'),
+            "{answers:?} {reads:?}"
+        );
+    }
+
     let to = settled_leader(nodes);
     let is_successor = to == named || (!is_named && to != from);
     let moved = format!("-MOVED 15495 {}", nodes[to].client);
@@ -128,7 +137,8 @@ fn leadership_is_transferred_on_request(protocol: &str) {
     set_at_leader(&nodes, "a", "1");
     let (_, [own, stranger]) = with_one_leader(&nodes, |first| {
         let mut client = nodes[first].connect();
-        [nodes[first].id, 9].map(|id| client.call(&["RAFT.TRANSFER_LEADER", &id.to_string()]))
+        let ids = [nodes[first].id, 9];
+        Some(ids.map(|id| client.call(&["RAFT.TRANSFER_LEADER", &id.to_string()])))
     });
     assert!(own.contains("leads already"), "{own}");
     assert!(stranger.starts_with("-ERR node 9 "), "{stranger}");

@@ -6,7 +6,8 @@ use std::thread::{scope, sleep};
 use std::time::Duration;
 
 use crate::support::{
-    Client, Node, ask_leader, for_both, leader, stable_trio, trio, wait_for, with_one_leader,
+    Client, Node, accepted, ask_leader, expect, for_both, leader, stable_trio, trio, wait_for,
+    with_one_leader,
 };
 
 for_both! {
@@ -216,16 +217,23 @@ fn unwatch_outside_a_transaction_forgets_the_keys(protocol: &str) {
 fn a_transaction_goes_to_the_leader_and_reaches_everybody(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let nodes = stable_trio(protocol, root.path(), &[]);
-    let (leading, (mut stray, refused, answers, mut client)) = with_one_leader(&nodes, |leading| {
+    let (leading, (mut stray, refused, mut client)) = with_one_leader(&nodes, |leading| {
         let [mut client, mut stray] = [0, 1].map(|step| nodes[(leading + step) % 3].connect());
         let refused = pipeline(&mut stray, &["MULTI", "SET a 1", "EXEC", "WATCH a"]);
-        client.call(&["DEL", "a"]);
-        let requests = ["WATCH a", "MULTI", "INCR a", "INCR a", "EXEC"];
-        (stray, refused, pipeline(&mut client, &requests), client)
+        accepted(client.call(&["DEL", "a"]))?;
+        let answers = pipeline(
+            &mut client,
+            &["WATCH a", "MULTI", "INCR a", "INCR a", "EXEC"],
+        );
+        for (answer, expected) in answers.iter().zip(["+OK", "+OK", "+QUEUED", "+QUEUED"]) {
+            expect(answer, expected)?;
+        }
+        // An election aborts a transaction that watches a key.
+        expect(answers.get(4).filter(|answer| *answer != "null")?, ":1\n:2")?;
+        Some((stray, refused, client))
     });
     let moved = format!("-MOVED 15495 {}", nodes[leading].client);
     assert_eq!(refused, ["+OK", &moved, ABORTED, &moved]);
-    assert_eq!(answers[4], ":1\n:2");
     // A node that reads by itself does so in transactions, too.
     assert_eq!(stray.call(&["READONLY"]), "+OK");
     wait_for("the follower", || {

@@ -1,6 +1,6 @@
 //! Finds and asks a group's leader. On a busy machine an election can happen at any moment.
 
-use super::{Client, Node, wait_for};
+use super::{Client, Node, stable_trio, wait_for};
 
 /// Which of the nodes leads.
 pub fn leader(nodes: &[Node]) -> Option<usize> {
@@ -23,16 +23,67 @@ pub fn settled_leader(nodes: &[Node]) -> usize {
 }
 
 /// Repeats `observe`, which gets the leader's index, until no election has disturbed it. Returns
-/// that index and the result, for the caller to assert on.
+/// that index and the result.
+///
+/// The results of other attempts are dropped, so `observe` itself must check all values, as
+/// [`expect`] does. It returns `None` after a refusal, which only an election excuses.
 #[track_caller]
-pub fn with_one_leader<T>(nodes: &[Node], mut observe: impl FnMut(usize) -> T) -> (usize, T) {
+pub fn with_one_leader<T>(
+    nodes: &[Node],
+    mut observe: impl FnMut(usize) -> Option<T>,
+) -> (usize, T) {
     wait_for("a time without an election", || {
         let leading = settled_leader(nodes);
         let before = view(&nodes[leading]);
         let observed = observe(leading);
         let is_same = nodes.iter().all(|node| view(node) == before);
-        (is_same && nodes[leading].leads()).then_some((leading, observed))
+        (is_same && nodes[leading].leads())
+            .then(|| (leading, observed.expect("a refusal without an election")))
     })
+}
+
+/// As [`with_one_leader`], for a test that changes the leader itself. Each attempt gets a new
+/// group, with the leader first, and counts the elections that it causes in its second argument.
+pub fn with_new_trio(
+    protocol: &str,
+    options: &[&str],
+    attempt: impl Fn(&mut [Node], &mut usize) -> Option<()>,
+) {
+    wait_for("an attempt without a stray election", || {
+        let root = tempfile::tempdir().unwrap();
+        let mut nodes = stable_trio(protocol, root.path(), options);
+        let (leading, mut planned) = with_one_leader(&nodes, |_| Some(elections(&nodes)));
+        nodes.rotate_left(leading);
+        let outcome = attempt(&mut nodes, &mut planned);
+        wait_for("an election that explains the refusal", || {
+            (outcome.is_some() || elections(&nodes) > planned).then_some(())
+        });
+        outcome
+    });
+}
+
+/// How many elections these nodes have won. Their logs also tell that of paused and dead nodes.
+fn elections(nodes: &[Node]) -> usize {
+    let log: String = nodes.iter().map(Node::log).collect();
+    log.matches("now Leader").count() + log.matches("now the leader").count()
+}
+
+/// The answer, unless it is a refusal. A former leader may also close the connection.
+pub fn accepted(answer: String) -> Option<String> {
+    if is_excuse(&answer) || answer.is_empty() {
+        eprintln!("refused: {answer:?}");
+        return None;
+    }
+    Some(answer)
+}
+
+/// Returns `None` for an unexpected refusal, and panics for any other unexpected answer.
+#[track_caller]
+pub fn expect(answer: &str, expected: &str) -> Option<()> {
+    if answer != expected {
+        assert_eq!(accepted(answer.to_owned())?, expected);
+    }
+    Some(())
 }
 
 /// What a client that asks the wrong node, or at the wrong time, is told.
@@ -82,4 +133,12 @@ pub fn remove(nodes: &[Node], id: u64) {
         assert!(is_excuse(&answer) || is_unwise, "{answer}");
         None
     });
+}
+
+#[test]
+#[should_panic(expected = "stale")]
+fn a_refusal_is_excused_and_a_wrong_value_is_not() {
+    assert_eq!(expect("1", "1"), Some(()));
+    assert_eq!(expect("-TRYAGAIN later", "1"), None);
+    expect("stale", "1");
 }
