@@ -5,7 +5,8 @@ use std::io::Write;
 use std::process::Output;
 
 use crate::support::{
-    Client, Node, ask_leader, for_both, leader, refusal, run, set_at_leader, stable_trio, wait_for,
+    Client, Node, accepted, ask_leader, expect, for_both, refusal, run, set_at_leader, stable_trio,
+    wait_for, with_one_leader,
 };
 
 for_both! {
@@ -28,30 +29,22 @@ fn succeed(words: &[&str]) -> Vec<u8> {
     stdout
 }
 
-/// The reply of the current leader.
-fn ask(nodes: &[Node], words: &[&str]) -> String {
-    wait_for("an answer of the leader", || {
-        let answer = nodes[leader(nodes)?].connect().call(words);
-        let elsewhere = ["-MOVED", "-CLUSTERDOWN", "-TRYAGAIN"];
-        let is_elsewhere = elsewhere.iter().any(|word| answer.starts_with(word));
-        (!is_elsewhere).then_some(answer)
-    })
-}
-
 fn a_backup_has_all_that_was_acknowledged_before_and_founds_another_group(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let nodes = stable_trio(protocol, root.path(), &[]);
-    let leading = wait_for("a leader", || leader(&nodes));
     let large = "v".repeat(700_000);
     set_at_leader(&nodes, "large", &large);
     assert_eq!(
         ask_leader(&nodes, &["SET", "short", "x", "EX", "100000"]),
         "+OK"
     );
-    assert_eq!(ask(&nodes, &["INCR", "counter"]), ":1");
-
-    assert_eq!(ask(&nodes, &["HSET", "hash", "a", "1"]), ":1");
-    assert_eq!(ask(&nodes, &["XADD", "stream", "1", "a", "1"]), "1-0");
+    let (leading, ()) = with_one_leader(&nodes, |leading| {
+        let mut client = nodes[leading].connect();
+        accepted(client.call(&["DEL", "counter", "hash", "stream"]))?;
+        expect(&client.call(&["INCR", "counter"]), ":1")?;
+        expect(&client.call(&["HSET", "hash", "a", "1"]), ":1")?;
+        expect(&client.call(&["XADD", "stream", "1", "a", "1"]), "1-0")
+    });
 
     // Any member will do, also one that does not lead.
     let asked = nodes[(leading + 1) % 3].client.to_string();
@@ -63,7 +56,8 @@ fn a_backup_has_all_that_was_acknowledged_before_and_founds_another_group(protoc
     let again = refusal(&["backup", "--member", &asked, "--to", file]);
     assert!(again.contains("already exists"), "{again}");
     // A second one has what came since.
-    assert_eq!(ask(&nodes, &["INCR", "counter"]), ":2");
+    assert_eq!(ask_leader(&nodes, &["GET", "counter"]), "1");
+    set_at_leader(&nodes, "counter", "2");
     let later = format!("{file}2");
     succeed(&["backup", "--member", &asked, "--to", &later]);
 

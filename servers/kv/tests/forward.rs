@@ -1,9 +1,10 @@
 //! `kv serve --forward`: any node serves a client that knows nothing of clusters.
 
-use std::path::Path;
+use std::time::Duration;
 
 use crate::support::{
-    Client, Node, Signal, ask_leader, for_both, leader, signal, stable_trio, wait_for,
+    Client, Node, Signal, accepted, ask_leader, expect, for_both, leader, signal, wait_for,
+    with_new_trio,
 };
 
 for_both! {
@@ -12,13 +13,12 @@ for_both! {
     a_lost_answer_is_uncertain_and_the_connection_goes_on;
 }
 
-/// Three forwarding nodes, the leader first.
-fn group(protocol: &str, root: &Path) -> Vec<Node> {
-    let mut nodes = stable_trio(protocol, root, &["--forward"]);
-    ask_leader(&nodes, &["XGROUP", "CREATE", "jobs", "g", "0", "MKSTREAM"]);
-    let first = wait_for("a leader", || leader(&nodes));
-    nodes.rotate_left(first);
-    nodes
+/// Runs a test on three forwarding nodes, as [`with_new_trio`] does.
+fn with_group(protocol: &str, attempt: impl Fn(&mut [Node], &mut usize) -> Option<()>) {
+    with_new_trio(protocol, &["--forward"], |nodes, elections| {
+        ask_leader(nodes, &["XGROUP", "CREATE", "jobs", "g", "0", "MKSTREAM"]);
+        attempt(nodes, elections)
+    });
 }
 
 /// Sends requests in one pipeline. They and their replies are separated by `;`.
@@ -36,12 +36,33 @@ fn readers(node: &Node) -> usize {
         .count()
 }
 
-/// A client of `node` that waits at `leader`.
-fn block(node: &Node, leader: &Node, request: &str) -> Client {
+/// Compares the replies of [`talk`] up to the first that is a refusal on either side.
+#[track_caller]
+fn expect_same(replies: &str, expected: &str) -> Option<()> {
+    let mut pairs = replies.split("; ").zip(expected.split("; "));
+    if let Some(pair) = pairs.find(|(reply, expected)| reply != expected) {
+        for reply in <[&str; 2]>::from(pair) {
+            // An election aborts a transaction that watches a key.
+            accepted(reply.to_owned()).filter(|reply| reply != "*-1" && reply != "_")?;
+        }
+    }
+    assert_eq!(replies, expected);
+    Some(())
+}
+
+/// A client of `node` that waits at `leader`, unless it is refused or `leader` steps down.
+fn block(node: &Node, leader: &Node, request: &str) -> Option<Client> {
     let (before, mut client) = (readers(leader), node.connect());
     client.send(format!("{request}\r\n").as_bytes());
-    wait_for("a reader", || (readers(leader) > before).then_some(()));
-    client
+    let is_waiting = wait_for("a reader", || {
+        if client.is_answered_within(Duration::from_millis(1)) {
+            assert_eq!(accepted(client.answer()), None);
+            return Some(false);
+        }
+        let is_waiting = readers(leader) > before;
+        (is_waiting || !leader.leads()).then_some(is_waiting)
+    });
+    is_waiting.then_some(client)
 }
 
 pub(crate) fn transfer(nodes: &[Node], to: usize) {
@@ -55,8 +76,6 @@ pub(crate) fn transfer(nodes: &[Node], to: usize) {
 }
 
 fn a_follower_answers_as_the_leader_does(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let nodes = group(protocol, root.path());
     let one = "EVALSHA_RO e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0";
     let load = format!("SCRIPT LOAD 'return 1'; {one}");
     let pipelines = [
@@ -75,119 +94,129 @@ fn a_follower_answers_as_the_leader_does(protocol: &str) {
         "MULTI; CLIENT SETNAME z; EXEC; CLIENT GETNAME",
         "WATCH a; INCR a; RESET; MULTI; HGETALL h; EXEC; QUIT",
     ];
-    for version in ["2", "3"] {
-        let [direct, forwarded] = [0, 1].map(|node| {
-            let mut client = nodes[node].connect();
-            client.call(&["HELLO", version]);
-            pipelines.map(|requests| talk(&mut client, requests))
+    with_group(protocol, |nodes, _| {
+        for version in ["2", "3"] {
+            let [direct, forwarded] = [0, 1].map(|node| {
+                let mut client = nodes[node].connect();
+                client.call(&["HELLO", version]);
+                pipelines.map(|requests| talk(&mut client, requests))
+            });
+            expect_same(&forwarded.join("; "), &direct.join("; "))?;
+            expect_same(&forwarded[7], "-MOVED 1 a:1; $2 11")?;
+        }
+
+        // More than any buffer holds, in both directions, before the client reads.
+        let (mut client, value) = (nodes[1].connect(), "v".repeat(500_000));
+        client.send(&b"INCR n\r\nPING\r\n".repeat(2_000));
+        (0..12).for_each(|_| client.push(&["SET", "long", &value, "GET"]));
+        for count in 1..=2_000 {
+            expect(&client.answer(), &format!(":{count}"))?;
+            assert_eq!(client.answer(), "+PONG");
+        }
+        expect(&client.answer(), "null")?;
+        for _ in 1..12 {
+            assert!(accepted(client.answer())? == value);
+        }
+
+        drop(block(&nodes[1], &nodes[0], "XREAD BLOCK 0 STREAMS s 0")?);
+        wait_for("the reader to go", || {
+            (readers(&nodes[0]) == 0).then_some(())
         });
-        assert_eq!(forwarded, direct);
-        assert_eq!(forwarded[7], "-MOVED 1 a:1; $2 11");
-    }
 
-    // More than any buffer holds, in both directions, before the client reads.
-    let (mut client, value) = (nodes[1].connect(), "v".repeat(500_000));
-    client.send(&b"INCR n\r\nPING\r\n".repeat(2_000));
-    (0..12).for_each(|_| client.push(&["SET", "long", &value, "GET"]));
-    for count in 1..=2_000 {
-        assert_eq!(
-            [client.answer(), client.answer()],
-            [&format!(":{count}"), "+PONG"]
-        );
-    }
-    assert_eq!(client.answer(), "null");
-    (1..12).for_each(|_| assert!(client.answer() == value));
-
-    drop(block(&nodes[1], &nodes[0], "XREAD BLOCK 0 STREAMS s 0"));
-    wait_for("the reader to go", || {
-        (readers(&nodes[0]) == 0).then_some(())
+        let twice = talk(&mut client, "CLIENT SETINFO LIB-NAME kv-forward; DBSIZE");
+        // After an election this node may lead, and then answers itself.
+        if !twice.starts_with("+OK; -MOVED ") {
+            eprintln!("forwarded twice, unless there was an election: {twice}");
+            return None;
+        }
+        Some(())
     });
-
-    let twice = talk(&mut client, "CLIENT SETINFO LIB-NAME kv-forward; DBSIZE");
-    assert!(
-        twice.starts_with("+OK; -MOVED "),
-        "forwarded twice: {twice}"
-    );
 }
 
 fn connections_outlive_transfers_and_a_shutdown(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = group(protocol, root.path());
-    let consume = "XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS jobs >";
-    // At the old leader, at the new one, and at a follower.
-    let clients = [0, 1, 2].map(|node| {
-        let [mut queuing, mut watching] = [(); 2].map(|()| nodes[node].connect());
-        assert_eq!(talk(&mut queuing, "MULTI; INCR n"), "+OK; +QUEUED");
-        assert_eq!(talk(&mut watching, "WATCH w"), "+OK");
-        let tail = block(&nodes[node], &nodes[0], "XREAD BLOCK 0 STREAMS quiet $");
-        [
-            queuing,
-            watching,
-            tail,
-            block(&nodes[node], &nodes[0], consume),
-        ]
-    });
-    transfer(&nodes, 1);
-    for _ in 0..3 {
-        ask_leader(&nodes, &["XADD", "jobs", "*", "do", "this"]);
-    }
-    for ([mut queuing, mut watching, mut tail, mut consumer], count) in clients.into_iter().zip(1..)
-    {
-        assert_eq!(queuing.call(&["EXEC"]), format!(":{count}"));
-        assert_eq!(
-            talk(&mut watching, "MULTI; INCR n; EXEC"),
-            "+OK; +QUEUED; *-1"
-        );
-        let (skipping, job) = (tail.answer(), consumer.answer());
-        assert!(skipping.starts_with("-TRYAGAIN "), "{skipping}");
-        assert!(job.ends_with("do\nthis"), "{job}");
-    }
+    with_group(protocol, |nodes, elections| {
+        let consume = "XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS jobs >";
+        // At the old leader, at the new one, and at a follower.
+        let mut clients = Vec::new();
+        for node in &*nodes {
+            let [mut queuing, mut watching] = [(); 2].map(|()| node.connect());
+            expect_same(&talk(&mut queuing, "MULTI; INCR n"), "+OK; +QUEUED")?;
+            expect(&talk(&mut watching, "WATCH w"), "+OK")?;
+            let tail = block(node, &nodes[0], "XREAD BLOCK 0 STREAMS quiet $")?;
+            clients.push([queuing, watching, tail, block(node, &nodes[0], consume)?]);
+        }
+        transfer(nodes, 1);
+        *elections += 1;
+        for _ in 0..3 {
+            ask_leader(nodes, &["XADD", "jobs", "*", "do", "this"]);
+        }
+        for ([mut queuing, mut watching, mut tail, mut consumer], count) in
+            clients.into_iter().zip(1..)
+        {
+            expect(&queuing.call(&["EXEC"]), &format!(":{count}"))?;
+            let replies = talk(&mut watching, "MULTI; INCR n; EXEC");
+            for (reply, expected) in replies.split("; ").zip(["+OK", "+QUEUED", "*-1"]) {
+                expect(reply, expected)?;
+            }
+            let (skipping, job) = (tail.answer(), accepted(consumer.answer())?);
+            assert!(skipping.starts_with("-TRYAGAIN "), "{skipping}");
+            assert!(job.ends_with("do\nthis"), "{job}");
+        }
 
-    // What the leader has not taken when it shuts down goes to its successor, once.
-    let mut client = nodes[2].connect();
-    client.send(&b"INCR m\r\n".repeat(6_000));
-    assert_eq!(client.answer(), ":1");
-    nodes[1].end();
-    (2..=6_000).for_each(|count| assert_eq!(client.answer(), format!(":{count}")));
+        // What the leader has not taken when it shuts down goes to its successor, once.
+        let mut client = nodes[2].connect();
+        client.send(&b"INCR m\r\n".repeat(6_000));
+        expect(&client.answer(), ":1")?;
+        nodes[1].end();
+        *elections += 1;
+        for count in 2..=6_000 {
+            expect(&client.answer(), &format!(":{count}"))?;
+        }
+        Some(())
+    });
 }
 
 fn a_lost_answer_is_uncertain_and_the_connection_goes_on(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = group(protocol, root.path());
-    let mut reader = block(&nodes[1], &nodes[0], "XREAD BLOCK 0 STREAMS jobs 0");
-    let mut writer = block(
-        &nodes[1],
-        &nodes[0],
-        "XREADGROUP GROUP g c BLOCK 0 STREAMS jobs >",
-    );
-    // Its connections stay open, as in a partition.
-    signal(&nodes[0], Signal::STOP);
-    assert!(writer.answer().starts_with("-UNCERTAIN "));
-    ask_leader(&nodes[1..], &["XADD", "jobs", "1-1", "do", "this"]);
-    assert_eq!(reader.answer(), "jobs\n1-1\ndo\nthis");
-    assert_eq!(writer.call(&["INCR", "n"]), ":1");
-    // The timeout for finding a leader is the same code with either protocol.
-    if protocol == "raft" {
-        nodes[2].kill();
-        assert!(reader.call(&["GET", "n"]).starts_with("-CLUSTERDOWN "));
-    }
+    with_group(protocol, |nodes, elections| {
+        let mut reader = block(&nodes[1], &nodes[0], "XREAD BLOCK 0 STREAMS jobs 0")?;
+        let mut writer = block(
+            &nodes[1],
+            &nodes[0],
+            "XREADGROUP GROUP g c BLOCK 0 STREAMS jobs >",
+        )?;
+        // Its connections stay open, as in a partition.
+        nodes[0].leads().then(|| signal(&nodes[0], Signal::STOP))?;
+        *elections += 1;
+        assert!(writer.answer().starts_with("-UNCERTAIN "));
+        ask_leader(&nodes[1..], &["XADD", "jobs", "1-1", "do", "this"]);
+        expect(&reader.answer(), "jobs\n1-1\ndo\nthis")?;
+        expect(&writer.call(&["INCR", "n"]), ":1")?;
+        // The timeout for finding a leader is the same code with either protocol.
+        if protocol == "raft" {
+            nodes[2].kill();
+            assert!(reader.call(&["GET", "n"]).starts_with("-CLUSTERDOWN "));
+        }
+        Some(())
+    });
 }
 
 #[test]
 fn a_scan_that_moves_to_another_leader_skips_no_key() {
-    let root = tempfile::tempdir().unwrap();
-    let nodes = group("raft", root.path());
-    let mut client = nodes[2].connect();
-    let pairs: String = (0..200).map(|key| format!(" k{key} v")).collect();
-    assert_eq!(talk(&mut client, &format!("MSET{pairs}")), "+OK");
-    let (mut cursor, mut keys) = ("0".to_owned(), std::collections::BTreeSet::new());
-    while keys.is_empty() || cursor != "0" {
-        let page = client.call(&["SCAN", &cursor, "COUNT", "100", "MATCH", "k*"]);
-        let mut lines = page.lines().map(str::to_owned);
-        cursor = lines.next().unwrap();
-        assert!(cursor.parse::<u64>().is_ok(), "{page}");
-        keys.extend(lines);
-        transfer(&nodes, 1);
-    }
-    assert_eq!(keys.len(), 200);
+    with_group("raft", |nodes, elections| {
+        let mut client = nodes[2].connect();
+        let pairs: String = (0..200).map(|key| format!(" k{key} v")).collect();
+        expect(&talk(&mut client, &format!("MSET{pairs}")), "+OK")?;
+        let (mut cursor, mut keys) = ("0".to_owned(), std::collections::BTreeSet::new());
+        while keys.is_empty() || cursor != "0" {
+            let page = accepted(client.call(&["SCAN", &cursor, "COUNT", "100", "MATCH", "k*"]))?;
+            let mut lines = page.lines().map(str::to_owned);
+            cursor = lines.next().unwrap();
+            assert!(cursor.parse::<u64>().is_ok(), "{page}");
+            keys.extend(lines);
+            *elections += usize::from(!nodes[1].leads());
+            transfer(nodes, 1);
+        }
+        assert_eq!(keys.len(), 200);
+        Some(())
+    });
 }

@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use crate::support::{
-    Node, ask_leader, for_both, leader, remove, run, set_at_leader, settled_leader, stable_trio,
-    trio, wait_for,
+    Node, accepted, expect, for_both, leader, remove, run, set_at_leader, settled_leader,
+    stable_trio, trio, wait_for, with_new_trio, with_one_leader,
 };
 
 for_both! {
@@ -31,32 +31,31 @@ fn wait_for_end(node: &mut Node) {
 }
 
 fn a_removed_leader_hands_over_and_ends(protocol: &str) {
-    let root = tempfile::tempdir().unwrap();
-    let mut nodes = stable_trio(protocol, root.path(), &[]);
-    let gone = settled_leader(&nodes);
-    let others = |nodes: &[Node], word: &str| -> usize {
-        let others = nodes.iter().enumerate().filter(|(index, _)| *index != gone);
-        others
-            .map(|(_, node)| node.log().matches(word).count())
-            .sum()
-    };
-    // A node that times out runs a pre-vote first; the target of a leadership transfer does not.
-    let missed = others(&nodes, "now PreCandidate");
-    let id = nodes[gone].id.to_string();
-    let mut client = nodes[gone].connect();
-    assert_eq!(client.call(&["RAFT.NODE", "REMOVE", &id]), "+OK");
-    // Its clients hear at once where to go.
-    let answer = client.call(&["SET", "a", "0"]);
-    assert!(answer.starts_with("-MOVED 15495 "), "{answer}");
-    wait_for("another leader", || {
-        leader(&nodes).filter(|now| *now != gone)
+    with_new_trio(protocol, &[], |nodes, elections| {
+        let others = |word: &str| -> usize {
+            let logs = nodes[1..].iter().map(Node::log);
+            logs.map(|log| log.matches(word).count()).sum()
+        };
+        // A node that times out runs a pre-vote first; the target of a transfer does not.
+        let missed = others("now PreCandidate");
+        let id = nodes[0].id.to_string();
+        let mut client = nodes[0].connect();
+        expect(&client.call(&["RAFT.NODE", "REMOVE", &id]), "+OK")?;
+        *elections += 1;
+        // Its clients hear at once where to go.
+        let answer = client.call(&["SET", "a", "0"]);
+        if !answer.starts_with("-MOVED 15495 ") {
+            panic!("{}", accepted(answer)?);
+        }
+        wait_for("another leader", || leader(nodes).filter(|now| *now != 0));
+        match protocol {
+            "raft" => assert_eq!(others("now PreCandidate"), missed),
+            _ => assert!(others("is transferring leadership") > 0),
+        }
+        set_at_leader(nodes, "a", "1");
+        wait_for_end(&mut nodes[0]);
+        Some(())
     });
-    match protocol {
-        "raft" => assert_eq!(others(&nodes, "now PreCandidate"), missed),
-        _ => assert!(others(&nodes, "is transferring leadership") > 0),
-    }
-    set_at_leader(&nodes, "a", "1");
-    wait_for_end(&mut nodes[gone]);
 }
 
 /// They would depose a leader that is only waiting for them to begin the epoch.
@@ -81,31 +80,43 @@ fn a_removed_follower_ends_and_says_why(protocol: &str) {
     wait_for_end(&mut nodes[gone]);
 }
 
+/// For how long a peer has been silent, according to a reply to `RAFT.STATUS`.
+fn contact_millis(status: &str, id: u64) -> Option<u64> {
+    let start = format!("{id} ");
+    let mut lines = status.lines();
+    let line = lines.find(|line| line.starts_with(&start) && line.contains(" peer "))?;
+    let contact = line.split("contact-ms ").nth(1)?.split(' ').next()?;
+    Some(contact.parse().unwrap())
+}
+
 fn a_healthy_member_is_not_removed_while_another_is_down(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
     let mut nodes = trio(protocol, root.path());
     let leading = settled_leader(&nodes);
-    let [healthy, down] = [(leading + 1) % 3, (leading + 2) % 3];
-    nodes[down].kill();
-    let mut client = nodes[leading].connect();
-    wait_for("its silence", || {
-        let status = client.call(&["RAFT.STATUS"]);
-        let start = format!("{} ", nodes[down].id);
-        let line = status
-            .lines()
-            .find(|line| line.starts_with(&start) && line.contains(" peer "))?;
-        let contact = line.split("contact-ms ").nth(1)?.split(' ').next()?;
-        (contact.parse::<u64>().unwrap() > 3000).then_some(())
+    nodes.rotate_left(leading);
+    nodes[2].kill();
+    let (alive, down) = (&nodes[..2], nodes[2].id);
+    with_one_leader(alive, |leading| {
+        // A new leader has to notice the silence again, so all requests go to the same one.
+        let mut client = alive[leading].connect();
+        wait_for("its silence", || {
+            let status = client.call(&["RAFT.STATUS"]);
+            let is_silent = contact_millis(&status, down) > Some(3000);
+            (is_silent || !alive[leading].leads()).then_some(is_silent)
+        })
+        .then_some(())?;
+        let healthy = alive[1 - leading].id.to_string();
+        for word in ["REMOVE", "DEMOTE"] {
+            let refused = accepted(client.call(&["RAFT.NODE", word, &healthy]))?;
+            assert!(
+                refused.starts_with("-ERR of the voters after this change"),
+                "{refused}"
+            );
+        }
+        Some(())
     });
-    for word in ["REMOVE", "DEMOTE"] {
-        let refused = ask_leader(&nodes, &["RAFT.NODE", word, &nodes[healthy].id.to_string()]);
-        assert!(
-            refused.starts_with("-ERR of the voters after this change"),
-            "{refused}"
-        );
-    }
     set_at_leader(&nodes, "a", "1");
-    remove(&nodes, nodes[down].id);
+    remove(&nodes, down);
 }
 
 fn a_newcomer_with_the_id_or_address_of_a_member_is_refused(protocol: &str) {
