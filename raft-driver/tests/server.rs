@@ -3,6 +3,7 @@
 mod backups;
 mod batches;
 mod builder;
+mod burst;
 mod calls;
 mod cluster;
 mod failures;
