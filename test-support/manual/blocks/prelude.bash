@@ -18,6 +18,8 @@ eventually() {
 }
 
 # prints PATTERN COMMAND...
+# `prints X eventually ...` repeats only after errors. `eventually prints X ...` also repeats after
+# a wrong value, so it is only for values that may lag.
 prints() {
   local output
   output=$("${@:2}") && grep -E -- "$1" <<< "$output"

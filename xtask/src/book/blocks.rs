@@ -20,8 +20,6 @@ pub(crate) use commands::check_commands;
 pub(super) use plan::Plan;
 use plan::{FOLDER, Script};
 
-/// On a loaded machine an election can fail any request. A wrong block fails every attempt.
-const ATTEMPTS: usize = 3;
 /// This only guards against a hang.
 const SECONDS_MAX: &str = "300";
 const LOG_LINES_MAX: usize = 60;
@@ -42,13 +40,8 @@ pub(crate) fn run(context: &Context, step: &str, variables: &[(&str, &Path)]) ->
         );
     }
     for script in &plan.scripts {
-        for attempt in 1.. {
-            match execute(context, script, variables) {
-                Ok(()) => break,
-                Err(error) if attempt == ATTEMPTS => return Err(error),
-                Err(error) => println!("   attempt {attempt} of {ATTEMPTS}: {error:#}"),
-            }
-        }
+        // A reader gets one attempt, so the pages' commands have to do their own waiting.
+        execute(context, script, variables)?;
         println!("   the manual's blocks in {} work", script.name);
     }
     Ok(())

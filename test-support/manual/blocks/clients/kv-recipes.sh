@@ -1,7 +1,6 @@
 @page servers/kv/README.md
-@replace redis-cli => eventually redis-cli
 @run $kv init
-eventually prints hello redis-cli -p 7003 get greeting
+prints hello eventually redis-cli -p 7003 get greeting
 
 @page servers/kv/docs/commands.md
 @save commands EVAL

@@ -1,6 +1,5 @@
 PATH=$PROGRAMS:$PATH
 @page servers/kv/README.md
-@replace redis-cli => eventually redis-cli
 @run $kv init
 
 # The server that takes the export.
@@ -12,7 +11,7 @@ eventually redis-cli -p 6379 set ready 1
 prints hello redis-cli -p 6379 get greeting
 
 eventually prints '^3 +voter' kv status --member 127.0.0.1:7001
-eventually prints hello redis-cli -p 7003 get greeting
+prints hello eventually redis-cli -p 7003 get greeting
 stop
 rm -r n1 n2
 @page servers/kv/TROUBLE.md

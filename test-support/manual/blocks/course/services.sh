@@ -5,11 +5,13 @@ ready() { for id in "$@"; do eventually curl 127.0.0.1:900$id/ready; done; }
 @run node 4 --join
 prints 'hello world' curl 127.0.0.1:8004/keys/greeting
 @run --restore
-eventually prints 'hello world' curl 127.0.0.1:8005/keys/greeting
+ready 5
+prints 'hello world' curl 127.0.0.1:8005/keys/greeting
 stop
 @replace --recover ID => --recover "$(service-kv --dir n1 --inspect | cut -d ' ' -f 2)"
 @run --inspect
-eventually prints 'hello world' curl 127.0.0.1:8001/keys/greeting
+ready 1
+prints 'hello world' curl 127.0.0.1:8001/keys/greeting
 stop
 
 rm -r n[1-5]
@@ -24,4 +26,4 @@ ready 1
 stop
 
 @run service-counters --id
-eventually prints 1 curl 127.0.0.1:8014/counters/visits
+prints '^1$' eventually curl 127.0.0.1:8014/counters/visits
