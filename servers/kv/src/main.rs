@@ -165,8 +165,11 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
                 seed: storm.seed.unwrap_or_else(any_seed),
                 mix: storm.mix,
             };
-            let report =
-                tokio::runtime::Runtime::new()?.block_on(chaos::fault_test::run(&options))?;
+            let runtime = tokio::runtime::Runtime::new()?;
+            let report = runtime.block_on(chaos::fault_test::run(&options));
+            // After a violation or an interruption, checks that still run are of no use.
+            runtime.shutdown_background();
+            let report = report?;
             println!("\n{report}");
             return Ok(match report.is_sound() {
                 true => ExitCode::SUCCESS,

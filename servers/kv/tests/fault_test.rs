@@ -23,6 +23,9 @@ fn a_read_that_is_old_is_found(protocol: &str) {
         "--protocol",
         protocol,
         "--stale-reads",
+        // The cost of a check grows exponentially with the number of concurrent requests.
+        "--clients",
+        "4",
     ]);
     let said = String::from_utf8(output.stdout).unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -58,11 +61,11 @@ fn histories_are_checked_outside_the_workers_of_the_runtime() {
     runtime.block_on(async {
         tokio::join!(clients.check(Vec::new()), async {
             tokio::task::yield_now().await;
-            assert_eq!(clients.tally().explained, 0);
+            assert!(clients.is_checking());
             drop(release);
         })
     });
-    assert_eq!(clients.tally().explained, 1);
+    assert!(!clients.is_checking() && clients.tally().explained == 1);
 }
 
 /// The group adds the node, but `kv join` fails. With Paxos, an election follows the addition.

@@ -23,12 +23,13 @@ pub mod shards;
 pub mod verdict;
 
 use core::fmt;
+use core::pin::pin;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use proof_kit::Random;
 use proof_kit::random::Stream;
 use tokio::time::timeout;
@@ -168,14 +169,22 @@ async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Repor
     }
     screen.say("the faults have ended; reading all keys once more");
     clients.histories().finish();
-    let last_looks = async {
-        while let Some(ended) = tasks.join_next().await {
+    let mut last_looks = pin!(async {
+        while clients.tally().contradiction.is_none()
+            && let Some(ended) = tasks.join_next().await
+        {
             ended.context("a client failed")?;
         }
         anyhow::Ok(())
-    };
-    let ended = timeout(LAST_LOOKS_TIME_MAX, last_looks).await;
-    ended.context("clients are not answered after the faults have ended")??;
+    });
+    loop {
+        match timeout(LAST_LOOKS_TIME_MAX, &mut last_looks).await {
+            Ok(ended) => break ended?,
+            // A check is bounded in steps, and its time says nothing about the group.
+            Err(_) if clients.is_checking() => {}
+            Err(_) => bail!("clients are not answered after the faults have ended"),
+        }
+    }
     let ended = timeout(LAST_LOOKS_TIME_MAX, guests.end()).await;
     ended.context("a guest does not end when its standard input is closed")??;
     Ok(Report {

@@ -63,6 +63,7 @@ pub struct Clients {
     tally: Mutex<Tally>,
     /// Allows one check for each core, so that checks do not starve the nodes.
     checks: Semaphore,
+    cores: usize,
 }
 
 /// What became of an errand.
@@ -81,6 +82,7 @@ impl Clients {
     /// Clients of these nodes. With `reads_old`, some reads are served locally by any node, but are
     /// checked as linearizable ones.
     pub fn new(nodes: Vec<SocketAddr>, reads_old: bool) -> Self {
+        let cores = available_parallelism().map_or(1, usize::from);
         Self {
             nodes,
             leaders: Default::default(),
@@ -91,7 +93,8 @@ impl Clients {
                 false => Histories::default(),
             }),
             tally: Mutex::default(),
-            checks: Semaphore::new(available_parallelism().map_or(1, usize::from)),
+            checks: Semaphore::new(cores),
+            cores,
         }
     }
 
@@ -174,6 +177,11 @@ impl Clients {
                 tally.contradiction.get_or_insert(deeds);
             }
         }
+    }
+
+    /// Whether a history is being checked.
+    pub fn is_checking(&self) -> bool {
+        self.checks.available_permits() < self.cores
     }
 
     /// Returns what took place, or may have.
