@@ -39,6 +39,7 @@ use crate::model::{Configuration, Input};
 use crate::oracle::{Bench, Violation};
 use crate::world::chain::hash_bytes;
 use crate::world::host::{Host, Machine, node};
+use crate::world::stats::Stats;
 use crate::world::swarm::{HOSTS_MAX, Swarm};
 use crate::world::{Options, Progress, Share, World};
 
@@ -71,6 +72,22 @@ pub fn write(
     oracles: Bench,
     out: &mut impl io::Write,
 ) -> io::Result<Option<Stopped>> {
+    write_and_count(first_seed, steps, oracles, out, &mut Stats::default())
+}
+
+/// As [`write()`], and adds the counters of the runs to `stats`.
+///
+/// # Errors
+///
+/// If `out` fails.
+#[doc(hidden)]
+pub fn write_and_count(
+    first_seed: u64,
+    steps: u64,
+    oracles: Bench,
+    out: &mut impl io::Write,
+    stats: &mut Stats,
+) -> io::Result<Option<Stopped>> {
     let options = Options {
         bench: oracles,
         reference: Share::Every,
@@ -100,6 +117,7 @@ pub fn write(
             }
             result = world.step();
         }
+        stats.merge(world.stats());
         stopped = result.err().map(|violation| Stopped {
             seed,
             steps: written,

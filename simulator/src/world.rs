@@ -10,6 +10,7 @@ pub mod decision;
 pub mod disk;
 mod driver;
 mod event;
+mod failover;
 pub mod faults;
 pub mod happening;
 pub mod host;
@@ -365,6 +366,8 @@ impl World {
             Due::Wake(host) => self.wake(host)?,
             Due::DiskDone(host, start) => self.disk_done(host, start)?,
             Due::Restart(host) => self.restart(host)?,
+            // A pause has delayed it, and false evidence is a fault.
+            Due::Unreachable(..) if self.is_calm && self.swarm.has_fast_failover() => {}
             Due::Unreachable(host, peer) => self.notice_unreachable(host, peer)?,
             Due::Fault => self.strike()?,
             Due::LinksFree(host) => self.links_free(host)?,

@@ -12,7 +12,7 @@ use super::{
 use crate::world::app::Answer;
 use crate::world::chain::{Chain, Link};
 use crate::world::host::{Host, Machine};
-use crate::world::stats::{Count, Stats};
+use crate::world::stats::{Count, ServerCount, Stats};
 
 /// For this many steps only a node's indexes are checked; then its whole log is read again. That
 /// also happens after a truncation, a compaction or a configuration change.
@@ -114,6 +114,9 @@ impl Oracles {
         let is_new_leader = after.role == Role::Leader
             && (before.role != Role::Leader || before.hard.term != after.hard.term);
         if is_new_leader {
+            if self.patience.is_ahead_of_timeout(host, &hosts[host]) {
+                stats.add_server(ServerCount::FastFailover);
+            }
             self.follow_election(host, &hosts[host])?;
         }
         if after.commit > before.commit {

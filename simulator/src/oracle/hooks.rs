@@ -120,7 +120,14 @@ impl Oracles {
                 self.count_matched(host, from, hosts)?;
             }
             _ if pre_vote_inert::applies(message) => {
-                let after = View::of(raft);
+                let mut after = View::of(raft);
+                // In fast failover, a pre-candidate leaves the election to one with a lower id.
+                let may_yield = matches!(message.body, Body::PreVote(_))
+                    && self.patience.has_abandoned(host)
+                    && from < host;
+                if may_yield && (before.role, after.role) == (Role::PreCandidate, Role::Follower) {
+                    after.role = before.role;
+                }
                 let found = pre_vote_inert::check(host, before, &after, message);
                 self.court.judge(Oracle::PreVoteInert, found)?;
             }
@@ -142,6 +149,11 @@ impl Oracles {
     /// A host was told to campaign.
     pub fn on_campaign(&mut self, host: usize) {
         self.patience.on_campaign(host);
+    }
+
+    /// A follower has abandoned a leader that waived leases, on evidence that it is down.
+    pub(crate) fn on_leader_abandoned(&mut self, host: usize) {
+        self.patience.on_abandoned(host);
     }
 
     /// A host was woken, and has done what was due.

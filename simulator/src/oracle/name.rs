@@ -105,7 +105,7 @@ oracles! {
     /// A leader whose disk does not finish a write steps down in time.
     HungDisk = "hung-disk", [ReportsEarly];
     /// No node votes, or grants a pre-vote, within a timeout after a leader was heard or after a restart; none campaigns before its
-    /// time, or while its own vote is written.
+    /// time, or while its own vote is written. Only fast failover ends that wait early.
     Patience = "patience", [HurriesTime];
     /// With every link cut nothing new is committed, and terms do not grow.
     NoMajority = "no-majority", [EchoesPreVotes];

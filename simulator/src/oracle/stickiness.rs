@@ -9,6 +9,9 @@
 //! detects. The wait does not apply in a leadership transfer, `[Ongaro14 §3.10]`, and a candidate
 //! may claim one only if the previous term's leader started it.
 //!
+//! In fast failover, a follower that abandons its leader may vote and campaign at once, until it
+//! hears a leader again.
+//!
 //! Times are those of the node's own clock, which pauses instead of going back.
 
 use clocks::{Duration, Instant};
@@ -30,6 +33,8 @@ struct Wait {
     is_told: bool,
     /// Its leader has just told it to campaign.
     is_ordered: bool,
+    /// It has abandoned the leader that it heard last, on evidence that the leader is down.
+    has_abandoned: bool,
     /// Per requester, the pre-vote attempt that it must refuse.
     refuses: [Option<u32>; HOSTS_MAX],
 }
@@ -73,6 +78,22 @@ impl Patience {
     /// A host was told to campaign.
     pub(super) fn on_campaign(&mut self, host: usize) {
         self.waits[host].is_told = true;
+    }
+
+    /// A host has abandoned its leader.
+    pub(super) fn on_abandoned(&mut self, host: usize) {
+        (self.waits[host].has_abandoned, self.waits[host].since) = (true, None);
+    }
+
+    /// Whether a host has abandoned the leader that it heard last.
+    pub(super) fn has_abandoned(&self, host: usize) -> bool {
+        self.waits[host].has_abandoned
+    }
+
+    /// Whether the host would still be waiting for its leader, had it not abandoned it.
+    pub(super) fn is_ahead_of_timeout(&self, number: usize, host: &Host) -> bool {
+        let wait = &self.waits[number];
+        wait.has_abandoned && wait.has_just_heard(host.told, host.waits.election_min)
     }
 
     /// A leader sends `TimeoutNow` to a host.
@@ -120,6 +141,7 @@ impl Patience {
                 // A node that is in no group does not know the election timeout yet.
                 if is_followed && raft.role() == Role::Follower && is_member {
                     (wait.heard, wait.since) = (Some(told), Some(told));
+                    wait.has_abandoned = false;
                 }
                 None
             }
@@ -223,6 +245,10 @@ impl Patience {
 
 impl Wait {
     fn is_sticky(&self, told: Instant, patience: Duration) -> bool {
+        !self.has_abandoned && self.has_just_heard(told, patience)
+    }
+
+    fn has_just_heard(&self, told: Instant, patience: Duration) -> bool {
         self.heard
             .is_some_and(|heard| told < heard.saturating_add(patience))
     }

@@ -16,7 +16,7 @@ use crate::world::host::{Host, node};
 use crate::world::network::{Arrival, FrameId};
 use crate::world::queue::Due;
 use crate::world::sabotage::Sabotage;
-use crate::world::stats::Count;
+use crate::world::stats::{Count, ServerCount};
 use crate::world::trace::describe;
 
 impl World {
@@ -93,6 +93,11 @@ impl World {
         // A machine that has stopped says so to the oracle of invariants.
         let piece = if self.oracles.wants_twin(host.told > local) {
             self.handle_twice(to, local, node(from), message)?
+        } else if self.swarm.sizes.is_some() {
+            // A driver with the handshake passes bytes, which may take the fast path.
+            self.stats.add_server(ServerCount::FrameAsBytes);
+            raft.handle_frame(local, node(from), bytes)
+                .unwrap_or_default()
         } else {
             raft.handle_message(local, node(from), message)
                 .unwrap_or_default()

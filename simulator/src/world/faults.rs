@@ -182,6 +182,7 @@ impl World {
         }
         let left = host.disk.draw_crash(&self.swarm, &mut self.disk_random);
         self.crash_leaving(number, left);
+        self.refuse_connections(number);
         let down = self.fault_time(5, 600);
         self.queue.push(self.now.plus(down), Due::Restart(number));
     }

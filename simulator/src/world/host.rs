@@ -171,6 +171,10 @@ fn config(number: usize, swarm: &Swarm) -> Config {
         Some(idle) if swarm.quiet.never >> number & 1 == 0 => builder.quiet_after(idle.max(max)),
         Some(_) | None => builder,
     };
+    let builder = match swarm.are_members_alike() {
+        true => builder.members_alike(),
+        false => builder,
+    };
     builder
         .priority(PRIORITY_MAX - swarm.lags[number])
         .build()

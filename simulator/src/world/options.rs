@@ -45,7 +45,7 @@ impl Share {
 /// The share of clusters whose hosts all differ.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Differing {
-    /// One in four.
+    /// One in four has the capability handshake. In most of those, the hosts differ.
     #[default]
     OneInFour,
     /// All.

@@ -115,7 +115,8 @@ impl World {
             self.trace.lose(now, number, name);
             self.echo(number, to, body)?;
         }
-        if self.pool.is_none() && self.work_random.chance(200) {
+        if self.pool.is_none() && self.work_random.chance(200) && !self.repeats_on_evidence(number)
+        {
             // A transport that notices tells the machine.
             self.queue.push(now, Due::Unreachable(number, to));
         }
@@ -188,10 +189,7 @@ impl World {
         let decision = || Decision::Unreachable(number as u8, peer as u8);
         self.trace.decide(self.now, number, decision);
         let _ = raft.handle_unreachable(local, node(peer));
-        if self.swarm.lease_drift_ppm.is_some() {
-            // False evidence that the peer is down. With leases, the oracles allow it no effect.
-            raft.handle_peer_down(local, node(peer));
-        }
+        self.report_down(number, local, peer);
         self.oracles
             .on_step(number, || Input::Unreachable, &self.hosts)?;
         self.observe(number)?;

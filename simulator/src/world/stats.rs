@@ -160,10 +160,32 @@ counts! {
     MessageDropped = "messages dropped by machines";
 }
 
+/// Further counters, for the calls that the servers make. [`Count`] is exhaustive, so it cannot
+/// have them.
+#[derive(Clone, Copy)]
+pub(crate) enum ServerCount {
+    FrameAsBytes,
+    TrueEvidence,
+    FalseEvidence,
+    FastFailover,
+    AlikeChange,
+}
+
+/// Their names, in the same order.
+const SERVER_COUNTS: [&str; 5] = [
+    "frames received as bytes",
+    "leaders abandoned on true evidence",
+    "leaders abandoned on false evidence",
+    "leaders elected by fast failover",
+    "changes among members that are alike",
+];
+
+const COUNTERS: usize = COUNTS.len() + SERVER_COUNTS.len();
+
 /// The counters of one history, or of many.
 #[derive(Clone, Debug)]
 pub struct Stats {
-    counts: [u64; COUNTS.len()],
+    counts: [u64; COUNTERS],
     /// How often each kind of fault met each phase of the group.
     cells: [[u64; PHASES]; FAULTS],
 }
@@ -171,7 +193,7 @@ pub struct Stats {
 impl Default for Stats {
     fn default() -> Self {
         Stats {
-            counts: [0; COUNTS.len()],
+            counts: [0; COUNTERS],
             cells: [[0; PHASES]; FAULTS],
         }
     }
@@ -181,6 +203,16 @@ impl Stats {
     /// Counts one.
     pub fn add(&mut self, count: Count) {
         self.counts[count as usize] += 1;
+    }
+
+    pub(crate) fn add_server(&mut self, count: ServerCount) {
+        self.counts[COUNTS.len() + count as usize] += 1;
+    }
+
+    /// Every counter, with its name.
+    #[doc(hidden)]
+    pub fn named(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        COUNTS.iter().copied().chain(SERVER_COUNTS).zip(self.counts)
     }
 
     /// Counts several.
@@ -226,14 +258,14 @@ impl Stats {
 
     /// The counters that are zero.
     pub fn missing(&self) -> impl Iterator<Item = &'static str> + '_ {
-        let all = COUNTS.iter().zip(self.counts);
-        all.filter(|(_, count)| *count == 0).map(|(name, _)| *name)
+        let zeros = self.named().filter(|(_, count)| *count == 0);
+        zeros.map(|(name, _)| name)
     }
 }
 
 impl fmt::Display for Stats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (name, count) in COUNTS.iter().zip(self.counts) {
+        for (name, count) in self.named() {
             writeln!(f, "  {count:>12}  {name}")?;
         }
         write!(f, "  {:<24}", "fault by phase")?;

@@ -11,7 +11,7 @@ use crate::world::decision::{Alteration, Decision};
 use crate::world::host::{Machine, host_of};
 use crate::world::queue::Due;
 use crate::world::sabotage::Sabotage;
-use crate::world::stats::Count;
+use crate::world::stats::{Count, ServerCount};
 use crate::world::swarm::{HOSTS_MAX, PAYLOAD_BYTES_MAX};
 
 /// As many as there are hosts, at most.
@@ -209,6 +209,9 @@ impl World {
         if changed.is_ok() {
             // Where hosts differ the first members become voters one after the other.
             self.has_grown |= self.swarm.sizes.is_none();
+            if self.swarm.are_members_alike() {
+                self.stats.add_server(ServerCount::AlikeChange);
+            }
             self.note_witnesses(changes);
             self.trace
                 .say(self.now, number, || format!("reconfigures: {changes:?}"));

@@ -1,7 +1,7 @@
 //! The capability handshake, in which hosts of different sizes exchange their limits.
 //!
 //! Its messages are not part of the first wire version, and scenarios have no syntax for them. They
-//! therefore arrive instantly on any working link, and runs with identical hosts are unaffected.
+//! therefore arrive instantly on any working link, and only runs with `sizes` have them.
 //! The tests of `raft-core` cover their loss.
 
 use clocks::Instant;
@@ -14,8 +14,8 @@ impl World {
     /// Delivers a node's handshake messages, after all its other messages are sent.
     #[inline(never)]
     pub(super) fn greet(&mut self, number: usize, local: Instant, ready: Ready<'_>) {
-        if let (Some(raft), Some(_)) = (&mut self.hosts[number].raft, self.swarm.lease_drift_ppm) {
-            // A leader with leases must waive nothing.
+        if let Some(raft) = &mut self.hosts[number].raft {
+            // This enables fast failover. A leader with leases must waive nothing.
             raft.waive_lease();
         }
         let mut frame = core::mem::take(&mut self.frame);

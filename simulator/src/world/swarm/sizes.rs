@@ -50,8 +50,17 @@ impl Swarm {
             // What a small window cannot hold may wait for its commit with those alone who are
             // frozen: then the group rightly stands still until they are back.
             self.has_frozen_minority = false;
+            // The servers' defaults: the handshake, no leases, and members that are alike.
+            if self.has_fast_failover() && differing != Differing::All && random.chance(250) {
+                self.sizes = Some([sizes[0]; HOSTS_MAX]);
+            }
         }
         self
+    }
+
+    /// Whether hosts have the handshake, and may declare that their limits are the same.
+    pub(crate) fn are_members_alike(&self) -> bool {
+        self.sizes.is_some_and(|it| it == [it[0]; HOSTS_MAX])
     }
 
     /// The capacities and timeouts of this host.
