@@ -70,6 +70,8 @@ impl Plan {
     /// The same cluster, as far as it can be expected to survive the hazard.
     pub(super) fn facing(mut self, hazard: Hazard, chance: &mut Random) -> Self {
         self.persist_timeout = chance.pick(&[None, Some(4), Some(10)]);
+        // False evidence causes elections, which would be blamed on the hazard.
+        self.has_fast_failover = false;
         match hazard {
             // The other members have to be a quorum.
             Hazard::HungDisk => {

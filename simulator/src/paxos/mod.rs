@@ -38,7 +38,8 @@ pub enum Wish {
     Client(Request),
     /// Asks this member to lead.
     Lead,
-    /// Asks it to step down.
+    /// Asks it to step down. In a run with fast failover, a follower takes this for evidence that
+    /// its leader is down.
     Resign,
     /// Changes the membership to the one that this number selects.
     Regroup(u64),
@@ -116,11 +117,13 @@ struct Plan {
     has_lease_reads: bool,
     /// The persist timeout of a log, as a multiple of the base timeout, unless it is the default.
     persist_timeout: Option<u64>,
+    /// Whether followers get evidence that their leader is down, and act on it.
+    has_fast_failover: bool,
 }
 
 impl Plan {
     fn draw(chance: &mut Random, is_repeatable: bool) -> Self {
-        Plan {
+        let mut plan = Plan {
             group: Group::draw(chance),
             habits: Habits::draw(chance, is_repeatable),
             drift: chance.pick(&[0, 500, 50_000, 200_000]),
@@ -132,7 +135,11 @@ impl Plan {
             may_regroup: true,
             has_lease_reads: true,
             persist_timeout: None,
-        }
+            has_fast_failover: false,
+        };
+        // A third of the runs. A draw of its own would change the run of every recorded seed.
+        plan.has_fast_failover = plan.frame_room.is_multiple_of(3);
+        plan
     }
 }
 

@@ -37,6 +37,24 @@ pub(super) trait Obeys: Process<Plan = Plan, Wish = Wish> {
     fn is_settled(group: &Group<'_, Self>) -> bool;
     /// Whether two members that know of the same decisions are in the same state.
     fn agrees(&self, other: &Self) -> bool;
+    /// The leader that it follows, in a run with fast failover.
+    fn followed(&self) -> Option<usize> {
+        None
+    }
+}
+
+/// Picks a follower that gets evidence against its leader: mostly if that leader is down, and
+/// sometimes if it is not.
+fn pick_for_evidence<P: Obeys>(group: &Group<'_, P>, chance: &mut Random) -> Option<usize> {
+    if group.is_calm() || !group.plan.has_fast_failover {
+        return None;
+    }
+    let members = group.members();
+    let followers = members.filter_map(|(me, member, _)| Some((me, member.followed()?)));
+    let followers: Vec<_> = followers.collect();
+    let (me, leader) = (!followers.is_empty()).then(|| chance.pick(&followers))?;
+    let is_down = group.member(leader).is_none();
+    chance.chance(if is_down { 900 } else { 200 }).then_some(me)
 }
 
 /// They remember nothing.
@@ -55,17 +73,28 @@ where
         P::CASES
     }
 
-    fn look(&mut self, _: &Group<'_, P>, event: &Event<'_, P>, court: &mut Court) {
+    fn look(&mut self, group: &Group<'_, P>, event: &Event<'_, P>, court: &mut Court) {
         match event {
             Event::Told(_, Fact::Met(case)) => court.meet(case, 1),
             Event::Told(me, Fact::Broken(law, what)) => {
                 court.must(law, false, || format!("member {me}: {what}"));
+            }
+            Event::Asked(me, Wish::Resign) => {
+                let leader = group.member(*me).and_then(P::followed);
+                match leader.map(|leader| group.member(leader)) {
+                    Some(None) => court.meet("true evidence against a leader", 1),
+                    Some(Some(_)) => court.meet("false evidence against a leader", 1),
+                    None => {}
+                }
             }
             _ => {}
         }
     }
 
     fn wish(&self, group: &Group<'_, P>, chance: &mut Random) -> Option<(usize, Wish)> {
+        if let Some(me) = pick_for_evidence(group, chance) {
+            return Some((me, Wish::Resign));
+        }
         if group.is_calm() || !chance.chance(group.plan.orders) {
             return None;
         }

@@ -2,6 +2,8 @@
 //!
 //! A random scheduler loses, duplicates and delays frames, partitions the network, fails writes,
 //! crashes members, and installs any member's snapshot on any other at any time. It judges nothing.
+//! One run in three has fast failover, with true evidence after a crash and false evidence at
+//! random.
 
 mod recorder;
 
@@ -40,6 +42,18 @@ struct Packet {
     position: Option<u64>,
 }
 
+/// How often a run has reached fast failover.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Failovers {
+    /// Followers that were told of their leader's crash.
+    pub true_evidence: u64,
+    /// Followers that were told so of a leader that had not crashed.
+    pub false_evidence: u64,
+    /// Campaigns that `fail_over` began.
+    pub campaigns: u64,
+}
+
 struct World {
     random: Random,
     group: Group,
@@ -51,11 +65,20 @@ struct World {
     snapshots: Vec<Vec<Entry<u32>>>,
     commands: u32,
     recorder: Recorder,
+    has_fast_failover: bool,
+    failovers: Failovers,
 }
 
 /// The trace of one seed, and how many actions of the model it has.
 #[must_use]
 pub fn run(seed: u64) -> (String, u64) {
+    run_and_count(seed).0
+}
+
+/// As [`run`], with the counters of fast failover.
+#[doc(hidden)]
+#[must_use]
+pub fn run_and_count(seed: u64) -> ((String, u64), Failovers) {
     let mut random = Random::new(seed, Stream::Workload);
     let group = Group::draw(&mut random);
     let rule = group.rule().expect("a drawn group has quorums");
@@ -69,6 +92,8 @@ pub fn run(seed: u64) -> (String, u64) {
         snapshots: Vec::new(),
         commands: 0,
         recorder: Recorder::new(seed, table(rule.read()), table(rule.write())),
+        has_fast_failover: seed.is_multiple_of(3),
+        failovers: Failovers::default(),
     };
     for me in group.voters().union(group.learners()).iter() {
         let host = Host {
@@ -81,7 +106,7 @@ pub fn run(seed: u64) -> (String, u64) {
         world.hosts.push((me, host));
     }
     (0..EVENTS).for_each(|_| world.event());
-    world.recorder.finish()
+    (world.recorder.finish(), world.failovers)
 }
 
 /// Bit `i` says whether the members in the bits of `i` are a quorum.
@@ -109,6 +134,7 @@ impl World {
             0..750 => self.persist(me, &mut host),
             750..820 => {
                 self.now = self.now.saturating_add(Duration::from_millis(10));
+                self.fail_over(me, &mut host);
                 host.node.handle_timeout(self.now);
             }
             820..930 => {
@@ -133,7 +159,34 @@ impl World {
         }
         self.recorder.observe(me, &host.node);
         self.serve(me, &mut host);
+        let leader = host.node.leader();
         self.hosts.push((me, host));
+        if let Some(leader) = leader
+            && self.has_fast_failover
+            && self.random.chance(10)
+        {
+            self.failovers.false_evidence += self.report_down(leader);
+        }
+    }
+
+    /// Tells most members that the process of `peer` has ended. Returns how many of them follow it.
+    fn report_down(&mut self, peer: Member) -> u64 {
+        let mut followers = 0;
+        for (me, host) in &mut self.hosts {
+            if *me != peer && self.random.chance(900) {
+                followers += u64::from(host.node.leader() == Some(peer));
+                host.node.handle_peer_down(self.now, peer, None);
+                self.recorder.observe(*me, &host.node);
+            }
+        }
+        followers
+    }
+
+    fn fail_over(&mut self, me: Member, host: &mut Host) {
+        let ballot = host.node.ballot();
+        host.node.fail_over(self.now);
+        self.failovers.campaigns += u64::from(host.node.ballot() != ballot);
+        self.recorder.observe(me, &host.node);
     }
 
     /// Any frame in flight. One that crosses the partition stays in flight.
@@ -249,5 +302,8 @@ impl World {
         host.state.truncate(host.saved);
         host.node = self.start(me, host.journal.clone(), host.saved);
         self.recorder.restarted(me, &host.node, &host.state);
+        if self.has_fast_failover {
+            self.failovers.true_evidence += self.report_down(me);
+        }
     }
 }

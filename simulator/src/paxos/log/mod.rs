@@ -58,6 +58,15 @@ struct Seat<M: Mode> {
     waiting: Vec<(Request, Wait)>,
 }
 
+impl<M: Mode> Seat<M> {
+    /// The promised ballot, if its leader has waived its lease. With fast failover, the leaders of
+    /// even rounds do, so that ballots with and without a lease follow each other.
+    fn waived(&self, plan: &Plan) -> Option<Ballot> {
+        let ballot = self.node.ballot();
+        ballot.filter(|it| plan.has_fast_failover && it.round().is_multiple_of(2))
+    }
+}
+
 /// The member.
 #[derive(Clone)]
 pub(super) struct Log<M: Mode> {
@@ -269,7 +278,8 @@ impl<M: Mode> Log<M> {
                 None => Err(Answer::Elsewhere),
             };
         }
-        if self.plan.has_lease_reads && seat.node.is_fresh(now) {
+        let is_waived = seat.waived(&self.plan).is_some();
+        if self.plan.has_lease_reads && !is_waived && seat.node.is_fresh(now) {
             out.tell(Fact::Met("reads under a lease"));
             return Err(Answer::Done(self.state.value(request.key)));
         }
@@ -303,12 +313,19 @@ impl<M: Mode> Log<M> {
 
     /// An operator wants something.
     fn obey(&mut self, now: Instant, order: Wish) {
+        let followed = self.followed().and_then(Member::new);
         let Some(seat) = &mut self.seat else { return };
         match order {
             Wish::Lead if self.state.group.voters().contains(self.me) => {
                 seat.node.campaign(now);
             }
-            Wish::Resign => seat.node.resign(),
+            Wish::Resign => match followed {
+                Some(leader) => {
+                    let waived = seat.waived(&self.plan);
+                    seat.node.handle_peer_down(now, leader, waived);
+                }
+                None => seat.node.resign(),
+            },
             Wish::Regroup(which) => {
                 let next = Command::Members(self.state.group.next(which));
                 M::propose(&mut self.state.chain.0, &mut seat.node, next);
@@ -321,6 +338,11 @@ impl<M: Mode> Log<M> {
         let Some(seat) = &mut self.seat else { return };
         seat.survey.handle_timeout(now, &mut seat.node);
         let is_due = seat.node.poll_timeout() <= now;
+        let ballot = seat.node.ballot();
+        seat.node.fail_over(now);
+        if seat.node.ballot() != ballot {
+            out.tell(Fact::Met("campaigns by fast failover"));
+        }
         seat.node.handle_timeout(now);
         if !is_due {
             return;
@@ -348,6 +370,9 @@ impl<M: Mode> Obeys for Log<M> {
         "compactions",
         "states copied",
         "epochs entered",
+        "true evidence against a leader",
+        "false evidence against a leader",
+        "campaigns by fast failover",
     ];
 
     fn is_settled(group: &Group<'_, Self>) -> bool {
@@ -365,5 +390,11 @@ impl<M: Mode> Obeys for Log<M> {
 
     fn agrees(&self, other: &Self) -> bool {
         self.state.slot != other.state.slot || self.state.agrees(&other.state)
+    }
+
+    fn followed(&self) -> Option<usize> {
+        let node = &self.seat.as_ref()?.node;
+        let follows = self.plan.has_fast_failover && node.role() == Role::Follower;
+        node.leader().filter(|_| follows).map(Member::index)
     }
 }
