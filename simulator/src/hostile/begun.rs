@@ -3,16 +3,21 @@
 //! Whatever peers send, each ticket completes exactly once, in the same incarnation, within the
 //! maximum election timeout (or the cluster's leader stickiness period, if that is longer). The
 //! same holds for a transfer. The driver remembers a few tickets and checks that each completes.
+//!
+//! Backoff multiplies that time, by a factor that the node itself reports. So the factor is checked
+//! too: it doubles at most once for each sign that the timeouts are too short, and only up to 16.
 
 use clocks::{Duration, Instant};
 use heapless::Vec;
-use raft_core::{ReadOutcome, ReadTicket};
+use raft_core::{Body, ReadOutcome, ReadTicket, Role};
 
 use super::rules::{Broken, Rule, check};
 use super::subject::{ELECTION_MAX, Subject};
 
 /// The maximum number of pending reads.
 const READS: usize = 12;
+/// The documented limit of the backoff factor is 16.
+const DOUBLINGS_MAX: u32 = 4;
 
 /// The pending reads and leadership transfers.
 #[derive(Clone, Default, Debug)]
@@ -20,6 +25,10 @@ pub struct Begun {
     reads: Vec<(ReadTicket, Instant), READS>,
     /// The deadline of the pending leadership transfer.
     handover: Option<Instant>,
+    /// The logarithm of the backoff factor, as it was last seen.
+    doublings: u32,
+    /// The node has had a sign that its election timeout is too short, and not yet backed off.
+    may_back_off: bool,
     /// How many reads ended.
     pub ended: u64,
 }
@@ -29,6 +38,7 @@ impl Begun {
     pub fn forget(&mut self) {
         self.reads.clear();
         self.handover = None;
+        (self.doublings, self.may_back_off) = (0, false);
     }
 }
 
@@ -41,6 +51,49 @@ impl Subject {
         // One microsecond more, because a timer is due at its deadline.
         let longest = longest.saturating_add(Duration::from_micros(1));
         self.now.saturating_add(longest)
+    }
+
+    /// Call it before a message. A grant to a node without a leader may have come too late.
+    pub(super) fn note_grant(&mut self, body: &Body<'_>) {
+        let is_granted = matches!(body, Body::VoteReply(reply) if reply.is_granted)
+            || matches!(body, Body::PreVoteReply(reply) if reply.is_granted);
+        self.begun.may_back_off |= is_granted && self.raft.leader().is_none();
+    }
+
+    /// Whether a timeout that expires now may be a reason to back off.
+    pub(super) fn is_timeout_a_sign(&self) -> bool {
+        let raft = &self.raft;
+        let is_writing_vote = raft.hard_state() != self.promised;
+        let is_voter = |it: raft_core::Standing| it.is_in_incoming() || it.is_in_outgoing();
+        match raft.role() {
+            // Only a leader without other voters, whose learners are slow.
+            Role::Leader => {
+                (raft.members()).all(|it| it.identity == raft.identity() || !is_voter(it.standing))
+            }
+            // It asks for votes only once it has nothing left to store.
+            Role::Candidate => self.taken.is_some() || raft.clone().poll_persist().is_some(),
+            Role::Follower if raft.leader().is_some() => raft.reads() > 0,
+            Role::Follower | Role::PreCandidate => is_writing_vote,
+        }
+    }
+
+    /// Checks the backoff factor after an input. `is_sign` says whether that input may double it.
+    pub(super) fn check_backoff(&mut self, is_sign: bool) -> Result<(), Broken> {
+        let (begun, factor) = (&mut self.begun, self.raft.backoff_factor());
+        // At the end of time every new timeout has expired already, so one call handles several.
+        let most = match self.now == Instant::from_micros(u64::MAX) {
+            true => DOUBLINGS_MAX,
+            false => begun.doublings + u32::from(is_sign || begun.may_back_off),
+        };
+        let (before, most) = (1_u32 << begun.doublings, 1 << most.min(DOUBLINGS_MAX));
+        check((1..=most).contains(&factor), Rule::Ends, || {
+            format!("the backoff factor goes from {before} to {factor}, and may be {most} at most")
+        })?;
+        begun.doublings = factor.ilog2();
+        // A node that follows a leader starts afresh.
+        let follows = self.raft.leader().is_some() && !self.raft.is_leader();
+        begun.may_back_off &= factor <= before && !follows;
+        Ok(())
     }
 
     /// Starts a read unless too many are pending. Returns whether it was rejected.

@@ -263,6 +263,7 @@ impl Episode<'_> {
         if self.manner.sabotage == Sabotage::LearnsOfOthers {
             handed.group = subject.raft.group();
         }
+        subject.note_grant(&handed.body);
         let done = subject.raft.handle_message(subject.now, from, handed);
         if subject.is_judged && subject.raft.commit() > subject.view.commit {
             let body = match message.body {

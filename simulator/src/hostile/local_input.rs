@@ -71,6 +71,7 @@ impl Episode<'_> {
             _ if draw.one_in(8) => Instant::from_micros(draw.wild(subject.now.as_micros())),
             _ => subject.now.saturating_add(Duration::from_millis(500)),
         };
+        let is_sign = subject.is_timeout_a_sign();
         // A clock may run back, but the subject's own does so only in the machine's eyes.
         let done = subject.raft.handle_timeout(now);
         subject.now = subject.now.max(now);
@@ -82,6 +83,7 @@ impl Episode<'_> {
         check(done.is_ok(), Rule::NoFault, || format!("{done:?}"))?;
         let is_later = again.is_none_or(|again| again > counts || now == end);
         if done.is_ok() && self.subject.is_judged {
+            self.subject.check_backoff(is_sign)?;
             // Only what was fetched has ended.
             self.end_reads()?;
             self.subject.look_for_overdue()?;

@@ -39,7 +39,8 @@ pub enum Rule {
     NoSpin,
     /// A restart recovers everything that was stored.
     Remembers,
-    /// Each read and leadership transfer completes exactly once, and in time.
+    /// Each read and leadership transfer completes exactly once and in time, and backoff extends
+    /// that time only for a reason.
     Ends,
 }
 

@@ -175,6 +175,7 @@ impl Subject {
         let after = self.look();
         if self.is_judged {
             rules::step(&self.view, &after)?;
+            self.check_backoff(false)?;
         }
         self.view = after;
         Ok(())
