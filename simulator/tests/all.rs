@@ -6,6 +6,7 @@ mod crash_points;
 mod determinism;
 mod documents;
 mod drivers;
+mod failover;
 mod flash_journal;
 mod forks;
 mod hostile;
