@@ -23,7 +23,11 @@ impl World {
             && let Ok(Some(draft)) = raft.poll_draft(local, ready, &mut frame)
             && let Some(greeting) = draft.fill(0, &[])
         {
-            let to = host_of(greeting.to).filter(|to| self.network.reaches(number, *to));
+            // A recorded scenario has the lost frames, but not the cut links. So a waiver must not
+            // depend on those, or the replay would fail over where the run did not.
+            let ignores_cuts = self.swarm.has_fast_failover();
+            let to = host_of(greeting.to);
+            let to = to.filter(|to| ignores_cuts || self.network.reaches(number, *to));
             let Some(host) = to.and_then(|to| self.hosts.get_mut(to)) else {
                 continue;
             };
