@@ -37,8 +37,8 @@ impl World {
         }
     }
 
-    /// Whether evidence could make this node send its requests again, to all voters. Instant notices
-    /// of their loss would then multiply without end.
+    /// Whether evidence could make this node send its requests again, to all voters. Instant
+    /// notices of their loss would then multiply without end.
     pub(super) fn repeats_on_evidence(&self, host: usize) -> bool {
         let role = self.hosts[host].raft.as_ref().map(|raft| raft.role());
         self.swarm.has_fast_failover() && role == Some(Role::PreCandidate)
