@@ -147,7 +147,7 @@ fn sweep(arguments: &Arguments, options: Options, first: u64, count: u64) -> Exi
     print!("{figures}");
     // Where hosts differ no minority is left frozen, so not everything can happen.
     let is_whole = ran >= 10_000 && !arguments.differing;
-    let missing: Vec<_> = sum.missing().collect();
+    let missing: Vec<_> = sum.unreached().collect();
     if failures > 0 {
         println!("{failures} FAILED");
         return ExitCode::FAILURE;

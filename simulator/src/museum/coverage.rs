@@ -39,7 +39,7 @@ impl Checker for Coverage {
         let idle = judged
             .idle()
             .map(|oracle| format!("{oracle} never checked anything"));
-        let missing = sum.missing().map(str::to_owned);
+        let missing = sum.unreached().map(str::to_owned);
         hunt.caught = missing.chain(idle).next().map(|missing| Caught {
             by: missing.replace(' ', "-"),
             what: format!("{missing}: none in {HISTORIES} histories"),

@@ -127,6 +127,7 @@ impl Oracles {
                     && from < host;
                 if may_yield && (before.role, after.role) == (Role::PreCandidate, Role::Follower) {
                     after.role = before.role;
+                    self.patience.on_yield(host);
                 }
                 let found = pre_vote_inert::check(host, before, &after, message);
                 self.court.judge(Oracle::PreVoteInert, found)?;

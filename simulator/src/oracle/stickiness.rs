@@ -33,7 +33,7 @@ struct Wait {
     is_told: bool,
     /// Its leader has just told it to campaign.
     is_ordered: bool,
-    /// It has abandoned the leader that it heard last, on evidence that the leader is down.
+    /// It has abandoned the leader that it heard last on evidence, and has not yielded since.
     has_abandoned: bool,
     /// Per requester, the pre-vote attempt that it must refuse.
     refuses: [Option<u32>; HOSTS_MAX],
@@ -85,7 +85,12 @@ impl Patience {
         (self.waits[host].has_abandoned, self.waits[host].since) = (true, None);
     }
 
-    /// Whether a host has abandoned the leader that it heard last.
+    /// A host has left the election to another candidate, which it may do only once.
+    pub(super) fn on_yield(&mut self, host: usize) {
+        self.waits[host].has_abandoned = false;
+    }
+
+    /// Whether a host has abandoned the leader that it heard last, and has not yielded since.
     pub(super) fn has_abandoned(&self, host: usize) -> bool {
         self.waits[host].has_abandoned
     }

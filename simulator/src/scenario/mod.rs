@@ -122,7 +122,7 @@ pub struct Knobs {
     pub lags: [u8; HOSTS_MAX],
     /// Flow control limits, and the entries kept for lagging members.
     pub flow: Flow,
-    /// The per-host limits, if hosts differ.
+    /// The per-host limits. They turn on the handshake, and without leases also fast failover.
     pub sizes: Option<[Size; HOSTS_MAX]>,
     /// The injected harness fault.
     pub sabotage: Sabotage,

@@ -258,6 +258,12 @@ impl Stats {
 
     /// The counters that are zero.
     pub fn missing(&self) -> impl Iterator<Item = &'static str> + '_ {
+        self.unreached().filter(|name| COUNTS.contains(name))
+    }
+
+    /// The same, with the counters that [`Count`] lacks.
+    #[doc(hidden)]
+    pub fn unreached(&self) -> impl Iterator<Item = &'static str> {
         let zeros = self.named().filter(|(_, count)| *count == 0);
         zeros.map(|(name, _)| name)
     }

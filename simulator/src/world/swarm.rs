@@ -125,7 +125,8 @@ pub struct Swarm {
     pub witnesses: u64,
     /// Whether reads go to a host that believes it is leader.
     pub reads_at_leaders: bool,
-    /// The per-host limits, if hosts differ.
+    /// The per-host limits, in runs with the capability handshake. Without leases those runs also
+    /// have fast failover, and hosts whose limits are all equal declare `members_alike`.
     pub sizes: Option<[Size; HOSTS_MAX]>,
     /// Reads are asked of hosts that follow a leader.
     pub reads_at_followers: bool,

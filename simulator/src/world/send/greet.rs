@@ -1,8 +1,8 @@
 //! The capability handshake, in which hosts of different sizes exchange their limits.
 //!
 //! Its messages are not part of the first wire version, and scenarios have no syntax for them. They
-//! therefore arrive instantly on any working link, and only runs with `sizes` have them.
-//! The tests of `raft-core` cover their loss.
+//! therefore arrive instantly on any working link, or on any link in runs with fast failover. Only
+//! runs with `sizes` have them. The tests of `raft-core` cover their loss.
 
 use clocks::Instant;
 use raft_core::Ready;
