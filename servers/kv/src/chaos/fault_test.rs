@@ -178,10 +178,13 @@ async fn run_on(options: &Options, groups: &mut [Group]) -> anyhow::Result<Repor
         anyhow::Ok(())
     });
     loop {
+        let was_checking = clients.is_checking();
+        let explained = clients.tally().explained;
         match timeout(LAST_LOOKS_TIME_MAX, &mut last_looks).await {
             Ok(ended) => break ended?,
             // A check is bounded in steps, and its time says nothing about the group.
-            Err(_) if clients.is_checking() => {}
+            Err(_) if was_checking || clients.is_checking() => {}
+            Err(_) if clients.tally().explained > explained => {}
             Err(_) => bail!("clients are not answered after the faults have ended"),
         }
     }
