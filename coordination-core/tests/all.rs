@@ -1,5 +1,8 @@
 //! All tests of this crate, in one program.
 
+#[macro_use]
+extern crate test_tiers;
+
 mod commit;
 mod commit_faults;
 mod commit_invariants;

@@ -361,6 +361,7 @@ mod paxos_commit;
 
 /// Wherever the first coordinator crashes, the banks can block with one coordinator but never with
 /// three.
+#[slow]
 #[test]
 fn one_crash_among_three_coordinators_blocks_no_participant() {
     let outcomes = |coordinators| {

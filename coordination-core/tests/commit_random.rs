@@ -472,7 +472,7 @@ pub(crate) fn check(
     for seed in seeds.clone() {
         if let Err(invariant) = run(seed, &mut cases) {
             panic!(
-                "{kind} violates {invariant}. Replay: FIRST_SEED={seed} SCHEDULES=1 cargo test \
+                "{kind} violates {invariant}. Replay: FIRST_SEED={seed} SCHEDULES=1 cargo test-all \
                  -p coordination-core --all-features --test all commit_soak -- --ignored"
             );
         }

@@ -297,26 +297,31 @@ impl<const COORDINATORS: usize> Process for Peer<COORDINATORS> {
 type TwoPhase = Peer<1>;
 type Paxos = Peer<3>;
 
+#[slow]
 #[test]
 fn two_phase_commit_responds_to_hazards_as_declared() {
     crate::hazard_checks::check::<TwoPhase, Checker>("two-phase commit", 100);
 }
 
+#[slow]
 #[test]
 fn paxos_commit_responds_to_hazards_as_declared() {
     crate::hazard_checks::check::<Paxos, Checker>("Paxos Commit", 50);
 }
 
+#[slow]
 #[test]
 fn two_phase_commit_keeps_its_invariants_in_simulation() {
     crate::simulate::<TwoPhase, Checker>(1_000);
 }
 
+#[slow]
 #[test]
 fn two_phase_commit_keeps_its_invariants_at_every_crash_point() {
     crate::crash_points::<TwoPhase, Checker>(20);
 }
 
+#[slow]
 #[test]
 fn each_two_phase_commit_invariant_detects_its_fault_alone() {
     crate::faults::<TwoPhase, Checker>();
@@ -331,6 +336,7 @@ fn each_two_phase_commit_invariant_detects_its_fault_alone() {
 }
 
 /// One transaction, every order of events, two crashes. Timers fire at any moment.
+#[slow]
 #[test]
 fn two_phase_commit_passes_model_checking() {
     for (name, presumption) in [
@@ -354,11 +360,13 @@ fn two_phase_commit_passes_model_checking() {
     }
 }
 
+#[slow]
 #[test]
 fn paxos_commit_keeps_its_invariants_in_simulation() {
     crate::simulate::<Paxos, Checker>(300);
 }
 
+#[slow]
 #[test]
 fn each_paxos_commit_invariant_detects_its_fault_alone() {
     crate::faults::<Paxos, Checker>();
@@ -366,6 +374,7 @@ fn each_paxos_commit_invariant_detects_its_fault_alone() {
     assert!(noticed::<Paxos, Checker>(&law, 1_000).is_some(), "{law:?}");
 }
 
+#[slow]
 #[test]
 fn paxos_commit_keeps_its_invariants_at_every_crash_point() {
     crate::crash_points::<Paxos, Checker>(3);

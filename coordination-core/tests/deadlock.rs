@@ -217,6 +217,7 @@ fn next(state: &State, flaw: Flaw) -> Result<Vec<State>, String> {
     Ok(states)
 }
 
+#[slow]
 #[test]
 fn each_cycle_is_reported_once_and_phantoms_never() {
     let states = explore(State::new(3), |state| next(state, Flaw::None)).unwrap();

@@ -317,12 +317,14 @@ impl Judge<Peer> for Invariants {
 
 type All = (Invariants, Timely);
 
+#[slow]
 #[test]
 fn every_deadlock_ends_with_few_probes_and_without_phantoms() {
     crate::simulate::<Peer, All>(300);
     crate::faults::<Peer, All>();
 }
 
+#[slow]
 #[test]
 fn the_detector_responds_to_hazards_as_declared() {
     hazard_checks::check::<Peer, All>("deadlock detector", 150);

@@ -304,12 +304,14 @@ impl Judge<Peer> for OneLeader {
     fn print(&self, _: &mut Print<'_>) {}
 }
 
+#[slow]
 #[test]
 fn elections_end_and_no_token_is_used_twice() {
     crate::simulate::<Peer, (Checker, Timely)>(1_000);
     crate::faults::<Peer, (Checker, Timely)>();
 }
 
+#[slow]
 #[test]
 fn elections_respond_to_hazards_as_declared() {
     hazard_checks::check::<Peer, (Checker, Timely)>("Bully and ring elections", 400);

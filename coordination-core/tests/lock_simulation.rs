@@ -419,22 +419,26 @@ impl Judge<Peer> for Checker {
     }
 }
 
+#[slow]
 #[test]
 fn locks_keep_their_invariants_in_simulation() {
     crate::simulate::<Peer, (Checker, Timely)>(1_000);
 }
 
+#[slow]
 #[test]
 fn each_lock_invariant_detects_its_fault_alone() {
     crate::faults::<Peer, (Checker, Timely)>();
 }
 
+#[slow]
 #[test]
 fn locks_respond_to_hazards_as_declared() {
     hazard_checks::check::<Peer, (Checker, Timely)>("locks (with `Stamper`) and fences", 150);
 }
 
 /// The table's own violations come first in most runs, so this looks at the fence alone.
+#[slow]
 #[test]
 fn a_fence_needs_its_mark_too() {
     let options = Options {

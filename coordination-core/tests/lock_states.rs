@@ -147,6 +147,7 @@ fn visit(flaw: Flaw) -> Result<usize, String> {
     explore(first, |state| next(state, flaw))
 }
 
+#[slow]
 #[test]
 fn one_has_the_lock_and_no_one_writes_after_a_successor() {
     let states = visit(Flaw::None).unwrap();

@@ -133,11 +133,13 @@ impl Judge<Peer> for Checker {
     }
 }
 
+#[slow]
 #[test]
 fn sagas_keep_their_invariants_in_simulation() {
     crate::simulate::<Peer, (Checker, Timely)>(1_500);
 }
 
+#[slow]
 #[test]
 fn sagas_respond_to_hazards_as_declared() {
     hazard_checks::check::<Peer, (Checker, Timely)>("sagas", 450);
@@ -145,17 +147,20 @@ fn sagas_respond_to_hazards_as_declared() {
     hazard_checks::each_plan_needs_the_duties::<Peer, (Checker, Timely)>(&kinds);
 }
 
+#[slow]
 #[test]
 fn sagas_keep_their_invariants_at_every_crash_point() {
     crate::crash_points::<Peer, (Checker, Timely)>(30);
 }
 
+#[slow]
 #[test]
 fn each_saga_invariant_detects_its_fault_alone() {
     crate::faults::<Peer, (Checker, Timely)>();
 }
 
 /// Two sagas, every order of events, two crashes. The first saga gets stuck while it compensates.
+#[slow]
 #[test]
 fn sagas_pass_model_checking() {
     let both = vec![Want::Begin, Want::Help, Want::Begin];

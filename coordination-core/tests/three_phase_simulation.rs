@@ -228,6 +228,7 @@ impl Judge<Peer> for Agreement {
     }
 }
 
+#[slow]
 #[test]
 fn three_phase_commit_responds_to_hazards_as_declared() {
     crate::hazard_checks::check::<Peer, Agreement>("three-phase commit", 50);

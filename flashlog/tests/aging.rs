@@ -34,6 +34,7 @@ fn bad_pages(history: &History) -> u32 {
     history.board.wear().expect("it is open").bad_pages
 }
 
+#[slow]
 #[test]
 fn a_stuck_bit_was_acknowledged_and_damaged_the_journal() {
     for defect in [Defect::StaysOne, Defect::StaysZero] {
@@ -81,6 +82,7 @@ fn ignored_writes_were_acknowledged() {
     assert!(failed > 20 && stored > 180, "{failed} {stored}");
 }
 
+#[slow]
 #[test]
 fn an_unstable_bit_is_harmless_or_reported() {
     let (mut reported, mut skipped) = (0, 0);
@@ -106,6 +108,7 @@ fn a_dead_page_stopped_the_journal() {
     }
 }
 
+#[slow]
 #[test]
 fn a_power_cut_at_every_word_beside_a_bad_page_loses_nothing() {
     for (page, is_dead) in [(2, true), (3, false), (4, true)] {
@@ -138,6 +141,7 @@ fn one_failed_operation_failed_its_call() {
     }
 }
 
+#[slow]
 #[test]
 fn a_busy_driver_costs_no_page_for_good() {
     let mut skipped = 0;

@@ -1,5 +1,8 @@
 //! All tests of the journal, in one program.
 
+#[macro_use]
+extern crate test_tiers;
+
 mod aging;
 mod backend;
 mod contract;

@@ -36,12 +36,13 @@ fn passes<const WORD: usize, const PAGE: usize, const READ: usize>(options: &Opt
     }
 }
 
+#[long]
 #[test]
-#[ignore = "cargo xtask slow-tests"]
 fn nothing_acknowledged_is_lost_whenever_power_fails() {
     passes::<8, 16384, 1>(&QUICK);
 }
 
+#[slow]
 #[test]
 fn small_words_and_pages_make_no_difference() {
     let options = Options {
@@ -53,6 +54,7 @@ fn small_words_and_pages_make_no_difference() {
     passes::<1, 1024, 8>(&options);
 }
 
+#[slow]
 #[test]
 fn two_large_pages_with_wide_words_are_enough() {
     let options = Options {
@@ -68,6 +70,7 @@ fn flash() -> Flash<4, 4096> {
     Flash::new(12)
 }
 
+#[slow]
 #[test]
 fn queue_loses_nothing_without_torn_operations() {
     let options = Options {

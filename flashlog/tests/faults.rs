@@ -84,6 +84,7 @@ fn blank(model: &Model, pages: usize, interface: Interface) -> impl Fn() -> Hist
     move || History::new(model.blank(pages, interface), Records::new())
 }
 
+#[slow]
 #[test]
 fn a_power_cut_at_every_word_on_each_chip_loses_nothing() {
     for model in &MODELS {
@@ -94,6 +95,7 @@ fn a_power_cut_at_every_word_on_each_chip_loses_nothing() {
     }
 }
 
+#[slow]
 #[test]
 fn a_power_cut_at_every_word_on_two_sectors_of_128_kb_loses_nothing() {
     let start = blank(&LARGE_PAGES, 2, Interface::Blocking);
@@ -102,6 +104,7 @@ fn a_power_cut_at_every_word_on_two_sectors_of_128_kb_loses_nothing() {
 }
 
 /// With two pages, the second `open` erases the only other copy of the records.
+#[slow]
 #[test]
 fn a_second_cut_at_every_word_of_the_recovery_loses_nothing() {
     let (model, mut cases) = (&MODELS[3], 0);
@@ -130,6 +133,7 @@ fn a_second_cut_at_every_word_of_the_recovery_loses_nothing() {
     assert!(cases > 5_000, "{cases}");
 }
 
+#[slow]
 #[test]
 fn a_future_that_is_dropped_at_any_await_loses_nothing() {
     let (start, mut cases) = (blank(&MODELS[1], 4, Interface::Async), 0);
@@ -158,6 +162,7 @@ fn used(model: &Model, pages: usize) -> History {
     history
 }
 
+#[slow]
 #[test]
 fn reads_that_fail_for_a_while_are_not_taken_for_a_torn_write() {
     for pages in [2, 5] {
@@ -171,6 +176,7 @@ fn reads_that_fail_for_a_while_are_not_taken_for_a_torn_write() {
     }
 }
 
+#[slow]
 #[test]
 fn a_flipped_bit_or_an_erased_page_is_harmless_or_refused() {
     for (model, pages) in [(&MODELS[0], 2), (&MODELS[0], 5), (&MODELS[6], 6)] {
@@ -206,7 +212,7 @@ pub(crate) fn for_each_seed(seeds: u64, mut test: impl FnMut(&[u8])) {
     let all = harness::soak::seeds(1..number("SEEDS").unwrap_or(seeds) + 1);
     for seed in number("SEED").map_or(all, |seed| seed..seed + 1) {
         let _case = Case(format!(
-            "SEED={seed} cargo test -p flashlog random_histories"
+            "SEED={seed} cargo test-all -p flashlog random_histories"
         ));
         let mut state: u64 = seed;
         let mut byte = || {
@@ -219,6 +225,7 @@ pub(crate) fn for_each_seed(seeds: u64, mut test: impl FnMut(&[u8])) {
     }
 }
 
+#[slow]
 #[test]
 fn random_histories_lose_nothing() {
     for_each_seed(1_000, flash_journal);

@@ -62,6 +62,7 @@ fn survives_clean_cuts(start: &dyn Fn() -> History) {
     assert!(cut_every_word(start, Tear::Untouched) > 20);
 }
 
+#[slow]
 #[test]
 fn a_long_burst_of_read_errors_selected_an_older_area() {
     let (image, records) = crate::stored::released(7);
@@ -199,6 +200,7 @@ fn a_torn_erase_of_a_page_behind_the_thirds_is_not_taken_for_other_data() {
     }
 }
 
+#[slow]
 #[test]
 fn a_retry_spares_the_pages_of_a_segment_whose_seal_can_still_appear() {
     let start = || {
@@ -260,6 +262,7 @@ fn model(bytes: &mut Bytes<'_>) -> &'static Model {
     &MODELS[bytes.below(4)]
 }
 
+#[slow]
 #[test]
 fn random_histories_of_the_release_survive_interrupted_migrations() {
     for_each_seed(1_500, |data| {
@@ -270,6 +273,7 @@ fn random_histories_of_the_release_survive_interrupted_migrations() {
     });
 }
 
+#[slow]
 #[test]
 fn random_histories_of_the_release_survive_cuts_at_every_word_of_the_migration() {
     for_each_seed(8, |data| {
@@ -282,6 +286,7 @@ fn random_histories_of_the_release_survive_cuts_at_every_word_of_the_migration()
     });
 }
 
+#[slow]
 #[test]
 fn headers_left_small_pages_too_little_room_for_a_released_journal() {
     for (model, spare) in SMALL_PAGES.iter().zip([2, 0]) {

@@ -87,6 +87,7 @@ pub(crate) fn released(pages: usize) -> (&'static [u8], Records) {
     (image, (1..).zip(lens).map(record).collect())
 }
 
+#[slow]
 #[test]
 fn a_power_cut_at_every_word_of_the_migration_loses_nothing() {
     let images = [(IMAGE, records()), released(3), released(7)];

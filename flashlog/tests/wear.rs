@@ -1,7 +1,7 @@
 //! The flash wear that a node's records cause, in this journal and in a queue of
 //! `sequential-storage`.
 //!
-//! `cargo test -p flashlog --test all wear -- --nocapture` prints the table of the README.
+//! `cargo test-all -p flashlog --test all wear -- --nocapture` prints the table of the README.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -156,6 +156,7 @@ fn a_rewrite_erases_nothing_while_a_large_page_has_room() {
     assert_eq!(flash.erases(), before);
 }
 
+#[slow]
 #[test]
 fn readme_table_matches_the_measured_wear() {
     let steps = generate(10_000);

@@ -69,6 +69,7 @@ fn a_controller_that_displaces_frames_of_any_priority_does_not_hang_the_executor
     assert_eq!(ids.len(), 4, "no frame is lost");
 }
 
+#[slow]
 #[test]
 fn first_fragments_do_not_use_up_the_duty_cycle_as_it_comes_back() {
     const HOUR_SECONDS: u64 = 3_600;

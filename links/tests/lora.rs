@@ -16,6 +16,7 @@ fn start(node: u64, per_mille: u16) -> (Lora<Chip, Chip, Time>, Chip) {
     lora_chip::start(id(node), MODULATION, per_mille)
 }
 
+#[slow]
 #[test]
 fn a_board_that_never_stops_sending_keeps_to_one_percent_of_every_hour() {
     let mut executor = Executor::new();

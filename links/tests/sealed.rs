@@ -176,6 +176,7 @@ fn another_key_is_refused_and_counted() {
     assert_eq!(format!("{:?}", second.1), "Sessions { .. }");
 }
 
+#[slow]
 #[test]
 fn random_histories_repeat_no_nonce_and_deliver_no_replay() {
     let mut sums = [0; 3];

@@ -1,5 +1,8 @@
 //! All tests of node-io, as one program.
 
+#[macro_use]
+extern crate test_tiers;
+
 mod background;
 mod files;
 mod folder;

@@ -55,6 +55,7 @@ fn an_append_waited_while_a_whole_segment_was_zeroed() {
     assert_eq!(longest, Some(9 + 4 * 16));
 }
 
+#[slow]
 #[test]
 fn the_next_segment_is_gone_after_a_release_of_space_a_close_and_a_crash() {
     let ends: [fn(&mut Journal<SimulatedDirectory>); 3] = [

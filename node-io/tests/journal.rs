@@ -335,6 +335,7 @@ fn too_few_spares_made_each_cycle_zero_its_segments_again() {
     assert_eq!(zeroed_blocks(400 * BLOCK_BYTES), 0);
 }
 
+#[slow]
 #[test]
 fn batches_of_any_size_come_back_with_the_default_options() {
     let directory = SimulatedDirectory::new();

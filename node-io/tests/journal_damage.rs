@@ -49,22 +49,26 @@ fn restore_older_copies(stop: &Step) -> Counters {
     counters
 }
 
+#[slow]
 #[test]
 fn damage_to_any_block_of_a_closed_journal_is_refused_or_harmless() {
     damage_every_block(&Step::Close);
 }
 
+#[slow]
 #[test]
 fn damage_to_any_block_after_a_crash_costs_at_most_the_last_batch() {
     let lost = ["last batch lost as torn", "last batch lost without a trace"];
     damage_every_block(&Step::Kill).assert_reached(&lost);
 }
 
+#[slow]
 #[test]
 fn an_older_copy_of_any_file_of_a_closed_journal_is_refused_or_harmless() {
     restore_older_copies(&Step::Close);
 }
 
+#[slow]
 #[test]
 fn an_older_copy_of_any_file_after_a_crash_costs_only_what_is_documented() {
     let limits = [
@@ -88,6 +92,7 @@ fn an_older_manifest_undid_a_replacement_that_was_the_first_batch() {
     }
 }
 
+#[slow]
 #[test]
 fn every_bit_of_the_manifest_and_of_a_batch_is_checked() {
     let counters = Counters::default();

@@ -68,6 +68,7 @@ fn survives(mut world: World, stop: Step, seed: u64) {
     world.run(&[small(), Step::PowerCut(seed + 2), Step::Start]);
 }
 
+#[slow]
 #[test]
 fn histories_match_the_model() {
     let counters = Counters::default();
@@ -80,6 +81,7 @@ fn histories_match_the_model() {
     counters.assert_reached(&["read", "released the reserve", "found crashed"]);
 }
 
+#[slow]
 #[test]
 fn a_power_cut_at_any_operation_loses_nothing() {
     let counters = interrupt_histories((6, 50), Fault::PowerCut, |world, seed| {
@@ -92,6 +94,7 @@ fn a_power_cut_at_any_operation_loses_nothing() {
     counters.assert_reached(&["found torn"]);
 }
 
+#[slow]
 #[test]
 fn a_kill_at_any_operation_loses_nothing() {
     let counters = interrupt_histories((6, 50), Fault::PowerCut, |world, seed| {
@@ -103,6 +106,7 @@ fn a_kill_at_any_operation_loses_nothing() {
     counters.assert_reached(&BOTH_OUTCOMES);
 }
 
+#[slow]
 #[test]
 fn a_second_power_cut_at_any_operation_of_the_recovery_loses_nothing() {
     let counters = interrupt_histories((3, 30), Fault::PowerCut, |world, seed| {
@@ -125,6 +129,7 @@ fn a_second_power_cut_at_any_operation_of_the_recovery_loses_nothing() {
     ]);
 }
 
+#[slow]
 #[test]
 fn after_a_failed_operation_a_power_cut_loses_nothing_that_a_restart_has_shown() {
     let counters = interrupt_histories((6, 50), Fault::ErrorLosingNames, |mut world, seed| {
@@ -146,6 +151,7 @@ fn after_a_failed_operation_a_power_cut_loses_nothing_that_a_restart_has_shown()
     counters.assert_reached(&["call of a failed journal", "refused operation"]);
 }
 
+#[slow]
 #[test]
 fn a_fault_at_any_operation_around_the_next_segment_loses_nothing() {
     let counters = Counters::default();
@@ -172,6 +178,7 @@ fn a_fault_at_any_operation_around_the_next_segment_loses_nothing() {
     counters.assert_reached(&["took the next segment", "oversized batch", "fault"]);
 }
 
+#[slow]
 #[test]
 fn faults_in_close_succession_lose_nothing() {
     let counters = Counters::default();
@@ -208,6 +215,7 @@ fn a_failed_sync_of_a_torn_manifest_copy_made_the_next_start_overwrite_the_whole
     counters.assert_reached(&["failed journal", "found closed"]);
 }
 
+#[slow]
 #[test]
 fn a_start_trusted_names_whose_sync_had_failed() {
     let counters = Counters::default();
@@ -251,6 +259,7 @@ fn release_space_after_a_failed_replacement_removed_live_segments() {
     counters.assert_reached(&BOTH_OUTCOMES);
 }
 
+#[slow]
 #[test]
 fn a_full_disk_of_any_capacity_loses_nothing_and_can_be_compacted() {
     let counters = Counters::default();

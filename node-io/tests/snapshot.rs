@@ -92,6 +92,7 @@ fn a_fault_at_any_operation_leaves_the_old_or_the_new_snapshot() {
     assert!(outcomes[0] > 0 && outcomes[1] > 0, "{outcomes:?}");
 }
 
+#[slow]
 #[test]
 fn damage_to_any_block_of_a_snapshot_is_refused() {
     for size in [0, 100, BLOCK, 5 * BLOCK + 100] {

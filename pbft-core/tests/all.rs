@@ -1,5 +1,8 @@
 //! All tests of this crate, in one program.
 
+#[macro_use]
+extern crate test_tiers;
+
 mod batches;
 mod disk;
 mod golden;

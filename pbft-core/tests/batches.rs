@@ -38,6 +38,7 @@ fn stage(liar: Option<u8>, batching: Batching) -> Stage {
     stage
 }
 
+#[slow]
 #[test]
 fn batches_multiply_the_answers_of_a_busy_group() {
     let answers = [Batching::Accept, Batching::Propose].map(|batching| {

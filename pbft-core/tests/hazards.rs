@@ -15,6 +15,7 @@ fn passed<T>(result: Result<T, String>) -> T {
     result.unwrap_or_else(|failure| panic!("{failure}"))
 }
 
+#[slow]
 #[test]
 fn immediate_restarts_and_pauses_violate_no_invariant() {
     passed(restarts::check::<Member, Laws>(
@@ -23,6 +24,7 @@ fn immediate_restarts_and_pauses_violate_no_invariant() {
     passed(determinism::check::<Member, Laws>(&Seeds::first(2)));
 }
 
+#[slow]
 #[test]
 fn each_hazard_gets_the_declared_response() {
     let mut verdicts = harness::fault_table::verdicts::<Member, Laws>(seeds());
@@ -44,6 +46,7 @@ fn each_hazard_gets_the_declared_response() {
     harness::fault_table::check(&hazard::rows(name, &verdicts));
 }
 
+#[slow]
 #[test]
 fn the_hazard_of_96_clients_for_8_slots_starves_none() {
     let seeds = harness::fault_table::seeds(seeds());

@@ -186,6 +186,7 @@ fn bounded_work() {
     }
 }
 
+#[slow]
 #[test]
 fn no_panic_from_input() {
     let (moments, mut chance) = (history(), Random::new(2, Stream::Network));

@@ -15,6 +15,7 @@ fn assert_fair(answers: &[u64]) {
 }
 
 /// The queue is about two view timeouts long.
+#[slow]
 #[test]
 fn an_honest_group_answers_128_busy_clients_evenly_without_a_view_change() {
     let mut net: Net = Net::new(CLIENTS, ms(25));
@@ -31,6 +32,7 @@ fn an_honest_group_answers_128_busy_clients_evenly_without_a_view_change() {
     assert!(net.events.iter().all(Vec::is_empty), "{:?}", net.events);
 }
 
+#[slow]
 #[test]
 fn backups_that_queue_requests_in_another_order_keep_an_honest_primary() {
     let (mut net, mut random) = (<Net>::new(CLIENTS, ms(25)), Random::new(1, Stream::Network));
@@ -44,6 +46,7 @@ fn backups_that_queue_requests_in_another_order_keep_an_honest_primary() {
     assert!(net.events.iter().all(Vec::is_empty), "{:?}", net.events);
 }
 
+#[slow]
 #[test]
 fn view_changes_starve_no_client() {
     let mut net: Net = Net::new(CLIENTS, ms(25));
@@ -88,6 +91,7 @@ fn each_client_may_overtake_the_oldest_request_once() {
     assert_eq!((stage.counts(), stage.views()), (vec![4; 3], vec![1; 3]));
 }
 
+#[slow]
 #[test]
 fn a_request_that_only_a_backup_has_is_forwarded_while_the_queue_moves() {
     let mut net: Net = Net::new(CLIENTS, ms(10));

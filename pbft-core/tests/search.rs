@@ -225,11 +225,13 @@ fn swift() -> Bounds<Wish> {
     }
 }
 
+#[slow]
 #[test]
 fn a_primary_that_proposes_two_requests_splits_nobody() {
     is_sound(script(4, 0, 0), swift());
 }
 
+#[slow]
 #[test]
 fn a_crash_at_any_moment_does_not_help_a_lying_primary() {
     is_sound(
@@ -244,11 +246,13 @@ fn a_crash_at_any_moment_does_not_help_a_lying_primary() {
     );
 }
 
+#[slow]
 #[test]
 fn an_honest_primary_keeps_what_a_lying_one_may_have_committed() {
     is_sound(script(4, 0, 1), swift());
 }
 
+#[slow]
 #[test]
 fn a_lying_primary_cannot_drop_what_an_honest_one_may_have_committed() {
     is_sound(script(4, 1, 1), swift());

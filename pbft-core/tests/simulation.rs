@@ -18,6 +18,7 @@ fn prove(word: Word) -> String {
     report
 }
 
+#[slow]
 #[test]
 fn byzantine_simulations_are_safe_and_recover() {
     let count = std::env::var("PBFT_STORMS").map_or(400, |it| it.parse().unwrap());
@@ -28,6 +29,7 @@ fn byzantine_simulations_are_safe_and_recover() {
     }
 }
 
+#[slow]
 #[test]
 fn each_invariant_detects_its_fault() {
     for law in laws::<Member, Laws>()
@@ -44,16 +46,19 @@ fn each_invariant_detects_its_fault() {
     }
 }
 
+#[slow]
 #[test]
 fn persist_before_promise() {
     prove(Word::CrashPoints(seeds(3)));
 }
 
+#[slow]
 #[test]
 fn mutated_and_late_frames_violate_no_invariant() {
     prove(Word::Hostile(seeds(20)));
 }
 
+#[slow]
 #[test]
 fn broadcasts_of_thirteen_members_used_up_the_events_for_a_recovery() {
     for history in [

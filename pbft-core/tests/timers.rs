@@ -87,6 +87,7 @@ fn a_member_that_has_left_counts_as_suspecting() {
     assert_eq!((stage.counts(), stage.views()), (vec![1; 3], vec![1; 3]));
 }
 
+#[slow]
 #[test]
 fn a_slow_primary_cannot_keep_a_timeout_that_has_grown() {
     let mut net: Net = Net::new(1, ms(1));

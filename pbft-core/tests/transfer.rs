@@ -18,6 +18,7 @@ fn with_late_member(state_bytes: usize) -> Net {
     net
 }
 
+#[slow]
 #[test]
 fn a_restarted_member_catches_up_under_load() {
     for (state_bytes, clients) in [(2_000, 1), (5_000, 1), (100_000, 8)] {
@@ -106,6 +107,7 @@ fn a_source_that_trickles_is_left_after_a_view_timeout() {
     }
 }
 
+#[slow]
 #[test]
 fn under_load_only_a_source_that_trickles_kept_its_turn() {
     let mut net = with_late_member(100_000);

@@ -1,5 +1,8 @@
 //! All tests of this crate that need no private parts, in one program.
 
+#[macro_use]
+extern crate test_tiers;
+
 mod diagrams;
 mod flawed;
 mod hazards;

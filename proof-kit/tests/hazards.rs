@@ -266,6 +266,7 @@ impl Judge<Ids> for Unique {
     }
 }
 
+#[slow]
 #[test]
 fn true_declarations_pass_and_become_rows_of_a_table() {
     restarts::check::<Ids, Unique>(&Seeds::first(200)).unwrap_or_else(|it| panic!("{it}"));
@@ -314,6 +315,7 @@ fn lost_storage_and_a_duplicate_id_refute_a_claim_to_survive() {
     );
 }
 
+#[slow]
 #[test]
 fn waiting_for_a_hung_disk_is_found() {
     assert_refuted(NEVER_FAILS_OVER, Hazard::HungDisk, "ends", "hang 0");
@@ -334,6 +336,7 @@ fn accepting_a_foreign_packet_is_found() {
     );
 }
 
+#[slow]
 #[test]
 fn a_timer_left_in_the_wrong_future_is_found() {
     assert_refuted(
@@ -356,11 +359,13 @@ fn waiting_for_a_slow_member_is_found() {
     assert!(report.contains("throughput: "), "{report}");
 }
 
+#[slow]
 #[test]
 fn a_timeout_that_never_backs_off_is_found() {
     assert_refuted(DROPS_LATE_ANSWERS, Hazard::Slowdown, "ends", "slowdown 0");
 }
 
+#[slow]
 #[test]
 fn a_service_without_those_bugs_survives_both_hazards_of_speed() {
     BUG.set(ASKS_BOTH);
@@ -373,6 +378,7 @@ fn a_service_without_those_bugs_survives_both_hazards_of_speed() {
     }
 }
 
+#[slow]
 #[test]
 fn a_declaration_must_be_as_strong_as_the_protocol_and_no_stronger() {
     assert_refuted(CLAIMS_TO_SURVIVE, Hazard::DamagedRecord, "ends", "halted");

@@ -8,6 +8,7 @@ use crate::flawed::{
 };
 use crate::lock::{Laws, Lock};
 
+#[slow]
 #[test]
 fn the_correct_lock_passes() {
     assert_eq!(storm::<SOUND>(3_000), None);
@@ -32,16 +33,19 @@ fn accepting_a_stale_response_is_found() {
     assert_found::<TAKES_ANY_ANSWER>(100);
 }
 
+#[slow]
 #[test]
 fn a_server_that_does_not_wait_after_a_restart_is_found() {
     assert_found::<DOES_NOT_WAIT>(5_000);
 }
 
+#[slow]
 #[test]
 fn a_server_that_trusts_clocks_is_found() {
     assert_found::<TRUSTS_CLOCKS>(5_000);
 }
 
+#[slow]
 #[test]
 fn a_token_that_is_granted_before_it_is_stored_is_found() {
     assert_found::<LENDS_EARLY>(200);

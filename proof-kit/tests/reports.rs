@@ -121,6 +121,7 @@ impl Judge<Unordered> for NeverContent {
     fn print(&self, _: &mut Print<'_>) {}
 }
 
+#[slow]
 #[test]
 fn iterating_over_a_hash_set_is_found() {
     let report = determinism::check::<Unordered, NeverContent>(&DEFAULT).unwrap_err();

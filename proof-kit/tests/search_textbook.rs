@@ -57,6 +57,7 @@ fn two_phase_commit_has_665_states_with_five_managers_sorted_by_state() {
     assert_eq!(all.states, 314);
 }
 
+#[slow]
 #[test]
 fn paxos_has_16668_states() {
     let report = all_of(Register::<Paxos>::default());
@@ -151,6 +152,7 @@ where
     checker.unique_state_count()
 }
 
+#[slow]
 #[test]
 fn stateright_counts_the_same() {
     assert_eq!(crossed(two_phase(3, Symmetry::None)), 288);

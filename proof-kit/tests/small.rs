@@ -123,6 +123,7 @@ fn played<P: Process<Plan = ()>, J: Judge<P>>(
     breach.map(|breach| breach.law)
 }
 
+#[slow]
 #[test]
 fn symmetry_reduction_keeps_the_verdict() {
     fn assert_same<const FLAW: u8>(fault: Fault, law: Option<&str>) {

@@ -235,41 +235,49 @@ fn assert_found(bug: u8) {
     assert_eq!(trace.play::<Synod, Agreement>((3, ())), Ok(None));
 }
 
+#[slow]
 #[test]
 fn sound_paxos_passes() {
     restarts::check::<Synod, Agreement>(&Seeds::first(3_000)).unwrap();
 }
 
+#[slow]
 #[test]
 fn an_answer_before_its_write_is_found() {
     assert_found(ANSWERS_EARLY);
 }
 
+#[slow]
 #[test]
 fn counting_old_promises_is_found() {
     assert_found(COUNTS_OLD_PROMISES);
 }
 
+#[slow]
 #[test]
 fn an_accept_that_does_not_raise_the_promise_is_found() {
     assert_found(KEEPS_LOW_PROMISE);
 }
 
+#[slow]
 #[test]
 fn a_promise_forgotten_in_a_restart_is_found() {
     assert_found(FORGETS_PROMISE);
 }
 
+#[slow]
 #[test]
 fn an_answer_after_a_failed_write_is_found() {
     assert_found(ANSWERS_FAILED_WRITE);
 }
 
+#[slow]
 #[test]
 fn a_ballot_reused_after_a_restart_is_found() {
     assert_found(REUSES_BALLOT);
 }
 
+#[slow]
 #[test]
 fn the_restart_schedule_injects_each_of_its_faults() {
     let runs = (1..=200).map(|seed| restarts::run::<Synod, Agreement>(seed, Default::default()));

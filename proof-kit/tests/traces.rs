@@ -114,6 +114,7 @@ fn assert_shrinks<const FLAW: u8>() -> usize {
     short.lines.len()
 }
 
+#[slow]
 #[test]
 fn a_failing_seed_shrinks_to_a_short_trace_with_the_same_violation() {
     let lengths = [

@@ -2,6 +2,9 @@
 // Deprecated calls must keep working.
 #![allow(deprecated)]
 
+#[macro_use]
+extern crate test_tiers;
+
 mod abandoned_writes;
 mod backoff;
 mod backups;

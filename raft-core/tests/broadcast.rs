@@ -426,6 +426,7 @@ fn compare(size: u64, frame: usize, at_once: usize) -> (usize, usize) {
 }
 
 /// A single entry takes the append, the acknowledgements and the commit update.
+#[slow]
 #[test]
 fn frames_on_the_air() {
     println!("frames for 100 entries of 16 bytes | one to one | broadcast");

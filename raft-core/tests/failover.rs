@@ -201,6 +201,7 @@ fn has_lease(world: &mut World, id: u64) -> bool {
 
 /// Nodes restart with and without leases, while leaders are cut off and reported as down.
 #[cfg(feature = "reads")]
+#[slow]
 #[test]
 fn false_evidence_never_shortens_a_lease() {
     let (mut leases, mut fast_failovers) = (0, 0);

@@ -204,6 +204,7 @@ fn time_never_runs_back() {
     assert!(solo.raft.is_leader());
 }
 
+#[slow]
 #[test]
 fn deterministic() {
     let history = || {
@@ -408,7 +409,7 @@ fn take_bytes(solo: &mut Solo, from: u64, bytes: &[u8]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(1_500) })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(cases!(1_500)) })]
     #[test]
     fn no_panic_from_input(
         case in 0_usize..12,
@@ -422,6 +423,7 @@ proptest! {
     }
 }
 
+#[slow]
 #[test]
 fn progress() {
     for seed in 0..20_u64 {
@@ -468,6 +470,7 @@ fn bounded_work() {
     assert_eq!(solo.raft.poll_transmit(solo.now, Ready::All), None);
 }
 
+#[slow]
 #[test]
 fn persist_before_promise() {
     support::promises::crash_between_any_two_steps();

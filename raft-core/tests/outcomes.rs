@@ -96,6 +96,7 @@ impl Waiting {
     }
 }
 
+#[slow]
 #[test]
 fn no_proposal_waits_for_ever_in_a_group_that_is_connected() {
     let (mut proposed, mut lost) = (0, 0);

@@ -267,6 +267,7 @@ fn candidate_waits_out_its_timeout() {
 }
 
 /// 5.2: split votes are resolved quickly: some timeout ends before the others.
+#[slow]
 #[test]
 fn split_votes_are_resolved() {
     for seed in 0..10 {

@@ -190,6 +190,7 @@ fn new_leader_has_every_committed_entry() {
 }
 
 /// 5.4.3: no two servers apply different entries at one index; all apply the same in order.
+#[slow]
 #[test]
 fn all_servers_apply_the_same_in_the_same_order() {
     let mut world = World::of(&[1, 2, 3].map(Past::new));

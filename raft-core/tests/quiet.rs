@@ -84,6 +84,7 @@ fn group_with_work_stays_awake() {
     }
 }
 
+#[slow]
 #[test]
 fn proposal_wakes_everyone_and_they_sleep_again() {
     let mut world = asleep();
@@ -100,6 +101,7 @@ fn proposal_wakes_everyone_and_they_sleep_again() {
     assert_eq!(quiet(&mut world), [1, 2, 3]);
 }
 
+#[slow]
 #[test]
 fn change_of_members_and_transfer_wake() {
     let mut world = asleep();
@@ -123,6 +125,7 @@ fn change_of_members_and_transfer_wake() {
     assert_eq!(world.leader(), Some(2));
 }
 
+#[slow]
 #[test]
 fn reads_wake_wherever_they_are_asked() {
     for reader in 1..=3 {
@@ -141,6 +144,7 @@ fn reads_wake_wherever_they_are_asked() {
 }
 
 /// A woken follower notifies the leader before it campaigns.
+#[slow]
 #[test]
 fn woken_group_keeps_a_live_leader() {
     for id in 1..=3 {
@@ -310,6 +314,7 @@ fn joiner_that_was_never_heard_keeps_the_group_awake() {
     assert_eq!(quiet(&mut world), [1, 2, 3, 4]);
 }
 
+#[slow]
 #[test]
 fn compaction_does_not_wake_the_group() {
     let mut world = asleep();

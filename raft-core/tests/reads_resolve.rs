@@ -197,7 +197,7 @@ fn group() -> World {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(300) })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(cases!(300)) })]
     #[test]
     fn every_ticket_ends_once_and_no_read_is_stale(
         steps in prop::collection::vec(any_step(), 1..120),

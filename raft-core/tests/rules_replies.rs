@@ -247,6 +247,7 @@ fn history_without_frame(lost: usize) -> usize {
 
 /// Every message is retried by some timer or response, so the result is the same whichever frame is
 /// lost.
+#[slow]
 #[test]
 fn any_single_frame_may_be_lost() {
     let frames = history_without_frame(usize::MAX);

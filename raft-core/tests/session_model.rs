@@ -273,6 +273,7 @@ fn session_table_matches_the_model() {
     assert!(saw.borrow().iter().eq(&all), "only {saw:?} were reached");
 }
 
+#[slow]
 #[test]
 fn bytes_have_one_meaning_and_tables_one_encoding() {
     let steps = prop::collection::vec(step(), 0..60);

@@ -17,6 +17,7 @@ fn is_joint(world: &World, place: usize) -> bool {
     raft.is_some_and(|raft| raft.is_joint())
 }
 
+#[slow]
 #[test]
 fn bootstrap_node_that_lost_its_disk_creates_no_second_group() {
     let mut world = World::new(3, 3, 1);
@@ -33,6 +34,7 @@ fn bootstrap_node_that_lost_its_disk_creates_no_second_group() {
     assert_eq!(world.node(0).state(), world.node(1).state());
 }
 
+#[slow]
 #[test]
 fn one_node_fails_after_the_first_acknowledgement_and_the_others_go_on() {
     for victim in 0..3 {
@@ -219,6 +221,7 @@ fn old_answers_of_empty_seeds_bootstrap_no_second_group() {
 
 /// Later nodes discover the group through the seeds. If the bootstrap node admitted others first,
 /// it was the only seed through which the group could be found.
+#[slow]
 #[test]
 fn seeds_are_admitted_first() {
     let mut world = World::new(5, 3, 1);
@@ -234,6 +237,7 @@ fn seeds_are_admitted_first() {
 raft_only! {
     /// The leader that had added the node was lost before it replicated that change. The node had
     /// the beginning of the log, was in no configuration, and concluded that it had been removed.
+    #[slow]
     #[test]
     fn newcomer_whose_admission_was_undone_asks_again_after_a_restart() {
         let mut world = World::new(4, 3, 1);
@@ -282,6 +286,7 @@ fn old_admission_request_removes_no_member() {
     assert!(world.is_voter(1));
 }
 
+#[slow]
 #[test]
 fn non_seed_is_admitted_and_a_removed_node_stays_out() {
     let mut world = World::new(4, 3, 1);

@@ -1,5 +1,8 @@
 //! All tests of the driver, as one program.
 
+#[macro_use]
+extern crate test_tiers;
+
 /// Items that `on_paxos.rs` leaves out.
 macro_rules! raft_only {
     ($($item:item)*) => { $($item)* };

@@ -79,6 +79,7 @@ fn judge(mut node: impl Rig, options: &Options) {
     }
 }
 
+#[long]
 #[test]
 fn on_flash_no_power_cut_loses_acknowledged_state() {
     let options = Options {
@@ -97,6 +98,7 @@ fn on_flash_no_power_cut_loses_acknowledged_state() {
     );
 }
 
+#[slow]
 #[test]
 fn on_files_no_power_cut_loses_acknowledged_state() {
     let options = Options {
@@ -108,6 +110,7 @@ fn on_files_no_power_cut_loses_acknowledged_state() {
     judge(WithDisk::new(contract::Files::new(true), small), &options);
 }
 
+#[slow]
 #[test]
 fn on_files_a_zeroed_block_is_refused_or_harmless() {
     let options = Options {
@@ -121,6 +124,7 @@ fn on_files_a_zeroed_block_is_refused_or_harmless() {
     assert!(0 < report.refused && report.refused < report.decays);
 }
 
+#[slow]
 #[test]
 fn node_waits_for_an_asynchronous_disk() {
     let options = Options {

@@ -91,6 +91,7 @@ impl Written {
     }
 }
 
+#[slow]
 #[test]
 fn cuts_are_named_after_their_files_or_become_ordinary_records() {
     // Every set of snapshot files, with every record at which the journal may begin.

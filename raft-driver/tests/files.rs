@@ -78,6 +78,7 @@ fn released_journal(records: &[Vec<u8>]) -> Vec<u8> {
     bytes
 }
 
+#[slow]
 #[test]
 fn migration_survives_a_power_cut_or_an_error_at_every_operation() {
     let old = fixture("files/1");

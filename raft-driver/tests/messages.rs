@@ -17,6 +17,7 @@ fn input(seed: u64) -> Vec<u8> {
     std::iter::repeat_with(next).take(600).collect()
 }
 
+#[slow]
 #[test]
 fn no_message_stops_a_node_and_each_client_has_one_outcome() {
     let seeds = std::env::var("SEEDS").map_or(150, |seeds| seeds.parse().expect("a number"));

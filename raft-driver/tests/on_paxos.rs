@@ -1,6 +1,9 @@
 //! The driver's tests again, with `paxos-driver` under the name of `raft-driver`. Left out are those
 //! of Raft's formats, of its witnesses and quiescence, and of `Member` and the async runner.
 
+#[macro_use]
+extern crate test_tiers;
+
 extern crate paxos_driver as raft_driver;
 
 macro_rules! raft_only {

@@ -58,6 +58,7 @@ fn an_address_that_does_not_resolve_is_logged() {
     wait_for_line(&["cannot resolve \"portless\""]);
 }
 
+#[slow]
 #[test]
 fn udp_tries_every_address_of_a_member() {
     let (root, silent) = (tempdir().unwrap(), UdpSocket::bind("127.0.0.1:0").unwrap());

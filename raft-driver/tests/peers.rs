@@ -125,11 +125,13 @@ fn assert_stops(member: &Member<List>, words: [&str; 2]) {
 macro_rules! over_both {
     ($($test:ident),* $(,)?) => {$(
         mod $test {
+            #[slow]
             #[test]
             fn tcp() {
                 super::$test(super::TCP);
             }
 
+            #[slow]
             #[test]
             fn udp() {
                 super::$test(super::UDP);

@@ -255,6 +255,7 @@ fn variable(name: &str) -> Option<u64> {
     )
 }
 
+#[slow]
 #[test]
 fn the_engine_keeps_its_invariants_under_faults() {
     let names = std::env::var("OPERATIONS").ok();
@@ -274,7 +275,7 @@ fn the_engine_keeps_its_invariants_under_faults() {
             Ok(reached) => (reached.0.into_iter()).for_each(|(case, n)| coverage.add(case, n)),
             Err(_) => {
                 eprintln!(
-                    "replay: SEED={seed} cargo test -p raft-driver --test {} the_engine_keeps\n",
+                    "replay: SEED={seed} cargo test-all -p raft-driver --test {} the_engine_keeps\n",
                     env!("CARGO_CRATE_NAME")
                 );
                 failed.push(seed);
@@ -293,6 +294,7 @@ fn the_engine_keeps_its_invariants_under_faults() {
     }
 }
 
+#[slow]
 #[test]
 fn a_seed_gives_the_same_run_twice() {
     for seed in 1..=4 {
@@ -321,11 +323,13 @@ fn replicas_that_differ_at_one_index_are_caught() {
     assert_catches(Invariant::Equal, Flaw::EarlyFeature, Operation::Versions);
 }
 
+#[slow]
 #[test]
 fn a_ready_node_that_does_not_answer_is_caught() {
     assert_catches(Invariant::Answers, Flaw::AlwaysReady, Operation::Hang);
 }
 
+#[slow]
 #[test]
 fn an_election_on_slow_links_is_caught() {
     assert_catches(Invariant::Steady, Flaw::SilentLinks, Operation::SlowLinks);
@@ -336,11 +340,13 @@ fn a_founder_that_does_not_wait_for_the_others_is_caught() {
     assert_catches(Invariant::Formed, Flaw::LoneFounder, Operation::Snapshots);
 }
 
+#[slow]
 #[test]
 fn a_second_restore_that_ignores_its_cluster_is_caught() {
     assert_catches(Invariant::OneCluster, Flaw::DeafRestore, Operation::Rebuild);
 }
 
+#[slow]
 #[test]
 fn a_read_that_misses_its_own_write_is_caught() {
     assert_catches(Invariant::OwnWrites, Flaw::EarlyRead, Operation::Sessions);

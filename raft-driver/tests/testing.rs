@@ -35,6 +35,7 @@ fn add(cluster: &mut Cluster<Sum>, id: u64, amount: u64) -> Result<u64, Error> {
     cluster.block_on(cluster.handle(id).execute(&amount))
 }
 
+#[slow]
 #[test]
 fn a_power_cut_of_all_nodes_loses_no_acknowledged_command() {
     for nodes in [1, 2, 3, 7] {
@@ -85,6 +86,7 @@ fn nodes_join_are_wiped_shut_down_and_removed() {
     assert_eq!(cluster.assert_converged_by(|sum| sum.0), 6);
 }
 
+#[slow]
 #[test]
 fn the_seed_decides_the_run_on_a_slow_and_lossy_network() {
     let run = |seed| {
@@ -117,12 +119,14 @@ fn different_states_are_reported() {
     Cluster::new(3, Sum).assert_converged();
 }
 
+#[slow]
 #[test]
 #[should_panic(expected = "waited in vain for the future")]
 fn a_future_that_never_ends_is_a_panic() {
     trio().block_on(std::future::pending::<()>());
 }
 
+#[slow]
 #[test]
 #[should_panic(expected = "no majority votes for this node")]
 fn waiting_for_a_leader_without_a_majority_says_why_there_is_none() {

@@ -361,6 +361,7 @@ fn tcp_has_the_released_framing_and_address_lookup() {
     frames_messages_and_looks_up_addresses::<TcpPeer>();
 }
 
+#[slow]
 #[test]
 fn the_released_protocol_is_refused_once_all_members_have_spoken_the_new_one() {
     let site = Site::new(TCP, 3);

@@ -262,11 +262,13 @@ impl Judge<Peer> for Checker {
     fn print(&self, _: &mut Print<'_>) {}
 }
 
+#[slow]
 #[test]
 fn causal_broadcast_keeps_its_invariants_in_simulation() {
     support::simulate::<Peer, Checker>(300);
 }
 
+#[slow]
 #[test]
 fn each_causal_broadcast_invariant_detects_its_fault_alone() {
     support::faults::<Peer, Checker>(&[
@@ -275,11 +277,13 @@ fn each_causal_broadcast_invariant_detects_its_fault_alone() {
     ]);
 }
 
+#[slow]
 #[test]
 fn causal_broadcast_meets_each_hazard_as_declared() {
     support::hazards::<Peer, Checker>("causal broadcast", 50);
 }
 
+#[slow]
 #[test]
 fn causal_order_passes_model_checking() {
     let small_world = |members, wishes: &[&[u32]], crashes, fault| {

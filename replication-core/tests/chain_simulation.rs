@@ -404,11 +404,13 @@ impl Process for Peer {
     }
 }
 
+#[slow]
 #[test]
 fn the_chain_keeps_its_invariants_in_simulation() {
     support::simulate::<Peer, Checker>(500);
 }
 
+#[slow]
 #[test]
 fn each_chain_invariant_detects_its_fault_alone() {
     support::faults::<Peer, Checker>(&[
@@ -418,11 +420,13 @@ fn each_chain_invariant_detects_its_fault_alone() {
     ]);
 }
 
+#[slow]
 #[test]
 fn chain_meets_each_hazard_as_declared() {
     support::hazards::<Peer, Checker>("chain", 50);
 }
 
+#[slow]
 #[test]
 fn member_behind_an_intact_head_may_start_from_a_wiped_or_older_disk() {
     let options = storm::Options {
@@ -445,6 +449,7 @@ fn head_that_queues_under_the_overload_hazard_serves_every_client() {
 }
 
 /// With a round trip that is longer than the lease, members remove each other and few reads succeed.
+#[slow]
 #[test]
 fn a_slowdown_needs_a_long_lease_for_progress_but_not_for_safety() {
     let options = |fault, only| storm::Options {

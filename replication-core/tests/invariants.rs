@@ -129,6 +129,7 @@ law!(no_panic_from_input, {
     }
 });
 
+#[slow]
 #[test]
 fn persist_before_promise() {
     holds::<quorum_register_simulation::Peer, quorum_register_simulation::Checker>(
@@ -140,6 +141,7 @@ fn persist_before_promise() {
 }
 
 /// Each simulation ends with a recovery phase, in which reads, writes and deliveries must complete.
+#[slow]
 #[test]
 fn progress() {
     holds::<quorum_register_simulation::Peer, quorum_register_simulation::Checker>(

@@ -265,11 +265,13 @@ impl<const IS_SLOPPY: bool> Process for Peer<IS_SLOPPY> {
     }
 }
 
+#[slow]
 #[test]
 fn both_registers_keep_their_invariants_in_simulation() {
     support::simulate::<Peer, Checker>(1_000);
 }
 
+#[slow]
 #[test]
 fn each_register_invariant_detects_its_fault_alone() {
     support::faults::<Peer, Checker>(&[
@@ -280,11 +282,13 @@ fn each_register_invariant_detects_its_fault_alone() {
     ]);
 }
 
+#[slow]
 #[test]
 fn linearizable_register_meets_each_hazard_as_declared() {
     support::hazards::<Peer, Checker>("ABD register", 100);
 }
 
+#[slow]
 #[test]
 fn sloppy_register_meets_each_hazard_as_declared() {
     support::hazards::<Peer<true>, Checker>("sloppy register", 100);
@@ -305,6 +309,7 @@ fn small_world(wishes: [&[Option<u64>]; 3], crashes: u8, fault: Fault) -> Result
 
 const A_WRITE_AND_TWO_READERS: [&[Option<u64>]; 3] = [&[Some(1)], &[None], &[None]];
 
+#[slow]
 #[test]
 fn the_register_is_linearizable_in_every_state_of_small_models() {
     small_world(A_WRITE_AND_TWO_READERS, 0, Fault::None).unwrap();

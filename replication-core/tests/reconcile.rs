@@ -134,6 +134,8 @@ fn any_stores() -> impl Strategy<Value = [Items; 2]> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(cases!(256)))]
+
     #[test]
     fn finds_exactly_the_difference([here, there] in any_stores(), frame_len in FRAME_MIN..400) {
         exact::<2>(&here, &there, frame_len);
@@ -191,6 +193,7 @@ proptest! {
 
 /// Four keys are absent or have one of two digests on each side: alone, and among enough equal keys
 /// that ranges are split.
+#[slow]
 #[test]
 fn finds_exactly_the_difference_of_all_small_stores() {
     let varied: [&[u8]; 4] = [b"", b"\x10", b"\x10\x00", b"\xff"];
@@ -212,6 +215,7 @@ fn finds_exactly_the_difference_of_all_small_stores() {
     }
 }
 
+#[slow]
 #[test]
 fn hundred_differences_among_100_000_keys_take_less_than_20_kb() {
     for key in [counted, hashed] {
@@ -253,6 +257,7 @@ fn smallest_frame_carries_the_longest_keys() {
     }
 }
 
+#[slow]
 #[test]
 fn full_list_of_ranges_costs_questions_and_no_difference() {
     let [here, there] = stores(3_000, 30, counted);

@@ -90,6 +90,7 @@ fn thirty_two_settings_on_five_devices_take_at_most_4_kb() {
     assert!(starting.max(running) <= 4096);
 }
 
+#[slow]
 #[test]
 fn a_power_cut_at_any_flash_operation_loses_no_acknowledged_write() {
     let tears = Tear::all(Kind::Ecc);
@@ -122,6 +123,7 @@ fn a_power_cut_at_any_flash_operation_loses_no_acknowledged_write() {
     }
 }
 
+#[slow]
 #[test]
 fn a_runner_that_is_cancelled_at_any_await_goes_on_and_loses_nothing() {
     let (world, chip) = (Rc::new(World::default()), flash());

@@ -160,6 +160,7 @@ fn a_restored_device_comes_back_and_repeats_no_nonce_even_if_no_peer_remembers_i
     assert_no_nonce_repeats(&world);
 }
 
+#[slow]
 #[test]
 fn the_start_number_rises_across_compaction_and_a_power_cut_at_any_flash_operation() {
     let tears = Tear::all(Kind::Ecc);

@@ -347,6 +347,7 @@ fn holds(word: fn(Seeds) -> Word, count: u64) -> String {
     result.unwrap_or_else(|found| panic!("{found}"))
 }
 
+#[slow]
 #[test]
 fn devices_converge_after_loss_reordering_partitions_and_crashes() {
     let report = holds(Word::Storms, 60);
@@ -356,11 +357,13 @@ fn devices_converge_after_loss_reordering_partitions_and_crashes() {
     }
 }
 
+#[slow]
 #[test]
 fn a_crash_at_any_write_loses_nothing() {
     holds(Word::CrashPoints, 1);
 }
 
+#[slow]
 #[test]
 fn each_invariant_notices_its_fault_alone() {
     for law in laws::<Device, Invariants>() {
@@ -369,6 +372,7 @@ fn each_invariant_notices_its_fault_alone() {
     }
 }
 
+#[slow]
 #[test]
 fn devices_meet_each_hazard_as_declared() {
     determinism::check::<Device, Invariants>(&Seeds::first(2)).unwrap();

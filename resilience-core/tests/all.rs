@@ -1,6 +1,9 @@
 //! All integration tests of this crate, in one program.
 #![cfg(not(loom))]
 
+#[macro_use]
+extern crate test_tiers;
+
 mod breaker;
 mod breaker_states;
 mod bulkhead;

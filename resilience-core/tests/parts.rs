@@ -216,6 +216,7 @@ impl<L: Limits, const STEADY: bool> Judge<Service<L, STEADY>> for Served {
     }
 }
 
+#[slow]
 #[test]
 fn parts_respond_to_hazards_as_declared() {
     let name = "bucket, breaker, bulkhead and health checks";
@@ -224,6 +225,7 @@ fn parts_respond_to_hazards_as_declared() {
 }
 
 #[cfg(feature = "atomic")]
+#[slow]
 #[test]
 fn atomic_parts_respond_to_hazards_as_declared() {
     use resilience_core::atomic::{AtomicBreaker, AtomicBucket, AtomicSteadyClock};

@@ -116,6 +116,7 @@ fn each_reservation_gets_its_own_time() {
 }
 
 /// Rates whose interval is no whole microsecond: the last one is off by 0.1 %.
+#[slow]
 #[test]
 fn fast_rates_are_as_fast_as_they_say() {
     for (count, least) in [(3, 3), (7, 7), (300_000, 299_900), (999_983, 999_000)] {

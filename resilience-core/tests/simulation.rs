@@ -313,6 +313,7 @@ impl<const STRICT: bool> Process for Peer<STRICT> {
     }
 }
 
+#[slow]
 #[test]
 fn invariants_hold_in_simulation() {
     let seeds = harness::fault_table::seeds(900);
@@ -337,6 +338,7 @@ fn search(moments: u8, fault: Fault) -> Result<String, String> {
     )
 }
 
+#[slow]
 #[test]
 fn invariants_hold_in_model_checking() {
     let report = search(4, Fault::None).unwrap();
@@ -375,6 +377,7 @@ pub(crate) fn check_hazards<P: Process, J: Judge<P>>(name: &str, seeds: u64) {
     harness::fault_table::verify::<P, J>(&format!("`resilience-core`: {name}"), seeds);
 }
 
+#[slow]
 #[test]
 fn client_responds_to_hazards_as_declared() {
     check_hazards::<Peer, Laws>("`Client`", 100);

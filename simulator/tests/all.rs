@@ -1,5 +1,8 @@
 //! Nearly all tests of this crate, in one program.
 
+#[macro_use]
+extern crate test_tiers;
+
 mod contract;
 mod contract_flash;
 mod crash_points;

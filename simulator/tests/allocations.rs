@@ -1,5 +1,8 @@
 //! After warm-up, a simulation does not allocate when it runs, starts another seed or is copied.
 
+#[macro_use]
+extern crate test_tiers;
+
 use harness::allocator::{Counting, counted};
 use simulator::world::stats::Count;
 use simulator::world::{Progress, Share};
@@ -34,6 +37,7 @@ fn run(world: &mut World, fork: &mut World, first: u64, events: u64) {
     }
 }
 
+#[slow]
 #[test]
 fn a_warm_world_asks_for_no_memory() {
     let (mut world, mut fork) = (World::blank(), World::blank());
@@ -43,6 +47,7 @@ fn a_warm_world_asks_for_no_memory() {
     assert_eq!(counted() - before, 0);
 }
 
+#[slow]
 #[test]
 fn a_world_of_three_is_small() {
     let (mut largest, mut sum, mut steps) = (0, 0, 0);

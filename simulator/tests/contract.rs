@@ -22,6 +22,7 @@ fn examined(flaw: Flaw, reorders: bool) -> Result<Report, Breach> {
     examine(&mut rig(flaw, reorders), &QUICK)
 }
 
+#[slow]
 #[test]
 fn a_sound_journal_passes() {
     for reorders in [false, true] {
@@ -34,6 +35,7 @@ fn a_sound_journal_passes() {
 
 /// Power fails after a snapshot was stored and before anybody was told. The node comes back with
 /// more than it ever promised.
+#[slow]
 #[test]
 fn a_snapshot_ahead_of_all_promises_is_no_fault() {
     let options = Options {
@@ -47,6 +49,7 @@ fn a_snapshot_ahead_of_all_promises_is_no_fault() {
     }
 }
 
+#[slow]
 #[test]
 fn every_flaw_is_found_and_its_duty_is_named() {
     let mut wrong = Vec::new();

@@ -33,6 +33,7 @@ fn examined<const WORD: usize, const PAGE: usize>(
     report
 }
 
+#[slow]
 #[test]
 fn a_sound_journal_on_flash_passes() {
     match examined::<8, 16384>(Mistake::None, &QUICK) {
@@ -41,6 +42,7 @@ fn a_sound_journal_on_flash_passes() {
     }
 }
 
+#[slow]
 #[test]
 fn small_words_and_pages_make_no_difference() {
     let options = Options {
@@ -54,6 +56,7 @@ fn small_words_and_pages_make_no_difference() {
     }
 }
 
+#[slow]
 #[test]
 fn every_mistake_on_flash_is_found_and_its_duty_is_named() {
     let mut wrong = Vec::new();

@@ -3,6 +3,7 @@
 use simulator::crash_points::{Room, SCRIPTS, Settings};
 use simulator::{Oracle, Sabotage};
 
+#[slow]
 #[test]
 fn every_script_survives_every_crash_and_every_decay() {
     let mut room = Room::new(Settings::default());
@@ -21,6 +22,7 @@ fn every_script_survives_every_crash_and_every_decay() {
 
 /// The scripts changed the membership and called elections without telling the oracles, and the
 /// model, which looks at one seed in 32, missed the step. Found by a campaign.
+#[slow]
 #[test]
 fn the_model_is_told_of_what_a_script_does() {
     let mut room = Room::new(Settings::default());
@@ -48,6 +50,7 @@ fn a_disk_that_forgets_is_found() {
     assert_eq!(found(settings), Some(Oracle::Recovery));
 }
 
+#[slow]
 #[test]
 fn a_restore_that_ignores_a_damaged_tail_is_found() {
     let settings = Settings {

@@ -4,6 +4,7 @@ use simulator::determinism::compare;
 use simulator::world::trace::Verbosity;
 use simulator::{Options, World, run, run_in};
 
+#[slow]
 #[test]
 fn a_seed_is_a_history() {
     for seed in 1..=40 {
@@ -15,6 +16,7 @@ fn a_seed_is_a_history() {
     }
 }
 
+#[slow]
 #[test]
 fn looking_on_changes_nothing() {
     let options = Options {
@@ -28,6 +30,7 @@ fn looking_on_changes_nothing() {
     }
 }
 
+#[slow]
 #[test]
 fn seeds_differ() {
     let hashes: Vec<_> = (1..=20)
@@ -38,6 +41,7 @@ fn seeds_differ() {
     }
 }
 
+#[slow]
 #[test]
 fn a_copy_and_a_world_that_is_used_again_go_the_same_way() {
     let (mut world, mut fork) = (World::blank(), World::blank());

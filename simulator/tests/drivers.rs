@@ -8,6 +8,7 @@ use simulator::drivers::{Asked, Driven, Laws};
 
 type Member = Driven<Applied>;
 
+#[slow]
 #[test]
 fn drivers_keep_their_invariants_in_simulation() {
     for seed in 1..=50 {
@@ -16,6 +17,7 @@ fn drivers_keep_their_invariants_in_simulation() {
     }
 }
 
+#[slow]
 #[test]
 fn each_driver_invariant_detects_its_fault() {
     for law in laws::<Member, Laws>() {
@@ -24,12 +26,14 @@ fn each_driver_invariant_detects_its_fault() {
     }
 }
 
+#[slow]
 #[test]
 fn raft_driver_responds_to_each_hazard_as_declared() {
     harness::fault_table::verify::<Member, Laws>("`raft-driver`: `Node`", 50);
 }
 
 /// The kit accepts any violation for a duty, also a node that merely does not catch up.
+#[slow]
 #[test]
 fn each_duty_of_the_caller_prevents_real_harm() {
     for (hazard, invariant) in [
@@ -47,6 +51,7 @@ fn each_duty_of_the_caller_prevents_real_harm() {
     }
 }
 
+#[slow]
 #[test]
 fn cluster_of_three_seeds_survives_a_lost_disk_once_all_members_vote() {
     let mut checked = 0;

@@ -58,8 +58,8 @@ fn multi_paxos_keeps_its_invariants_through_fast_failover() {
 }
 
 /// These are the first steps of the million that `cargo xtask proof` checks.
+#[slow]
 #[test]
-#[ignore = "slow"]
 fn the_trace_of_raft_has_fast_failover() {
     let mut stats = Stats::default();
     let stopped = write_and_count(1, 300_000, Bench::ALL, &mut io::sink(), &mut stats).unwrap();

@@ -3,6 +3,7 @@
 use proof_kit::forks::{Explorer, replay};
 use simulator::{Bench, Options, Oracle, Sabotage, World};
 
+#[long]
 #[test]
 fn forks_see_more_situations_than_chance_alone() {
     let explore = |forks| {

@@ -5,6 +5,7 @@ use simulator::hostile::{Manner, Rule, Sabotage, Stage, shrink};
 use simulator::world::Progress;
 use simulator::{Bench, Options, Oracle, Violation, World};
 
+#[slow]
 #[test]
 fn episodes_break_no_rule() {
     let mut stage = Stage::new().unwrap();
@@ -99,6 +100,7 @@ fn betrayed(bench: Bench, mut seeds: std::ops::Range<u64>) -> Option<Violation> 
     })
 }
 
+#[slow]
 #[test]
 fn a_traitor_breaks_agreement_and_no_rule_of_a_single_node() {
     assert_eq!(betrayed(traitor::bench(), 1..150), None);

@@ -29,6 +29,7 @@ fn good_histories_are_explained() {
     }
 }
 
+#[slow]
 #[test]
 fn the_search_agrees_with_every_order_on_a_million_tiny_histories() {
     let random = &mut Random::new(1, Stream::Workload);

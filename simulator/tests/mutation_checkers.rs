@@ -6,6 +6,7 @@ use simulator::Bench;
 use simulator::museum::{CHECKERS, Trial};
 
 /// The control: with sound code nobody finds anything.
+#[slow]
 #[test]
 fn sound_code_is_not_accused() {
     for checker in CHECKERS {

@@ -7,6 +7,7 @@ use proof_kit::{Court, Fault, Hazard, Word, hazard};
 use simulator::paxos::PROTOCOLS;
 use simulator::paxos::hazards::MACHINES;
 
+#[slow]
 #[test]
 fn sound_members_are_not_accused_and_all_that_can_happen_does() {
     for protocol in PROTOCOLS {
@@ -22,6 +23,7 @@ fn sound_members_are_not_accused_and_all_that_can_happen_does() {
     }
 }
 
+#[slow]
 #[test]
 fn each_machine_meets_each_hazard_as_it_declares() {
     for (name, check) in MACHINES {
@@ -36,6 +38,7 @@ fn each_machine_meets_each_hazard_as_it_declares() {
     }
 }
 
+#[slow]
 #[test]
 fn a_seed_is_a_history() {
     for protocol in PROTOCOLS {
@@ -51,6 +54,7 @@ fn a_seed_is_a_history() {
     }
 }
 
+#[slow]
 #[test]
 fn each_invariant_detects_its_fault_alone() {
     for protocol in PROTOCOLS {
@@ -63,6 +67,7 @@ fn each_invariant_detects_its_fault_alone() {
 /// Seeds within which a fault has to be noticed: several times what it takes.
 const SEEDS: u64 = 10_000;
 
+#[slow]
 #[test]
 fn what_clients_saw_tells_of_faults_of_the_application() {
     let log = PROTOCOLS[1];

@@ -193,12 +193,14 @@ impl Judge<Plain> for Checker {
     }
 }
 
+#[slow]
 #[test]
 fn raft_core_responds_to_each_hazard_as_declared() {
     harness::fault_table::verify::<Plain, Checker>("`raft-core`: `Raft`", 60);
 }
 
 /// The kit accepts any violation for a duty, also a node that merely does not start.
+#[slow]
 #[test]
 fn each_duty_of_the_caller_prevents_real_harm() {
     for (hazard, invariant) in [
@@ -217,6 +219,7 @@ fn each_duty_of_the_caller_prevents_real_harm() {
     }
 }
 
+#[slow]
 #[test]
 fn node_that_lost_its_disk_and_joins_again_does_no_harm() {
     let mut checked = 0;
@@ -231,6 +234,7 @@ fn node_that_lost_its_disk_and_joins_again_does_no_harm() {
     assert!(checked >= 10, "{checked} runs");
 }
 
+#[slow]
 #[test]
 fn each_invariant_catches_its_planted_bug() {
     for law in laws::<Plain, Checker>() {

@@ -11,6 +11,7 @@ fn trace(seed: u64, steps: u64, oracles: Bench) -> String {
 }
 
 /// The checker prints a seed and a step, and that must be enough to see the step again.
+#[slow]
 #[test]
 fn a_run_is_the_same_alone_and_with_oracles() {
     let all = trace(1, 25_000, Bench::NONE);

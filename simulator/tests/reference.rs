@@ -20,6 +20,7 @@ fn found(sabotage: Sabotage) -> Option<(u64, String)> {
     (1..=SEEDS).find_map(|seed| Some((seed, run(seed, options).violation?.what.clone())))
 }
 
+#[slow]
 #[test]
 fn faults_of_disks_networks_and_machines_are_noticed() {
     for name in [
@@ -48,6 +49,7 @@ fn faults_of_disks_networks_and_machines_are_noticed() {
 }
 
 /// Steps that the papers allow: what the application does with its commands, and what is lost.
+#[slow]
 #[test]
 fn what_is_no_step_of_a_machine_is_left_to_other_oracles() {
     for sabotage in [
@@ -62,6 +64,7 @@ fn what_is_no_step_of_a_machine_is_left_to_other_oracles() {
     }
 }
 
+#[slow]
 #[test]
 fn the_reference_changes_nothing() {
     for seed in 1..=20 {

@@ -27,6 +27,7 @@ fn stories() -> Vec<(String, Scenario)> {
     all
 }
 
+#[slow]
 #[test]
 fn an_expanded_scenario_is_the_same_run() {
     for (name, story) in stories() {
@@ -58,6 +59,7 @@ const LEFT: [Left; 3] = [
     },
 ];
 
+#[long]
 #[test]
 fn every_host_restarts_at_every_point_of_every_scenario() {
     let mut world = World::blank();

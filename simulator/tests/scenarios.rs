@@ -11,6 +11,7 @@ use simulator::world::decision::Decision;
 use simulator::world::trace::Verbosity;
 use simulator::{Bench, Options, Oracle, Sabotage};
 
+#[slow]
 #[test]
 fn the_decisions_of_a_seed_are_its_history() {
     for seed in 1..=60 {
@@ -32,6 +33,7 @@ fn the_decisions_of_a_seed_are_its_history() {
     }
 }
 
+#[slow]
 #[test]
 fn the_decisions_of_a_failing_seed_fail_in_the_same_way() {
     for (name, sabotage) in Sabotage::ALL {
@@ -59,6 +61,7 @@ fn the_decisions_of_a_failing_seed_fail_in_the_same_way() {
     }
 }
 
+#[slow]
 #[test]
 fn a_scenario_round_trips_through_text() {
     for seed in 1..=20 {
@@ -123,6 +126,7 @@ fn every_scenario_has_its_stated_outcome() {
     }
 }
 
+#[slow]
 #[test]
 fn scenario_diagrams_are_up_to_date() {
     for path in stories() {
@@ -178,6 +182,7 @@ fn the_clocks_of_a_log_grow_by_one_and_know_only_what_was() {
     }
 }
 
+#[long]
 #[test]
 fn a_failing_seed_shrinks_to_a_short_scenario_with_the_same_oracle() {
     let mut lengths = Vec::new();

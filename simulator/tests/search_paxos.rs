@@ -7,6 +7,7 @@ use simulator::search::paxos::{SEEDED, laws, worlds};
 /// Worlds of which each has fewer states than this are for every run of the tests.
 const STATES_MAX: u64 = 100_000;
 
+#[slow]
 #[test]
 fn sound_worlds_are_not_accused_and_small_ones_close() {
     let limits = Limits {
@@ -23,6 +24,7 @@ fn sound_worlds_are_not_accused_and_small_ones_close() {
     assert!(closed >= 12, "only {closed} closed");
 }
 
+#[slow]
 #[test]
 fn each_invariant_finds_its_fault_alone() {
     let limits = Limits {

@@ -22,6 +22,7 @@ fn caught(profile: &Profile, sabotage: Sabotage) -> Caught {
 }
 
 /// A world in which nothing is broken closes, and another hash function counts the same states.
+#[slow]
 #[test]
 fn a_sound_world_closes_with_the_same_count_for_every_hash() {
     let profile = small("elections", &[("frames", 1), ("crashes", 0)]);
@@ -36,6 +37,7 @@ fn a_sound_world_closes_with_the_same_count_for_every_hash() {
     assert_eq!(first, count(2));
 }
 
+#[slow]
 #[test]
 fn refused_votes_that_arrive_as_granted_elect_two_leaders() {
     let profile = small("elections", &[("frames", 2), ("crashes", 0)]);
@@ -50,6 +52,7 @@ fn a_disk_that_forgets_votes_makes_a_node_promise_what_it_did_not_store() {
     assert_eq!(caught.invariant, "persist-before-send");
 }
 
+#[slow]
 #[test]
 fn requests_with_a_raised_log_elect_a_leader_that_lacks_entries() {
     let profile = small("elections", &[("frames", 1), ("terms", 2)]);
@@ -95,6 +98,7 @@ fn a_node_that_a_refusal_makes_campaign_is_caught_by_the_model_alone() {
 }
 
 /// Profiles with every kind of request are fully explored, and some requests are answered.
+#[slow]
 #[test]
 fn profiles_with_all_requests_are_fully_explored() {
     let worlds = [
@@ -120,6 +124,7 @@ fn profiles_with_all_requests_are_fully_explored() {
 }
 
 /// Five members, of which two have not heard yet that the others follow another leader.
+#[slow]
 #[test]
 fn reads_are_right_where_a_follower_and_its_leader_are_no_majority() {
     let mut space = RaftSpace::new(small("relayed-reads", &[]), Sabotage::None, 0);

@@ -44,6 +44,7 @@ fn assert_caught(sabotage: Sabotage, oracle: Oracle) {
     panic!("{oracle} does not notice {}", sabotage.name());
 }
 
+#[slow]
 #[test]
 fn each_oracle_notices_its_seeded_faults_alone() {
     let pairs = Oracle::ALL.into_iter().flat_map(|oracle| {

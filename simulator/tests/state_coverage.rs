@@ -35,6 +35,7 @@ fn compare(coverage: &mut Coverage) {
     assert!(2 * tame < more, "{tame} without faults, {more} with them");
 }
 
+#[slow]
 #[test]
 fn worlds_in_which_nothing_goes_wrong_visit_fewer_shapes() {
     let mut coverage = elections(Grain::Shapes);
@@ -42,6 +43,7 @@ fn worlds_in_which_nothing_goes_wrong_visit_fewer_shapes() {
     compare(&mut coverage);
 }
 
+#[long]
 #[test]
 fn worlds_that_go_on_from_what_is_new_visit_more_situations() {
     let mut coverage = elections(Grain::Situations);

@@ -15,6 +15,7 @@ fn table(nodes: usize, fault: Fault, graphs: impl Iterator<Item = Class>) -> Tab
     table
 }
 
+#[slow]
 #[test]
 fn every_graph_on_three_and_four_nodes() {
     for (nodes, seeds) in [(3, 1..=20), (4, 1..=1)] {
@@ -29,6 +30,7 @@ fn every_graph_on_three_and_four_nodes() {
     }
 }
 
+#[slow]
 #[test]
 fn some_graphs_on_five_nodes() {
     let sample = classes(5).into_iter().step_by(16);
@@ -52,16 +54,19 @@ fn assert_found(fault: Fault, what: &str) {
     assert!(hit.is_some(), "{fault:?} is not noticed: {found:#?}");
 }
 
+#[slow]
 #[test]
 fn a_leader_that_never_gives_way_is_noticed() {
     assert_found(Fault::ForgesAcks, "does not hear and reach a majority");
 }
 
+#[slow]
 #[test]
 fn a_group_that_elects_nobody_is_noticed() {
     assert_found(Fault::LosesPreVotes, "nothing is committed");
 }
 
+#[slow]
 #[test]
 fn a_node_that_raises_terms_without_a_chance_is_noticed() {
     assert_found(Fault::ForgesPreVotes, "the term grows");

@@ -1,5 +1,8 @@
 //! Property tests against reference models: unbounded integers, ordered maps and sets of events.
 
+#[macro_use]
+extern crate test_tiers;
+
 #[cfg(feature = "atomic")]
 mod atomic;
 #[cfg(feature = "bounded")]

@@ -158,6 +158,7 @@ impl Write for Full {
     }
 }
 
+#[slow]
 #[test]
 fn errors_of_the_writer_are_passed_on() {
     let events = example();
@@ -253,6 +254,8 @@ fn texts(svg: &str) -> Vec<(i64, i64, String)> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(cases!(256)))]
+
     #[test]
     fn concurrent_pairs_match_the_oracle(history in history::histories(4, 30)) {
         let events = recorded(&history, &"");

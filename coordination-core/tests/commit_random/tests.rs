@@ -2,6 +2,7 @@
 
 use super::*;
 
+#[slow]
 #[test]
 fn random_schedules_split_no_transaction() {
     for protocol in Protocol::ALL {
@@ -11,6 +12,7 @@ fn random_schedules_split_no_transaction() {
     }
 }
 
+#[slow]
 #[test]
 fn each_invariant_catches_a_planted_bug() {
     let [nothing, abort, commit, paxos] = Protocol::ALL;

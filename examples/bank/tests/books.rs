@@ -162,6 +162,7 @@ impl World {
     }
 }
 
+#[slow]
 #[test]
 fn every_transfer_is_made_or_undone_as_a_whole() {
     for way in [Way::Commit, Way::Saga] {
@@ -227,6 +228,7 @@ fn forget_steps(me: usize, stored: &mut Vec<u8>) {
     }
 }
 
+#[slow]
 #[test]
 fn audit_notices_a_bank_that_forgets_its_promises() {
     for (way, damage) in [(Way::Commit, forget as Damage), (Way::Saga, forget_steps)] {

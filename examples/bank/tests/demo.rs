@@ -4,6 +4,7 @@ use std::process::{Command, Stdio};
 
 use bank::audit::TOTAL;
 
+#[slow]
 #[test]
 fn demonstration_keeps_every_promise() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_bank"));

@@ -131,6 +131,7 @@ async fn start() -> (Group, [Process; MEMBERS], Link) {
     (group, processes, link)
 }
 
+#[slow]
 #[tokio::test]
 async fn a_lost_older_or_foreign_value_is_not_taken_for_a_fresh_start() {
     let (group, mut processes, mut link) = start().await;

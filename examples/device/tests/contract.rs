@@ -1,5 +1,8 @@
 //! Conformance tests for the device driver, with a power cut in every flash operation.
 
+#[macro_use]
+extern crate test_tiers;
+
 use std::collections::VecDeque;
 
 use clocks::{Duration, Instant};
@@ -141,6 +144,7 @@ impl Rig for Board {
     }
 }
 
+#[slow]
 #[test]
 fn nothing_promised_is_forgotten_whenever_power_fails() {
     let mut board = Board {

@@ -64,7 +64,7 @@ impl Hosts {
         self.restart(index, program);
     }
 
-    /// The same with an empty directory, so every group has to send a snapshot.
+    /// The same with an empty directory, so it needs a snapshot.
     fn replace_disk(&mut self, index: usize, program: &'static str) {
         self.write_during(index, Node::kill);
         fs::remove_dir_all(self.nodes[index].directory()).unwrap();

@@ -159,6 +159,7 @@ fn impossible_changes_are_refused_and_leave_everything_as_it_was() {
 
 /// A chi-squared test. The statistic is about the number of nodes, and is larger if draws are
 /// correlated.
+#[slow]
 #[test]
 fn shares_pass_a_chi_squared_test() {
     for (places, nodes) in [(12, 3), (64, 32), (65, 33), (200, 100), (500, 50)] {
@@ -181,6 +182,7 @@ fn shares_pass_a_chi_squared_test() {
     }
 }
 
+#[slow]
 #[test]
 fn busiest_of_ten_is_within_one_percent_of_the_mean() {
     assert!(peak(&table(20, 10), 1_000_000) < 1.01);

@@ -433,6 +433,7 @@ fn search(fault: Fault, only: Option<&'static str>) -> End {
     report.end
 }
 
+#[slow]
 #[test]
 fn the_invariants_hold_in_every_state_of_a_small_cluster() {
     assert_eq!(search(Fault::None, None), End::Closed);
@@ -449,6 +450,7 @@ fn the_model_checker_finds_each_planted_bug() {
     }
 }
 
+#[slow]
 #[test]
 fn every_move_ends_under_faults_and_the_hazards_are_as_declared() {
     run::<Shard, Invariants>(&Word::Storms(Seeds::first(100)), &[])

@@ -69,12 +69,14 @@ fn grows_without_other_moves<P: Placement<Node = u32>>(placement: impl Fn(u32) -
     }
 }
 
+#[slow]
 #[test]
 fn keys_move_only_to_the_new_shard() {
     grows_without_other_moves(|nodes| JumpBack::new(count(nodes)), 1_030);
     grows_without_other_moves(|nodes| Jump::new(count(nodes)), 300);
 }
 
+#[slow]
 #[test]
 fn shares_pass_a_chi_squared_test() {
     for nodes in [
@@ -89,6 +91,7 @@ fn shares_pass_a_chi_squared_test() {
     assert!(chi_squared_score(&Jump::new(count(10)), 400_000).abs() < 4.5);
 }
 
+#[slow]
 #[test]
 fn busiest_of_ten_is_within_one_percent_of_the_mean() {
     assert!(peak(&JumpBack::new(count(10)), 1_000_000) < 1.01);
@@ -137,6 +140,7 @@ fn jump_gives_the_answers_that_others_publish() {
     }
 }
 
+#[slow]
 #[test]
 fn jump_is_the_published_program_for_millions_of_keys() {
     for nodes in [10, 1_000, 1_000_000, i32::MAX as u32, u32::MAX] {
@@ -151,6 +155,7 @@ fn jump_is_the_published_program_for_millions_of_keys() {
 
 /// In floating point, `49 * (x / 49)` can be less than `x`, so exact division would give other
 /// results.
+#[slow]
 #[test]
 fn jump_rounds_as_floats_do() {
     let mut one_less = 0;

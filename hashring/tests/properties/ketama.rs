@@ -66,6 +66,7 @@ fn tries(ring: &Ring<u32, Memory, Nginx>, key: &str) -> (Vec<u32>, usize) {
     (tried, skipped)
 }
 
+#[slow]
 #[test]
 fn nginx_tries_the_same_servers_in_the_same_order() {
     let mut given_up = 0;
@@ -276,6 +277,8 @@ fn points_by_floats(weight: u32, total: u64, servers: usize) -> usize {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(cases!(256)))]
+
     #[test]
     fn nginx_is_as_described(servers in any_servers(), positions: [u32; 32]) {
         let ring = nginx(&named(&servers));

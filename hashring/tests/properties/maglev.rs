@@ -211,6 +211,7 @@ fn movement(nodes: u16, entries: usize) -> usize {
     (10 * changed + had / 2) / had
 }
 
+#[slow]
 #[test]
 fn movement_is_as_documented() {
     let measured = [
@@ -230,6 +231,7 @@ fn movement_is_as_documented() {
 }
 
 /// A length with many divisors works as well as a prime one.
+#[slow]
 #[test]
 fn length_need_not_be_prime() {
     let (prime, smooth) = (movement(100, 30_029), movement(100, 30_030));

@@ -1,5 +1,8 @@
 //! Property tests against naive models, and against the test vectors of other programs.
 
+#[macro_use]
+extern crate test_tiers;
+
 mod anchor;
 mod balance;
 mod golden;

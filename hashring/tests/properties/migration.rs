@@ -339,11 +339,13 @@ fn no_acknowledged_write_is_lost<const K: usize>() {
     assert!(u64::from(least) > SEEDS, "{all:?}");
 }
 
+#[slow]
 #[test]
 fn no_acknowledged_write_is_lost_while_data_moves() {
     no_acknowledged_write_is_lost::<1>();
 }
 
+#[slow]
 #[test]
 fn one_router_alone_may_read_from_the_old_owner() {
     for seed in 0..SEEDS {

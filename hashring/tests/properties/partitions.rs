@@ -276,6 +276,7 @@ fn movement(nodes: u16, partitions: usize, excess: Option<u16>) -> (u128, u128) 
     )
 }
 
+#[slow]
 #[test]
 fn movement_is_as_documented() {
     let measured = [(10, 1_024), (10, 16_384), (100, 16_384)].map(|(nodes, partitions)| {

@@ -72,6 +72,8 @@ fn gains<const K: usize>(old: &Explicit, new: &Explicit) -> u64 {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(cases!(256)))]
+
     #[test]
     fn moves_are_the_positions_whose_owner_differs(old in Explicit::any(), new in Explicit::any()) {
         prop_assert_eq!(planned(&old, &new), differences(&old, &new));
@@ -159,6 +161,7 @@ proptest! {
     }
 }
 
+#[slow]
 #[test]
 fn a_real_ring_moves_no_more_than_it_must() {
     let points = NonZeroU16::new(32).unwrap();

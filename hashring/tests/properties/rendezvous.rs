@@ -43,6 +43,7 @@ fn busiest_of_ten_is_within_one_percent_of_the_mean() {
 
 /// With one multiplication fewer, only an identifier's low bits would matter, and the patterns in
 /// the high bits would fail.
+#[slow]
 #[test]
 fn identifiers_with_a_pattern_are_as_good_as_any() {
     let patterns: [fn(u64) -> u64; 7] = [
@@ -82,6 +83,7 @@ fn second_bids_are_spread_over_all_others() {
     assert!((sum - 55.0).abs() < 4.5 * 110f64.sqrt(), "{sum}");
 }
 
+#[slow]
 #[test]
 fn weights_are_shares() {
     let nodes = [(1, 1), (2, 2), (3, 10), (4, 1000)];

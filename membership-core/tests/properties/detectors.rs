@@ -210,6 +210,7 @@ impl Judge<Node> for Quality {
     fn print(&self, _: &mut Print<'_>) {}
 }
 
+#[slow]
 #[test]
 fn detectors_respond_to_hazards_as_declared() {
     crate::simulation::check_hazards::<Node, Quality>("`heartbeat` and `phi` with `Awake`", 300);

@@ -88,6 +88,7 @@ fn measure(sends: Duration, schedule: Schedule, network: Network) -> u64 {
     latest.saturating_since(at(0)).as_micros() / u64::max(mistakes, 1)
 }
 
+#[slow]
 #[test]
 fn promised_quality_is_kept() {
     for (detection, between) in [(1_000, 20), (1_000, 100), (3_000, 400)] {

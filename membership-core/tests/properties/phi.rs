@@ -233,6 +233,7 @@ fn heartbeat_with_a_time_far_ahead_does_not_hide_a_later_crash() {
 }
 
 /// Counting mistakes would take 10^9 heartbeats, so this adds up the probability of each one.
+#[slow]
 #[test]
 fn error_of_the_learned_deviation_does_not_multiply_false_positives() {
     const BEATS: u32 = 300_000;

@@ -324,6 +324,7 @@ impl Judge<Member> for Laws {
     }
 }
 
+#[slow]
 #[test]
 fn membership_converges_after_faults_stop() {
     let seeds = harness::fault_table::seeds(1_000);
@@ -333,6 +334,7 @@ fn membership_converges_after_faults_stop() {
     }
 }
 
+#[slow]
 #[test]
 fn each_invariant_detects_its_fault_alone() {
     for law in proof_kit::laws::<Member, Laws>() {
@@ -342,6 +344,7 @@ fn each_invariant_detects_its_fault_alone() {
     }
 }
 
+#[slow]
 #[test]
 fn forged_frames_cause_no_panic() {
     let seeds = harness::fault_table::seeds(200);
@@ -350,6 +353,7 @@ fn forged_frames_cause_no_panic() {
 
 /// Two members, all orders of their first frames and timers, each frame any number of times or
 /// never, and a crash.
+#[slow]
 #[test]
 fn model_checking_finds_no_violation() {
     let crash = Bounds {
@@ -377,6 +381,7 @@ pub(crate) fn check_hazards<P: Process, J: Judge<P>>(name: &str, seeds: u64) {
     harness::fault_table::verify::<P, J>(&format!("`membership-core`: {name}"), seeds);
 }
 
+#[slow]
 #[test]
 fn swim_responds_to_hazards_as_declared() {
     check_hazards::<Member, Laws>("`Swim`", 50);

@@ -129,6 +129,7 @@ fn the_waker_ends_the_current_or_the_next_poll_and_outlives_the_reactor() {
     waker.wake();
 }
 
+#[slow]
 #[test]
 fn a_frame_of_64_mib_passes_the_bound_of_the_queue_and_later_ones_do_not() {
     let (mut first, mut second) = connected();

@@ -4,6 +4,7 @@ use harness::peer_histories::{Counters, peer_handshakes, run};
 
 use crate::seeds::{each_seed, noise};
 
+#[slow]
 #[test]
 fn crashes_rollbacks_copies_and_foreign_nodes_break_no_invariant() {
     let mut counters = Counters::new();
@@ -25,6 +26,7 @@ fn crashes_rollbacks_copies_and_foreign_nodes_break_no_invariant() {
     }
 }
 
+#[slow]
 #[test]
 fn forged_bytes_cause_no_panic() {
     each_seed(300, |seed| peer_handshakes(&noise(seed << 20, 2000)));

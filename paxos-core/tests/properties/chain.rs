@@ -198,6 +198,7 @@ fn stored(chain: &Chain) -> Chain {
     Chain::from_bytes(chain.to_bytes(&mut buffer).expect("room")).expect("its own bytes")
 }
 
+#[slow]
 #[test]
 fn a_command_is_applied_only_to_the_state_that_its_leader_had() {
     let (mut admitted, mut skipped, mut wrong) = (0, 0, 0);

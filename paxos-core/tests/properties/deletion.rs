@@ -283,6 +283,7 @@ impl Simulation {
     }
 }
 
+#[slow]
 #[test]
 fn a_deleted_value_leaves_no_tombstone_and_is_never_resurrected() {
     let mut forgotten = 0;
@@ -296,6 +297,7 @@ fn a_deleted_value_leaves_no_tombstone_and_is_never_resurrected() {
     assert!(forgotten > 3_000);
 }
 
+#[slow]
 #[test]
 fn the_checker_detects_resurrected_values() {
     let play = |seed| {

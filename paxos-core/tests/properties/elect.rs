@@ -125,6 +125,7 @@ fn check(count: usize, graph: u64, states: u64, seed: u64) {
     }
 }
 
+#[slow]
 #[test]
 fn every_topology_that_can_have_a_leader_gets_one_and_keeps_it() {
     for count in 2..=5 {
@@ -137,6 +138,7 @@ fn every_topology_that_can_have_a_leader_gets_one_and_keeps_it() {
     }
 }
 
+#[slow]
 #[test]
 fn one_way_links_count_as_cut() {
     let mut random = Jitter::new(7);

@@ -284,6 +284,7 @@ impl Simulation {
     }
 }
 
+#[slow]
 #[test]
 fn every_change_is_applied_once_across_reconfigurations() {
     let (mut epochs, mut redirects, mut undone, mut applied) = (0, 0, 0, 0);

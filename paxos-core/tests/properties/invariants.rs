@@ -9,28 +9,34 @@ use crate::host::{Counter, Host, Leader, Log, OneValue, TIMEOUT, WithWitness};
 
 /// Generates a test of each invariant for each state machine.
 macro_rules! invariants {
-    ($($invariant:ident)*) => {
+    ($($(#[$mark:meta])* $invariant:ident)*) => {
         $(mod $invariant {
+            $(#[$mark])*
             #[test]
             fn synod() {
                 super::$invariant::<super::OneValue>();
             }
+            $(#[$mark])*
             #[test]
             fn synod_with_witness() {
                 super::$invariant::<super::WithWitness<super::OneValue>>();
             }
+            $(#[$mark])*
             #[test]
             fn register() {
                 super::$invariant::<super::Counter>();
             }
+            $(#[$mark])*
             #[test]
             fn register_with_witness() {
                 super::$invariant::<super::WithWitness<super::Counter>>();
             }
+            $(#[$mark])*
             #[test]
             fn elect() {
                 super::$invariant::<super::Leader>();
             }
+            $(#[$mark])*
             #[test]
             fn multi() {
                 super::$invariant::<super::Log>();
@@ -41,7 +47,7 @@ macro_rules! invariants {
 
 invariants! {
     no_change_on_error no_spin early_timeout_is_a_no_op late_timeout_is_safe time_never_runs_back deterministic bounded_work
-    no_panic_from_input persist_before_promise progress
+    #[slow] no_panic_from_input persist_before_promise #[slow] progress
 }
 
 /// Runs groups with every kind of quorum rule under faults, and calls `visit` after each step.

@@ -1,5 +1,8 @@
 //! Tests of all state machines: the papers' examples, regressions, and simulations with faults.
 
+#[macro_use]
+extern crate test_tiers;
+
 mod abandoned;
 mod bytes;
 mod chain;

@@ -304,6 +304,7 @@ fn followers_catch_up_with_a_leader_that_is_a_write_quorum_alone() {
     assert!(sim.hosts.iter().all(|host| host.applied == sim.decided));
 }
 
+#[slow]
 #[test]
 fn all_members_apply_the_same_entries_under_faults() {
     let (mut most, mut reads) = (0, [0; 3]);

@@ -248,11 +248,13 @@ impl Simulation {
     }
 }
 
+#[slow]
 #[test]
 fn every_change_happens_once_and_in_one_order() {
     play(Simulation::new, 1);
 }
 
+#[slow]
 #[test]
 fn every_change_happens_once_with_a_witness() {
     play(Simulation::with_witness, 2);

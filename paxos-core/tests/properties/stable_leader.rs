@@ -61,6 +61,7 @@ fn leaders(count: usize, seed: u64, rounds: usize) -> Vec<Vec<usize>> {
     leaders
 }
 
+#[slow]
 #[test]
 fn the_leader_is_stable_on_a_fast_network_after_a_simultaneous_start() {
     for count in [2, 3, 5] {

@@ -94,6 +94,7 @@ impl Simulation {
     }
 }
 
+#[slow]
 #[test]
 fn one_value_is_chosen_and_never_changes_under_faults() {
     for seed in harness::soak::seeds(0..3_000) {

@@ -217,6 +217,7 @@ fn check<T: Canonical>(bytes: &[u8]) -> bool {
     read.is_ok()
 }
 
+#[slow]
 #[test]
 fn each_message_has_one_encoding() {
     let mut random = Jitter::new(3);

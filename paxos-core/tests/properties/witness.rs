@@ -150,6 +150,7 @@ fn a_witness_asked_too_early_holds_a_vote_whose_value_is_lost() {
 
 /// After random faults, a member that stays down blocks the group only if it owns the ballot of the
 /// witness's vote.
+#[slow]
 #[test]
 fn only_the_owner_of_the_witnessed_ballot_can_block_the_group() {
     let (mut decided, mut missed) = (0, 0);

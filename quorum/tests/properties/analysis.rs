@@ -83,6 +83,7 @@ fn system(members_max: usize) -> impl Strategy<Value = AnyOf> {
 
 /// Every non-constant monotone system of up to five members. Bit `i` of a truth table says whether
 /// the set with the bits `i` is a quorum.
+#[slow]
 #[test]
 fn analyses_agree_with_brute_force_for_all_systems_of_up_to_five_members() {
     let mut tables = vec![0u32, 1];
@@ -197,7 +198,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(8))]
+    #![proptest_config(ProptestConfig::with_cases(cases!(8)))]
 
     #[test]
     fn quorums_and_failures_agree_with_brute_force_for_larger_systems(system in system(16)) {

@@ -90,6 +90,8 @@ fn table(rule: &Rule, count: usize) -> Vec<bool> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(cases!(256)))]
+
     #[test]
     fn every_set_and_vote_of_seven_members_agrees_with_the_rule(rule in rules(7)) {
         let (expression, table) = (rule.build(), table(&rule, 7));

@@ -184,6 +184,7 @@ fn dozen_members_are_checked_at_compile_time() {
     const { assert!(TWELVE.always_shares(&TWELVE, 3).is_err()) }
 }
 
+#[slow]
 #[test]
 fn what_takes_too_long_is_refused_not_guessed() {
     let large = Silent(Majority::new(MemberSet::first(64)));

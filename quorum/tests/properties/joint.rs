@@ -92,6 +92,7 @@ fn outcome_agrees_with_the_model_for_all_votes_of_up_to_four_members() {
     }
 }
 
+#[slow]
 #[test]
 fn committed_agrees_with_the_model_for_all_values_of_up_to_four_members() {
     for (incoming, outgoing) in all_changes(4) {

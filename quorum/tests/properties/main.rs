@@ -1,5 +1,8 @@
 //! Checks the crate against naive reference models.
 
+#[macro_use]
+extern crate test_tiers;
+
 mod agreement;
 mod analysis;
 mod expression;

@@ -35,6 +35,7 @@ fn spread(world: &World, count: impl Fn(u64) -> usize) -> usize {
     counts.iter().max().unwrap() - counts.iter().min().unwrap()
 }
 
+#[slow]
 #[test]
 fn groups_and_leaders_are_spread_over_32_hosts_and_any_host_creates_them() {
     let mut world = World::new(32);
@@ -196,6 +197,7 @@ fn a_wiped_host_gets_its_groups_back_and_founds_none_again() {
     assert!(matches!(world.block_on(read), Err(Error::Unavailable(_))));
 }
 
+#[slow]
 #[test]
 fn hosts_that_were_started_without_their_disks_lose_nothing_when_those_are_back() {
     let mut world = World::new(5);
@@ -262,6 +264,7 @@ fn groups_run_and_restart_without_the_catalog() {
     assert_eq!(world.block_on(call), Err(Error::Unknown));
 }
 
+#[slow]
 #[test]
 fn a_dead_host_is_replaced_and_a_new_one_gets_its_share() {
     let (mut world, names) = (World::new(3), names(12));

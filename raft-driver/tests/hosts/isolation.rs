@@ -51,6 +51,7 @@ fn a_group_whose_calls_fill_the_hosts_queue_leaves_room_for_those_of_others() {
     assert_eq!(world.block_on(calls.remove(0)), Ok(0));
 }
 
+#[slow]
 #[test]
 fn large_snapshots_on_a_slow_link_delay_no_other_group() {
     let (mut world, large) = (World::new(4), names(6));
@@ -84,6 +85,7 @@ fn large_snapshots_on_a_slow_link_delay_no_other_group() {
     assert_eq!(world.group(4, "small").status().term, 1);
 }
 
+#[slow]
 #[test]
 fn every_group_commits_its_longest_command_although_the_budget_holds_none() {
     let (mut world, names) = (World::with(3, 0, |it| it.memory_bytes_max(0)), names(12));

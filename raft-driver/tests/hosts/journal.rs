@@ -29,6 +29,7 @@ fn an_installed_snapshot_replaces_only_the_log_of_its_own_group() {
     }
 }
 
+#[slow]
 #[test]
 fn idle_and_stopped_groups_do_not_keep_the_journal_from_shrinking() {
     let mut world = World::new(1);
@@ -68,6 +69,7 @@ fn a_member_that_lags_is_served_from_records_that_were_moved() {
     assert_eq!(counters.snapshots_installed, 0);
 }
 
+#[slow]
 #[test]
 fn the_logs_that_a_lagging_host_needs_are_bounded_together() {
     let mut world = World::new(3);
@@ -82,6 +84,7 @@ fn the_logs_that_a_lagging_host_needs_are_bounded_together() {
     (names.iter()).for_each(|name| world.assert_holds(3, name, 1..=20));
 }
 
+#[slow]
 #[test]
 fn a_power_cut_at_each_write_of_a_drop_loses_nothing() {
     let mut has_dropped = false;
@@ -122,6 +125,7 @@ fn a_power_cut_at_each_write_of_a_drop_loses_nothing() {
     assert!(has_dropped);
 }
 
+#[slow]
 #[test]
 fn writes_to_many_groups_share_their_syncs() {
     let mut world = World::new(3);

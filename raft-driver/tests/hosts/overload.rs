@@ -67,6 +67,7 @@ fn too_many_groups_that_woke_at_once_held_elections_and_never_slept_again() {
     }
 }
 
+#[slow]
 #[test]
 fn a_restart_of_all_hosts_elects_each_first_member_once_however_slow_they_are() {
     let mut world = asleep();
@@ -83,6 +84,7 @@ fn a_restart_of_all_hosts_elects_each_first_member_once_however_slow_they_are() 
     }
 }
 
+#[slow]
 #[test]
 fn a_slow_host_that_has_ended_slows_no_failover() {
     let mut world = asleep();
@@ -97,6 +99,7 @@ fn a_slow_host_that_has_ended_slows_no_failover() {
     assert!(world.elapsed() - began < 2 * SECOND);
 }
 
+#[slow]
 #[test]
 fn deadlines_and_the_clocks_of_commands_are_not_slowed() {
     let mut world = asleep();

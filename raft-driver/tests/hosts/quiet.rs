@@ -55,6 +55,7 @@ fn idle_groups_send_nothing_write_nothing_and_stay_ready() {
     assert_eq!(world.group(1, "g0").status().term, 1);
 }
 
+#[slow]
 #[test]
 fn quiet_groups_fail_over_together_when_their_leaders_host_falls_silent() {
     let (mut world, names) = asleep(40);
@@ -63,6 +64,7 @@ fn quiet_groups_fail_over_together_when_their_leaders_host_falls_silent() {
     (names.iter()).for_each(|name| world.assert_holds(3, name, 1..=1));
 }
 
+#[slow]
 #[test]
 fn evidence_of_an_ended_process_fails_all_groups_over_at_once_with_shared_syncs() {
     let (mut world, _) = asleep(40);

@@ -199,6 +199,7 @@ fn the_catalog_gets_its_member_back_when_a_drain_ends() {
     world.create(&["a"], &Placement::on(&[3]));
 }
 
+#[slow]
 #[test]
 fn the_limits_for_commands_and_states_do_not_stop_the_catalog() {
     let settings = SETTINGS.command_bytes_max(8).window_bytes(16 << 10);

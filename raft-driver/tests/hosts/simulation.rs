@@ -408,6 +408,7 @@ fn run(seed: u64, is_traced: bool) -> BTreeMap<&'static str, u64> {
     run.coverage
 }
 
+#[slow]
 #[test]
 fn hosts_keep_their_invariants_under_faults() {
     let variable = |name| {
@@ -421,7 +422,7 @@ fn hosts_keep_their_invariants_under_faults() {
     let mut reached = BTreeSet::new();
     let seeds = variable("FIRST_SEED").unwrap_or(0)..variable("SEEDS").unwrap_or(SEEDS);
     for seed in harness::soak::seeds(seeds) {
-        let replay = "cargo test -p raft-driver --test all hosts_keep -- --nocapture";
+        let replay = "cargo test-all -p raft-driver --test all hosts_keep -- --nocapture";
         let coverage =
             catch_unwind(|| run(seed, false)).unwrap_or_else(|_| panic!("SEED={seed} {replay}"));
         reached.extend(coverage.into_iter().filter(|it| it.1 > 0).map(|it| it.0));

@@ -19,6 +19,7 @@ fn builder(root: &Path, id: u64) -> Builder {
     with_kinds(builder.settings(PATIENT), &Arc::default())
 }
 
+#[slow]
 #[test]
 fn a_host_is_replaced_under_load_and_nothing_is_lost() {
     let (root, all, names) = (tempfile::tempdir().unwrap(), addresses(4), names(6));
@@ -103,6 +104,7 @@ fn threads_that_hang_in_states_are_replaced_and_a_destroyed_state_loses_its_dire
     assert!(!directory.exists());
 }
 
+#[slow]
 #[test]
 fn an_older_copy_of_a_directory_stops_its_host_and_no_node_takes_it() {
     let (root, all) = (tempfile::tempdir().unwrap(), addresses(2));

@@ -14,6 +14,7 @@ use super::cluster::{
 use crate::common::wait_for;
 
 /// The limits are those that commit a278bbd8 reports.
+#[slow]
 #[test]
 fn the_longest_command_fits_at_every_member_over_tcp_and_udp() {
     type Start = fn(&Cluster, u64) -> std::io::Result<Member<Store>>;
@@ -153,6 +154,7 @@ fn a_panic_in_a_closure_is_a_failure() {
     }
 }
 
+#[slow]
 #[test]
 fn a_restart_whose_apply_panics_says_so_and_loses_nothing() {
     #[derive(Clone, Default)]

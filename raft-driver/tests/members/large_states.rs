@@ -36,6 +36,7 @@ fn log_was_dropped_for_a_snapshot_that_the_state_cannot_load() {
     assert_eq!(keys(&cluster.start::<Refusing>(1)), before);
 }
 
+#[slow]
 #[test]
 fn snapshots_were_as_frequent_for_a_large_state_as_for_a_small_one() {
     let cluster = Cluster::new(1);
@@ -72,6 +73,7 @@ fn restart_read_the_snapshot_128_bytes_at_a_time() {
     assert_eq!(keys(&member), written);
 }
 
+#[slow]
 #[test]
 fn newcomer_began_again_whenever_the_leader_saved_a_snapshot() {
     static LOADS: AtomicU32 = AtomicU32::new(0);

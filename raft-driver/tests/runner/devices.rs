@@ -77,6 +77,7 @@ fn have_applied(nodes: &[Node], count: u32) -> bool {
 }
 
 /// The host's datagrams pass unchanged between loopback sockets and a plain socket on the hub.
+#[slow]
 #[tokio::test]
 async fn host_joins_boards_that_run_on_embassy_net() {
     const PORT: u16 = 7000;
@@ -165,6 +166,7 @@ fn boards_on_can<const FRAME: usize>() {
     assert!(bus.contests > 0 && bus.error_frames > 0 && bus.duplicates > 0);
 }
 
+#[slow]
 #[test]
 fn boards_agree_on_a_noisy_can_bus_through_power_cuts() {
     boards_on_can::<8>();
@@ -219,6 +221,7 @@ impl Air {
     }
 }
 
+#[slow]
 #[test]
 fn board_that_waits_on_lora_keeps_to_one_percent_and_then_joins() {
     // With the default timeout, it is the link that has to hold the board back.

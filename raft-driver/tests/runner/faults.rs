@@ -10,6 +10,7 @@ use raft_driver::runner::{Error, Event};
 use super::sim::{Sim, each_seed, until};
 use super::states::{Narrow, New, Old, command};
 
+#[slow]
 #[test]
 fn loss_power_cuts_and_a_rolling_update_lose_and_double_nothing() {
     let (mut tears, mut acknowledged, mut reads) = (0, 0, 0);
@@ -57,6 +58,7 @@ fn loss_power_cuts_and_a_rolling_update_lose_and_double_nothing() {
 
 /// The whole group loses power when the victim does. Once a command has only reached the victim and
 /// one other board, that other board stays off. So it must be on the victim's flash.
+#[slow]
 #[test]
 fn power_cut_at_every_word_and_page_loses_nothing() {
     let kinds = Tear::all(Kind::Ecc);
@@ -95,6 +97,7 @@ fn power_cut_at_every_word_and_page_loses_nothing() {
     }
 }
 
+#[slow]
 #[test]
 fn run_can_be_dropped_at_any_point() {
     each_seed(2, |seed| {
@@ -114,6 +117,7 @@ fn run_can_be_dropped_at_any_point() {
     });
 }
 
+#[slow]
 #[test]
 fn command_in_flight_when_run_is_dropped_is_not_submitted_again() {
     let mut unknown = 0;
@@ -156,6 +160,7 @@ fn old_firmware_reports_a_new_snapshot_and_catches_up_after_its_update() {
     sim.catch_up(node);
 }
 
+#[slow]
 #[test]
 fn unreadable_command_stops_the_node_and_no_snapshot_skips_it() {
     for before in 0..8 {
@@ -180,6 +185,7 @@ fn unreadable_command_stops_the_node_and_no_snapshot_skips_it() {
     }
 }
 
+#[slow]
 #[test]
 fn leader_keeps_its_heartbeats_while_it_erases() {
     let mut sim = Sim::new(1);
@@ -196,6 +202,7 @@ fn leader_keeps_its_heartbeats_while_it_erases() {
 }
 
 /// The fuzz target, on random bytes.
+#[slow]
 #[test]
 fn forged_messages_and_records_cause_no_panic() {
     let (mut commands, mut forgeries, mut stops) = (0, 0, 0);

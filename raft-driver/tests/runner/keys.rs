@@ -76,6 +76,7 @@ fn overheard(sim: &Sim, boards: &[usize], first: usize) -> (usize, usize) {
     (readable.len(), secret.len())
 }
 
+#[slow]
 #[test]
 fn rotation_keeps_the_leader_and_shuts_a_stolen_board_out() {
     each_seed(3, |seed| {
@@ -180,6 +181,7 @@ fn later_firmware_skips_the_mark_and_can_rotate_again() {
 }
 
 /// All boards lose power with the one that stores the mark.
+#[slow]
 #[test]
 fn power_cut_at_every_word_of_a_retirement_loses_nothing_and_a_reported_one_holds() {
     let (kinds, mut cuts) = (Tear::all(Kind::Ecc), 0);

@@ -40,6 +40,7 @@ fn founder_took_the_initial_members_from_the_seeds_of_its_restart() {
 }
 
 /// The seeds vary which board dies, which one is asked, and whether the group is quiescent.
+#[slow]
 #[test]
 fn dead_board_is_removed_at_any_member_and_replaced_under_another_id() {
     each_seed(12, |seed| {
@@ -85,6 +86,7 @@ fn board_removes_itself_and_stays_out_until_it_is_erased() {
     }
 }
 
+#[slow]
 #[test]
 fn another_board_can_go_as_soon_as_an_erased_one_is_a_voter() {
     each_seed(6, |seed| {

@@ -147,6 +147,7 @@ fn boards_of_node_move_one_by_one_with_what_the_old_majority_acknowledged_meanwh
 }
 
 /// The last two commands are only on the victim and on a board that stays off.
+#[slow]
 #[test]
 fn power_cut_at_every_word_of_a_migration_loses_nothing() {
     let (kinds, mut cuts) = (Tear::all(Kind::Plain), 0);

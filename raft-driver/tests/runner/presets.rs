@@ -192,6 +192,7 @@ fn check(name: &str, medium: Medium, boards: usize) -> ([f64; 2], Vec<f64>) {
     check_row(name, medium, boards, preset(medium, boards))
 }
 
+#[slow]
 #[test]
 fn five_boards_take_3_percent_of_can_at_250_kbit_and_fail_over_in_3_seconds() {
     let ([share, _], failovers) = check("`can`, 250 kbit/s", Medium::Can(250_000), 5);
@@ -199,6 +200,7 @@ fn five_boards_take_3_percent_of_can_at_250_kbit_and_fail_over_in_3_seconds() {
     assert!(share <= 3.0 && failovers[8] <= 3.0);
 }
 
+#[slow]
 #[test]
 fn other_wired_presets_match_the_table() {
     for (kilobits, boards) in [(125, 5), (500, 3), (1000, 5)] {
@@ -208,6 +210,7 @@ fn other_wired_presets_match_the_table() {
     check("`ethernet`, 10 Mbit/s", Medium::Ethernet, 3);
 }
 
+#[slow]
 #[test]
 fn idle_boards_take_1_percent_of_802_15_4() {
     for boards in [3, 5] {
@@ -215,6 +218,7 @@ fn idle_boards_take_1_percent_of_802_15_4() {
     }
 }
 
+#[slow]
 #[test]
 fn idle_leader_on_lora_leaves_half_of_its_duty_cycle() {
     for factor in [Sf7, Sf9, Sf12] {
@@ -246,6 +250,7 @@ fn group_forms_on_the_slowest_can_bus_with_the_frame_timeout_of_its_preset() {
     });
 }
 
+#[slow]
 #[test]
 fn lost_frames_cost_a_group_on_802_15_4_neither_its_leader_nor_its_short_frames() {
     let mut group = Group::form(1, Medium::Ieee802154, 3, Preset::ieee802154(3));
@@ -255,6 +260,7 @@ fn lost_frames_cost_a_group_on_802_15_4_neither_its_leader_nor_its_short_frames(
     assert_eq!(group.nodes[0].status().unwrap().term, before);
 }
 
+#[slow]
 #[test]
 fn stickiness_of_the_founder_kept_new_timers_from_taking_effect_in_an_update() {
     let (medium, fast, slow) = (

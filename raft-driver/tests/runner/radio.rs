@@ -45,6 +45,7 @@ fn boards_that_wait_for_a_peer_keep_to_a_duty_cycle_of_one_percent() {
 }
 
 /// It asks each peer twice per heartbeat interval, which here is 500 airtimes.
+#[slow]
 #[test]
 fn member_that_restarts_alone_keeps_to_a_duty_cycle_of_one_percent() {
     for factor in FACTORS {

@@ -29,6 +29,7 @@ fn power_cycle(sim: &mut Sim) -> [Handle<'static, Old>; 3] {
 }
 
 /// The old board's frames are also what it sends and receives if it is switched on again.
+#[slow]
 #[test]
 fn frames_of_the_old_board_stopped_its_replacement_for_good() {
     let mut outnumbered = 0;

@@ -86,6 +86,7 @@ fn restarts_wore_down_the_check_for_an_older_copy_of_the_flash() {
     }
 }
 
+#[slow]
 #[test]
 fn copy_that_was_over_a_thousand_starts_old_passed_for_an_erased_flash() {
     let mut sim = Sim::new(1);
@@ -187,6 +188,7 @@ fn group_that_was_restored_as_a_whole_repeated_its_nonces() {
     assert_no_nonce_repeats(&sim);
 }
 
+#[slow]
 #[test]
 fn erased_board_rejoins_and_repeats_no_nonce() {
     each_seed(6, |seed| {

@@ -129,6 +129,7 @@ impl Site<32, 1024> for Group {
     }
 }
 
+#[slow]
 #[test]
 fn service_technician_loses_no_command_and_stops_no_healthy_board() {
     let mut reached = Reached::new();

@@ -66,6 +66,7 @@ fn wait_until_updated(sim: &mut Sim, nodes: &[Node]) {
     }
 }
 
+#[slow]
 #[test]
 fn old_format_is_written_until_every_board_has_confirmed_its_update() {
     each_seed(3, |seed| {

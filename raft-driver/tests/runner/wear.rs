@@ -96,6 +96,7 @@ fn check<const WORD: usize, const BYTES: usize, const WINDOW: usize>(
     compare(1, sizes.erases(0, STARTS));
 }
 
+#[slow]
 #[test]
 fn erases_are_within_half_of_the_formula() {
     assert!(PAGE.contains(FORMULA));

@@ -128,6 +128,7 @@ fn a_backup_has_no_deadline_once_it_is_frozen_and_ends_with_the_node() {
     assert!(files(cluster.site.root.path(), "unfinished").is_empty());
 }
 
+#[slow]
 #[test]
 fn a_bad_backup_is_refused_and_the_directory_stays_usable() {
     let cluster = Cluster::switched(1);

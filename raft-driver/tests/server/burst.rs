@@ -19,8 +19,8 @@ impl InMemory for Numbers {
     }
 }
 
+#[slow]
 #[test]
-#[ignore = "slow"]
 fn a_burst_at_a_follower_that_falls_behind_a_snapshot_is_applied_at_most_once() {
     let settings = Settings::new()
         .call_timeout(Duration::from_secs(600))

@@ -183,6 +183,7 @@ fn the_longest_command_is_the_same_at_every_member() {
     }
 }
 
+#[slow]
 #[test]
 fn a_follower_takes_commands_of_4_mib_by_default() {
     let settings = raft_driver::server::Settings::new().call_timeout(Duration::from_secs(60));
@@ -199,6 +200,7 @@ fn a_follower_takes_commands_of_4_mib_by_default() {
     cluster.assert_holds(1..=1);
 }
 
+#[slow]
 #[test]
 fn callers_at_followers_see_no_error_when_the_leader_dies() {
     let mut cluster = Cluster::tcp(3);

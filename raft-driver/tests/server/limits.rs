@@ -98,6 +98,7 @@ fn grow_to_the_limit<const IS_SIZED: bool>() {
     put(&mut cluster, 0).unwrap();
 }
 
+#[slow]
 #[test]
 fn above_its_limit_a_state_takes_only_commands_that_free_space() {
     grow_to_the_limit::<true>();
@@ -116,6 +117,7 @@ fn idempotency_keys_above_the_limit_never_expired() {
 }
 
 /// The steps of `docs/operations.md`.
+#[slow]
 #[test]
 fn full_disks_are_cured_by_room_for_a_majority_and_a_deletion() {
     const DISK_BYTES: u64 = 2 << 20;
@@ -147,6 +149,7 @@ fn full_disks_are_cured_by_room_for_a_majority_and_a_deletion() {
     assert_eq!(cluster.assert_converged_by(|map| map.0.len()), 1);
 }
 
+#[slow]
 #[test]
 fn the_log_for_a_lagging_member_grew_far_beyond_the_state() {
     let settings = Settings::new().snapshot_log_bytes_min(4 << 20);

@@ -13,6 +13,7 @@ fn waits(reason: Waiting) -> impl Fn(&Status) -> bool {
     move |status| status.waiting.as_ref() == Some(&reason)
 }
 
+#[slow]
 #[test]
 fn members_are_added_promoted_demoted_and_removed_at_a_follower_under_load() {
     let mut cluster = Cluster::tcp(3);

@@ -222,6 +222,7 @@ fn a_new_member_gets_a_snapshot_that_is_made_on_demand() {
     cluster.assert_holds(1..=5);
 }
 
+#[slow]
 #[test]
 fn a_backup_is_restored_into_an_empty_state() {
     let mut cluster = with_checkpoints();

@@ -196,6 +196,7 @@ fn a_restored_node_that_lost_its_disk_founded_a_second_cluster() {
     }
 }
 
+#[slow]
 #[test]
 fn a_restore_of_a_running_clusters_own_backup_founded_a_second_cluster() {
     for site in [Site::tcp(), Site::switched()] {

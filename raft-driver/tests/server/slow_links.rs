@@ -97,6 +97,7 @@ fn forwarded_commands_were_repeated_while_they_were_on_their_way() {
     });
 }
 
+#[slow]
 #[test]
 fn a_member_catches_up_over_a_slow_link_with_one_copy_of_the_log() {
     Trial::check(900_000, |trial, [leader, follower, _], slow_down| {

@@ -106,6 +106,7 @@ fn changed_waits_for_more_than_indexes_and_fails_after_the_stop() {
     );
 }
 
+#[slow]
 #[test]
 fn a_slow_reader_is_told_how_many_events_it_has_missed() {
     let site = Site::switched().with(SETTINGS.snapshot_log_bytes_min(0));

@@ -66,6 +66,7 @@ fn verify<S: InMemory>(cluster: &mut Cluster<S>, id: u64) -> Verification {
     cluster.block_on(cluster.handle(id).verify()).unwrap()
 }
 
+#[slow]
 #[test]
 fn a_member_that_differs_from_a_majority_stops_until_it_is_emptied() {
     for odd in 1..=3 {
@@ -131,6 +132,7 @@ fn a_restart_of_the_differing_member_cleared_the_alarm() {
     }
 }
 
+#[slow]
 #[test]
 fn a_slow_digest_is_awaited_and_a_dead_member_is_not() {
     let mut cluster = filled(5, |_| exact(0));

@@ -88,6 +88,7 @@ fn start<S: StateMachine + Default>(site: &Site, id: u64) -> io::Result<Handle<S
     }
 }
 
+#[slow]
 #[test]
 fn a_rolling_upgrade_reads_old_snapshots_and_reports_the_common_version() {
     let site = Site::switched();

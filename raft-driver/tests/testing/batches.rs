@@ -198,6 +198,7 @@ fn a_batch_ends_at_its_bound_in_bytes() {
     assert_eq!(node.batches(), [&[1, 2, 3][..], &[4]]);
 }
 
+#[slow]
 #[test]
 fn a_batch_that_fails_or_breaks_a_rule_stops_the_node_and_gives_no_answer() {
     for (habit, text) in [

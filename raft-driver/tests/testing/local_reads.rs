@@ -77,6 +77,7 @@ fn a_watch_looks_at_once_and_after_commands_and_has_no_deadline() {
     assert_eq!(cluster.block_on(watch), Ok(4));
 }
 
+#[slow]
 #[test]
 fn a_watch_fails_when_its_node_is_cut_off_hangs_or_stops() {
     for id in 1..=3 {

@@ -32,6 +32,7 @@ const THE_HEAD_IS_REPLACED: [&[Wish]; 3] = [
     &[Wish::Write(3)],
 ];
 
+#[slow]
 #[test]
 fn an_old_primary_is_fenced_in_every_state_of_small_models() {
     let removes = |index| [Wish::Change(Step::Remove(member(index)))];

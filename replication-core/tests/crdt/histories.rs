@@ -159,8 +159,8 @@ fn every_history<S: Subject>(changes: usize, kinds: u8) -> usize {
     count
 }
 
+#[long]
 #[test]
-#[ignore = "cargo xtask slow-tests"]
 fn joins_match_the_model_in_every_short_history() {
     let counts = [
         every_history::<GrowCounter<3>>(4, 2),

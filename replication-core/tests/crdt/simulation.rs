@@ -282,21 +282,25 @@ impl Process for Peer {
     }
 }
 
+#[slow]
 #[test]
 fn replicas_converge_in_simulation() {
     crate::support::simulate::<Peer, Checker>(100);
 }
 
+#[slow]
 #[test]
 fn each_replica_invariant_detects_its_fault_alone() {
     crate::support::faults::<Peer, Checker>(&[]);
 }
 
+#[slow]
 #[test]
 fn replicas_meet_each_hazard_as_declared() {
     crate::support::hazards::<Peer, Checker>("CRDTs and reconciliation", 20);
 }
 
+#[slow]
 #[test]
 fn replicas_that_lost_changes_converge_and_show_no_invented_stock() {
     for only in ["real-stock", "ends"].map(Some) {

@@ -1,5 +1,8 @@
 //! End-to-end tests with real processes. They make no assertions on timing.
 
+#[macro_use]
+extern crate test_tiers;
+
 mod unwanted_traffic;
 
 use core::net::SocketAddr;
@@ -58,6 +61,7 @@ async fn fill(cluster: &Cluster, id: u16, value: &str) {
     }
 }
 
+#[slow]
 #[test]
 fn values_survive_who_dies_who_joins_and_who_leaves() {
     run(async |mut cluster| {
@@ -104,6 +108,7 @@ fn values_survive_who_dies_who_joins_and_who_leaves() {
     });
 }
 
+#[slow]
 #[test]
 fn deleted_keys_stay_deleted_when_a_node_comes_back() {
     run(async |mut cluster| {
@@ -299,6 +304,7 @@ fn of_two_nodes_with_one_number_one_ends_and_names_both_addresses() {
     });
 }
 
+#[slow]
 #[test]
 fn demonstration_reads_no_wrong_value() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_cache"));

@@ -6,9 +6,9 @@ use crate::support::{
 };
 
 for_both! {
-    a_group_whose_addresses_have_all_changed_goes_on;
-    a_node_that_has_moved_is_found_by_the_others;
-    nodes_announce_other_addresses_than_those_they_listen_at;
+    #[slow] a_group_whose_addresses_have_all_changed_goes_on;
+    #[slow] a_node_that_has_moved_is_found_by_the_others;
+    #[slow] nodes_announce_other_addresses_than_those_they_listen_at;
 }
 
 /// Gives a node other addresses, which it is told when it starts.

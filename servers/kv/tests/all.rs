@@ -1,5 +1,8 @@
 //! All tests of the server, in one program.
 
+#[macro_use]
+extern crate test_tiers;
+
 mod addresses;
 mod backup;
 mod bad_input;

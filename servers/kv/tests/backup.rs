@@ -10,7 +10,7 @@ use crate::support::{
 };
 
 for_both! {
-    a_backup_has_all_that_was_acknowledged_before_and_founds_another_group;
+    #[slow] a_backup_has_all_that_was_acknowledged_before_and_founds_another_group;
 }
 
 /// Runs a command that has to succeed, and returns what it prints.

@@ -97,6 +97,7 @@ fn ports_in_use_and_addresses_that_expose_a_node_are_refused() {
     assert!(!open.directory.exists());
 }
 
+#[slow]
 #[test]
 fn a_group_that_cannot_be_joined_leaves_no_directory_behind() {
     let root = tempfile::tempdir().unwrap();
@@ -233,6 +234,7 @@ fn strangers_on_either_port_are_sent_away_and_the_node_goes_on() {
     assert_eq!(node.connect().call(&["SET", "still", "here"]), "+OK");
 }
 
+#[slow]
 #[test]
 fn a_password_keeps_strangers_out_and_lets_nodes_join() {
     let root = tempfile::tempdir().unwrap();

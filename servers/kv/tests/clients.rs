@@ -184,6 +184,7 @@ fn overlap(holds: &[Hold]) -> Option<[Hold; 2]> {
     pairs.find(|[(_, until), (from, _)]| from < until)
 }
 
+#[slow]
 #[test]
 fn two_holders_of_one_lock_are_noticed() {
     let holds = holds("held a 5 9\nheld a 1 5\nheld a 7 6\nheld b 8 9\nn1: killed\nheld b 1 9\n");

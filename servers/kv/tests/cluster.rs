@@ -19,7 +19,7 @@ use crate::support::{Client, Node, PROGRAM, ask_leader, for_both, wait_for};
 const KEYS: usize = 60;
 
 for_both! {
-    a_group_grows_into_a_cluster_and_shrinks_again;
+    #[slow] a_group_grows_into_a_cluster_and_shrinks_again;
 }
 
 /// A group of one node, in a folder of its own.
@@ -150,6 +150,7 @@ fn a_group_grows_into_a_cluster_and_shrinks_again(protocol: &str) {
     assert_eq!(cluster(&b, "status").matches(" 8192 ").count(), 2);
 }
 
+#[slow]
 #[test]
 fn mistakes_are_refused_with_advice() {
     let root = tempfile::tempdir().unwrap();
@@ -166,6 +167,7 @@ fn mistakes_are_refused_with_advice() {
     assert_refused(&a, "backup --to a", "already exists");
 }
 
+#[slow]
 #[test]
 fn a_plan_outlives_its_command_and_ends_with_stop() {
     let root = tempfile::tempdir().unwrap();

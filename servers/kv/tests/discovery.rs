@@ -5,9 +5,9 @@ use crate::subscribers::{hear, subscribe};
 use crate::support::{ask_leader, for_both, leader, stable_trio, trio, wait_for};
 
 for_both! {
-    sentinel_clients_follow_a_transfer;
-    wait_counts_the_followers_that_hold_a_write;
-    subscribers_of_a_node_without_a_leader_are_sent_away;
+    #[slow] sentinel_clients_follow_a_transfer;
+    #[slow] wait_counts_the_followers_that_hold_a_write;
+    #[slow] subscribers_of_a_node_without_a_leader_are_sent_away;
 }
 
 fn sentinel_clients_follow_a_transfer(protocol: &str) {

@@ -8,13 +8,13 @@ use crate::stored::has_snapshot;
 use crate::support::{Node, ask_leader, for_both, leader, trio, wait_for};
 
 for_both! {
-    #[cfg(target_os = "linux")] a_lone_set_writes_one_block_on_each_node;
-    lone_writes_do_not_grow_the_journal_without_bound;
-    the_reserve_of_a_full_disk_is_kept_for_deletions;
-    a_node_on_its_reserve_that_is_elected_again_hands_over_again;
-    deletions_on_a_full_disk_free_space_without_a_further_write;
-    a_write_in_place_that_finds_the_disk_full_is_repeated;
-    a_torn_last_batch_is_dropped_and_logged;
+    #[cfg(target_os = "linux")] #[slow] a_lone_set_writes_one_block_on_each_node;
+    #[slow] lone_writes_do_not_grow_the_journal_without_bound;
+    #[slow] the_reserve_of_a_full_disk_is_kept_for_deletions;
+    #[slow] a_node_on_its_reserve_that_is_elected_again_hands_over_again;
+    #[slow] deletions_on_a_full_disk_free_space_without_a_further_write;
+    #[slow] a_write_in_place_that_finds_the_disk_full_is_repeated;
+    #[slow] a_torn_last_batch_is_dropped_and_logged;
 }
 
 const BLOCK_BYTES: u64 = 4096;

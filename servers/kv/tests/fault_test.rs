@@ -11,7 +11,7 @@ use proof_kit::{Random, random::Stream};
 use crate::support::{PROGRAM, for_both, run};
 
 for_both! {
-    a_read_that_is_old_is_found;
+    #[slow] a_read_that_is_old_is_found;
 }
 
 fn a_read_that_is_old_is_found(protocol: &str) {
@@ -69,6 +69,7 @@ fn histories_are_checked_outside_the_workers_of_the_runtime() {
 }
 
 /// The group adds the node, but `kv join` fails. With Paxos, an election follows the addition.
+#[slow]
 #[tokio::test]
 async fn a_join_that_an_election_left_uncertain_ended_the_run() {
     let root = tempfile::tempdir().unwrap();

@@ -8,9 +8,9 @@ use crate::support::{
 };
 
 for_both! {
-    a_follower_answers_as_the_leader_does;
-    connections_outlive_transfers_and_a_shutdown;
-    a_lost_answer_is_uncertain_and_the_connection_goes_on;
+    #[slow] a_follower_answers_as_the_leader_does;
+    #[slow] connections_outlive_transfers_and_a_shutdown;
+    #[slow] a_lost_answer_is_uncertain_and_the_connection_goes_on;
 }
 
 /// Runs a test on three forwarding nodes, as [`with_new_trio`] does.
@@ -36,17 +36,30 @@ fn readers(node: &Node) -> usize {
         .count()
 }
 
-/// Compares the replies of [`talk`] up to the first that is a refusal on either side.
+/// Compares the replies of [`talk`] with the expected ones, up to the first refusal.
 #[track_caller]
-fn expect_same(replies: &str, expected: &str) -> Option<()> {
-    let mut pairs = replies.split("; ").zip(expected.split("; "));
-    if let Some(pair) = pairs.find(|(reply, expected)| reply != expected) {
-        for reply in <[&str; 2]>::from(pair) {
-            // An election aborts a transaction that watches a key.
-            accepted(reply.to_owned()).filter(|reply| reply != "*-1" && reply != "_")?;
-        }
+fn expect_each(replies: &str, expected: &str) -> Option<()> {
+    for (reply, expected) in replies.split("; ").zip(expected.split("; ")) {
+        expect(reply, expected)?;
     }
     assert_eq!(replies, expected);
+    Some(())
+}
+
+/// Compares two nodes' replies to `requests`, up to the first that is a refusal at either node.
+#[track_caller]
+fn expect_same(requests: &str, forwarded: &str, direct: &str) -> Option<()> {
+    let pairs = forwarded.split("; ").zip(direct.split("; "));
+    let mut answered = pairs.zip(requests.split("; "));
+    if let Some((pair, request)) = answered.find(|((one, other), _)| one != other) {
+        // An election aborts a transaction that watches a key.
+        let may_abort = request == "EXEC" && requests.contains("WATCH ");
+        let is_aborted = |reply: &String| may_abort && (reply == "*-1" || reply == "_");
+        for reply in <[&str; 2]>::from(pair) {
+            accepted(reply.to_owned()).filter(|reply| !is_aborted(reply))?;
+        }
+    }
+    assert_eq!(forwarded, direct, "{requests}");
     Some(())
 }
 
@@ -101,8 +114,10 @@ fn a_follower_answers_as_the_leader_does(protocol: &str) {
                 client.call(&["HELLO", version]);
                 pipelines.map(|requests| talk(&mut client, requests))
             });
-            expect_same(&forwarded.join("; "), &direct.join("; "))?;
-            expect_same(&forwarded[7], "-MOVED 1 a:1; $2 11")?;
+            for (index, requests) in pipelines.iter().enumerate() {
+                expect_same(requests, &forwarded[index], &direct[index])?;
+            }
+            expect_each(&forwarded[7], "-MOVED 1 a:1; $2 11")?;
         }
 
         // More than any buffer holds, in both directions, before the client reads.
@@ -126,6 +141,8 @@ fn a_follower_answers_as_the_leader_does(protocol: &str) {
         let twice = talk(&mut client, "CLIENT SETINFO LIB-NAME kv-forward; DBSIZE");
         // After an election this node may lead, and then answers itself.
         if !twice.starts_with("+OK; -MOVED ") {
+            let size = ask_leader(nodes, &["DBSIZE"]);
+            expect_each(&twice, &format!("+OK; {size}"))?;
             eprintln!("forwarded twice, unless there was an election: {twice}");
             return None;
         }
@@ -140,7 +157,7 @@ fn connections_outlive_transfers_and_a_shutdown(protocol: &str) {
         let mut clients = Vec::new();
         for node in &*nodes {
             let [mut queuing, mut watching] = [(); 2].map(|()| node.connect());
-            expect_same(&talk(&mut queuing, "MULTI; INCR n"), "+OK; +QUEUED")?;
+            expect_each(&talk(&mut queuing, "MULTI; INCR n"), "+OK; +QUEUED")?;
             expect(&talk(&mut watching, "WATCH w"), "+OK")?;
             let tail = block(node, &nodes[0], "XREAD BLOCK 0 STREAMS quiet $")?;
             clients.push([queuing, watching, tail, block(node, &nodes[0], consume)?]);
@@ -155,9 +172,7 @@ fn connections_outlive_transfers_and_a_shutdown(protocol: &str) {
         {
             expect(&queuing.call(&["EXEC"]), &format!(":{count}"))?;
             let replies = talk(&mut watching, "MULTI; INCR n; EXEC");
-            for (reply, expected) in replies.split("; ").zip(["+OK", "+QUEUED", "*-1"]) {
-                expect(reply, expected)?;
-            }
+            expect_each(&replies, "+OK; +QUEUED; *-1")?;
             let (skipping, job) = (tail.answer(), accepted(consumer.answer())?);
             assert!(skipping.starts_with("-TRYAGAIN "), "{skipping}");
             assert!(job.ends_with("do\nthis"), "{job}");
@@ -200,6 +215,7 @@ fn a_lost_answer_is_uncertain_and_the_connection_goes_on(protocol: &str) {
     });
 }
 
+#[slow]
 #[test]
 fn a_scan_that_moves_to_another_leader_skips_no_key() {
     with_group("raft", |nodes, elections| {

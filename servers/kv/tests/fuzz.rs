@@ -37,6 +37,7 @@ fn run(name: &str, target: fn(&[u8]) -> bool) {
 
 macro_rules! targets {
     ($($name:ident)*) => {$(
+        #[slow]
         #[test]
         fn $name() {
             run(stringify!($name), fuzz::$name);

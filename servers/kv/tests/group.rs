@@ -11,13 +11,13 @@ use crate::support::{
 };
 
 for_both! {
-    three_processes_agree_and_survive_their_leader_and_a_restart;
-    values_that_are_large_for_the_window_go_on;
-    a_full_window_is_compacted_and_a_newcomer_is_sent_the_snapshot;
-    a_leader_that_was_asleep_does_not_answer_with_old_values;
-    a_removed_node_is_forgotten_and_may_come_back_as_a_new_one;
-    a_full_disk_stops_acknowledgements_until_there_is_room;
-    a_leader_whose_disk_is_full_hands_over;
+    #[slow] three_processes_agree_and_survive_their_leader_and_a_restart;
+    #[slow] values_that_are_large_for_the_window_go_on;
+    #[slow] a_full_window_is_compacted_and_a_newcomer_is_sent_the_snapshot;
+    #[slow] a_leader_that_was_asleep_does_not_answer_with_old_values;
+    #[slow] a_removed_node_is_forgotten_and_may_come_back_as_a_new_one;
+    #[slow] a_full_disk_stops_acknowledgements_until_there_is_room;
+    #[slow] a_leader_whose_disk_is_full_hands_over;
 }
 
 /// Reads a key from one node alone until it has that value.
@@ -329,6 +329,7 @@ fn a_full_disk_stops_acknowledgements_until_there_is_room(protocol: &str) {
     assert_eq!(client.call(&["DBSIZE"]), ":3");
 }
 
+#[slow]
 #[test]
 fn a_node_may_join_before_the_member_it_asks_listens() {
     let root = tempfile::tempdir().unwrap();

@@ -8,14 +8,14 @@ use crate::stored::{pack, unpack};
 use crate::support::{Node, ask_leader, for_both, form_group, leader, run, wait_for};
 
 for_both! {
-    snapshots_cost_in_proportion_to_the_writes;
-    writes_restarts_and_a_catch_up_need_no_snapshot;
-    kills_amid_cuts_and_snapshots_lose_no_write_and_repeat_none;
-    the_log_is_kept_for_a_member_that_catches_up_within_a_limit;
-    a_member_gets_a_snapshot_if_the_log_cannot_be_read;
+    #[slow] snapshots_cost_in_proportion_to_the_writes;
+    #[slow] writes_restarts_and_a_catch_up_need_no_snapshot;
+    #[slow] kills_amid_cuts_and_snapshots_lose_no_write_and_repeat_none;
+    #[slow] the_log_is_kept_for_a_member_that_catches_up_within_a_limit;
+    #[slow] a_member_gets_a_snapshot_if_the_log_cannot_be_read;
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    a_catch_up_and_a_restart_never_hold_two_maps;
-    a_stored_log_with_cuts_opens_whole_but_not_without_its_snapshot;
+    #[slow] a_catch_up_and_a_restart_never_hold_two_maps;
+    #[slow] a_stored_log_with_cuts_opens_whole_but_not_without_its_snapshot;
     #[ignore = "writes a fixture"] logs_with_cuts_are_written;
 }
 
@@ -169,6 +169,7 @@ fn writes_restarts_and_a_catch_up_need_no_snapshot(protocol: &str) {
     assert_eq!(received(&nodes[away]), before);
 }
 
+#[slow]
 #[test]
 fn paxos_changes_its_members_without_a_snapshot() {
     let root = tempfile::tempdir().unwrap();
@@ -348,6 +349,7 @@ fn node_with_cuts(protocol: &str, root: &Path) -> Vec<Node> {
     nodes
 }
 
+#[slow]
 #[test]
 fn only_the_last_window_has_to_fit_a_smaller_one() {
     let root = tempfile::tempdir().unwrap();
@@ -362,6 +364,7 @@ fn only_the_last_window_has_to_fit_a_smaller_one() {
     check(&nodes[0], 0..36);
 }
 
+#[slow]
 #[test]
 fn recovery_keeps_the_log_before_the_window() {
     let root = tempfile::tempdir().unwrap();

@@ -11,13 +11,13 @@ use crate::support::{
 };
 
 for_both! {
-    a_copy_of_a_running_member_stops_and_the_original_stays;
-    a_node_on_the_directory_of_another_group_stops;
-    a_wiped_founder_acknowledges_nothing_and_stops;
-    a_new_group_waits_only_at_its_first_start;
-    a_restored_group_is_not_stopped_by_the_old_members;
-    a_restore_at_the_address_of_a_running_group_founds_no_second_group;
-    a_restored_node_that_is_wiped_and_restored_again_founds_no_second_group;
+    #[slow] a_copy_of_a_running_member_stops_and_the_original_stays;
+    #[slow] a_node_on_the_directory_of_another_group_stops;
+    #[slow] a_wiped_founder_acknowledges_nothing_and_stops;
+    #[slow] a_new_group_waits_only_at_its_first_start;
+    #[slow] a_restored_group_is_not_stopped_by_the_old_members;
+    #[slow] a_restore_at_the_address_of_a_running_group_founds_no_second_group;
+    #[slow] a_restored_node_that_is_wiped_and_restored_again_founds_no_second_group;
 }
 
 #[track_caller]
@@ -266,6 +266,7 @@ fn a_restored_node_that_is_wiped_and_restored_again_founds_no_second_group(proto
     assert!(said.contains("run `kv join"), "{said}");
 }
 
+#[slow]
 #[test]
 fn a_recovered_group_is_not_stopped_by_the_old_members() {
     let root = tempfile::tempdir().unwrap();

@@ -23,6 +23,7 @@ fn holds(node: &Node, key: &str, value: &str) {
     });
 }
 
+#[slow]
 #[test]
 fn a_survivor_goes_on_with_what_it_holds() {
     let root = tempfile::tempdir().unwrap();
@@ -78,6 +79,7 @@ fn a_survivor_goes_on_with_what_it_holds() {
 }
 
 /// A lost node may be replaced by adding the new one first.
+#[slow]
 #[test]
 fn a_group_grows_although_a_voter_has_never_greeted_its_leader() {
     let root = tempfile::tempdir().unwrap();
@@ -89,6 +91,7 @@ fn a_group_grows_although_a_voter_has_never_greeted_its_leader() {
 }
 
 /// The leader lets no more wait for its commit than the smallest window takes. The other writes go on after the commit.
+#[slow]
 #[test]
 fn writes_that_wait_for_a_smaller_window_go_on_without_a_snapshot() {
     let root = tempfile::tempdir().unwrap();

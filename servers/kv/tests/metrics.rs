@@ -51,6 +51,7 @@ fn node(root: &Path, id: u64) -> (Node, SocketAddr) {
     (node, metrics)
 }
 
+#[slow]
 #[test]
 fn three_nodes_are_ready_once_they_have_caught_up_and_not_without_a_leader() {
     let root = tempfile::tempdir().unwrap();
@@ -176,6 +177,7 @@ fn requests_that_make_no_sense_are_answered_and_do_no_harm() {
     node.end();
 }
 
+#[slow]
 #[test]
 fn silent_connections_make_room_for_a_scrape_and_time_out() {
     let root = tempfile::tempdir().unwrap();

@@ -135,6 +135,7 @@ fn a_slot_that_leaves_and_returns_touches_its_absent_watched_keys_and_is_news() 
     );
 }
 
+#[slow]
 #[test]
 fn a_slot_that_grows_during_a_snapshot_is_scanned_in_small_steps_and_moves_whole() {
     let (mut maps, value) = (Maps::new(), "v".repeat(300));
@@ -164,6 +165,7 @@ fn a_slot_that_grows_during_a_snapshot_is_scanned_in_small_steps_and_moves_whole
     assert!(after == before && maps.stores[0].thaw());
 }
 
+#[slow]
 #[test]
 fn plans_move_in_batches_can_be_paused_and_skip_a_large_slot() {
     let mut maps = Maps::new();

@@ -11,8 +11,8 @@ use crate::support::{
 };
 
 for_both! {
-    a_node_from_the_past_ends_and_nothing_acknowledged_is_lost;
-    a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure;
+    #[slow] a_node_from_the_past_ends_and_nothing_acknowledged_is_lost;
+    #[slow] a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure;
 }
 
 /// Waits until `other` has met the second start of `node`.
@@ -140,6 +140,7 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
     }
 }
 
+#[slow]
 #[test]
 fn a_node_whose_log_contradicts_the_leader_s_says_so_once() {
     let root = tempfile::tempdir().unwrap();
@@ -168,6 +169,7 @@ fn a_node_whose_log_contradicts_the_leader_s_says_so_once() {
     );
 }
 
+#[slow]
 #[test]
 fn a_node_that_is_cut_off_says_so_once_and_a_file_gets_no_colours() {
     let root = tempfile::tempdir().unwrap();

@@ -2,7 +2,7 @@
 
 use crate::support::{Client, Node, for_both};
 
-for_both! { whoever_reads_late_gets_all_answers_and_long_requests_are_taken; }
+for_both! { #[slow] whoever_reads_late_gets_all_answers_and_long_requests_are_taken; }
 
 /// More than the sockets and a megabyte hold.
 const COUNT: usize = 300_000;

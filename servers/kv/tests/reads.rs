@@ -11,9 +11,9 @@ use crate::support::{
 };
 
 for_both! {
-    a_leader_with_a_lease_asks_nobody_and_one_without_does;
-    reads_by_lease_are_right_across_changes_of_leader;
-    no_read_is_older_than_what_was_acknowledged_before_it_while_leaders_change_all_the_time;
+    #[slow] a_leader_with_a_lease_asks_nobody_and_one_without_does;
+    #[slow] reads_by_lease_are_right_across_changes_of_leader;
+    #[slow] no_read_is_older_than_what_was_acknowledged_before_it_while_leaders_change_all_the_time;
 }
 
 fn leased(protocol: &str, root: &Path) -> Vec<Node> {

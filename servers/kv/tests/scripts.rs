@@ -5,9 +5,9 @@ use std::thread;
 use crate::support::{Client, Node, for_both, leader, trio, wait_for};
 
 for_both! {
-    scripts_on_one_key_lose_nothing_and_keep_the_order_of_a_pipeline;
-    followers_get_the_writes_of_a_script_and_run_only_those_that_read;
-    a_script_that_is_ended_changes_nothing;
+    #[slow] scripts_on_one_key_lose_nothing_and_keep_the_order_of_a_pipeline;
+    #[slow] followers_get_the_writes_of_a_script_and_run_only_those_that_read;
+    #[slow] a_script_that_is_ended_changes_nothing;
 }
 
 const DOUBLE: &str =

@@ -124,6 +124,7 @@ fn shift(source: &Node, target: &Node) {
     finish(source);
 }
 
+#[slow]
 #[test]
 fn keys_of_two_slots_hold_up_create_and_are_refused_by_a_shard() {
     let root = tempfile::tempdir().unwrap();
@@ -174,6 +175,7 @@ fn keys_of_two_slots_hold_up_create_and_are_refused_by_a_shard() {
     assert_eq!(node.field("shard_slots").unwrap(), "16384");
 }
 
+#[slow]
 #[test]
 fn a_shard_of_another_cluster_and_a_group_with_keys_are_refused() {
     let root = tempfile::tempdir().unwrap();
@@ -211,6 +213,7 @@ fn a_shard_of_another_cluster_and_a_group_with_keys_are_refused() {
 }
 
 /// redis#13122: a large hash makes the leader step down.
+#[slow]
 #[test]
 fn a_large_hash_moves_only_on_request_and_in_pieces_between_other_requests() {
     let root = tempfile::tempdir().unwrap();

@@ -7,9 +7,9 @@ use crate::support::{
 };
 
 for_both! {
-    what_was_taken_is_answered_and_kept;
+    #[slow] what_was_taken_is_answered_and_kept;
     a_leader_that_ends_hands_over_and_nobody_waits_for_an_election;
-    who_cannot_be_answered_is_told_so_in_time;
+    #[slow] who_cannot_be_answered_is_told_so_in_time;
 }
 
 /// Waits for the end of the process, and returns its exit code.
@@ -120,6 +120,7 @@ fn who_cannot_be_answered_is_told_so_in_time(protocol: &str) {
     drop(deaf);
 }
 
+#[slow]
 #[test]
 fn a_second_signal_ends_at_once() {
     let root = tempfile::tempdir().unwrap();

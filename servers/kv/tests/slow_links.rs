@@ -5,7 +5,7 @@ use harness::slow_link::SlowLink;
 use crate::support::{Node, expect, for_both, form_group, free_addresses, leader, wait_for};
 
 for_both! {
-    heartbeats_waited_behind_long_values_until_the_leader_was_replaced;
+    #[slow] heartbeats_waited_behind_long_values_until_the_leader_was_replaced;
 }
 
 const VALUE_BYTES: usize = 900_000;

@@ -9,8 +9,8 @@ use crate::support::{
 };
 
 for_both! {
-    the_table_shows_who_lags_who_is_gone_and_who_was_removed;
-    leadership_is_transferred_on_request;
+    #[slow] the_table_shows_who_lags_who_is_gone_and_who_was_removed;
+    #[slow] leadership_is_transferred_on_request;
 }
 
 /// No timeout of either protocol is shorter.

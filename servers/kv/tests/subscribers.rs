@@ -6,10 +6,10 @@ use crate::support::{
 };
 
 for_both! {
-    a_watcher_goes_on_at_another_node_and_misses_nothing;
-    a_watcher_is_told_when_the_history_does_not_reach_so_far;
-    a_key_that_expires_is_told_of_without_a_write;
-    a_node_that_starts_does_not_publish_its_log_again;
+    #[slow] a_watcher_goes_on_at_another_node_and_misses_nothing;
+    #[slow] a_watcher_is_told_when_the_history_does_not_reach_so_far;
+    #[slow] a_key_that_expires_is_told_of_without_a_write;
+    #[slow] a_node_that_starts_does_not_publish_its_log_again;
 }
 
 /// Lets the leader answer a request that may be repeated.
@@ -160,6 +160,7 @@ fn a_node_that_starts_does_not_publish_its_log_again(protocol: &str) {
     assert_eq!(listener.answer(), "message\nnews\nnew");
 }
 
+#[slow]
 #[test]
 fn a_subscriber_that_does_not_read_is_cut_off_and_the_others_go_on() {
     let root = tempfile::tempdir().unwrap();
@@ -180,6 +181,7 @@ fn a_subscriber_that_does_not_read_is_cut_off_and_the_others_go_on() {
     assert_eq!(client.call(&["PUBSUB", "NUMPAT"]), ":0");
 }
 
+#[slow]
 #[test]
 fn a_node_without_its_group_does_not_keep_subscribers_waiting_for_ever() {
     let root = tempfile::tempdir().unwrap();
@@ -196,6 +198,7 @@ fn a_node_without_its_group_does_not_keep_subscribers_waiting_for_ever() {
     assert!((1.0..2_000.0).contains(&turns), "{turns} turns");
 }
 
+#[slow]
 #[test]
 fn a_request_that_takes_many_turns_confirms_each_name_once() {
     let root = tempfile::tempdir().unwrap();
@@ -212,6 +215,7 @@ fn a_request_that_takes_many_turns_confirms_each_name_once() {
     assert_eq!(client.call(&["PING"]), "pong\n");
 }
 
+#[slow]
 #[test]
 fn a_watcher_without_a_place_is_refused_and_one_of_another_group_has_missed_something() {
     let root = tempfile::tempdir().unwrap();
@@ -224,6 +228,7 @@ fn a_watcher_without_a_place_is_refused_and_one_of_another_group_has_missed_some
     assert_eq!(hear(&mut watcher).1, "key missed");
 }
 
+#[slow]
 #[test]
 fn a_history_longer_than_a_subscribers_buffer_comes_in_parts() {
     let root = tempfile::tempdir().unwrap();
@@ -247,6 +252,7 @@ fn a_history_longer_than_a_subscribers_buffer_comes_in_parts() {
     assert_eq!(hear(&mut watcher).1, "k set");
 }
 
+#[slow]
 #[test]
 fn the_subscriptions_of_one_client_take_at_most_32_mib() {
     let root = tempfile::tempdir().unwrap();

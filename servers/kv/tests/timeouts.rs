@@ -8,7 +8,7 @@ use crate::support::{
 };
 
 for_both! {
-    a_long_timeout_outlasts_a_pause_and_still_replaces_a_hung_leader;
+    #[slow] a_long_timeout_outlasts_a_pause_and_still_replaces_a_hung_leader;
 }
 
 fn a_long_timeout_outlasts_a_pause_and_still_replaces_a_hung_leader(protocol: &str) {
@@ -29,6 +29,7 @@ fn a_long_timeout_outlasts_a_pause_and_still_replaces_a_hung_leader(protocol: &s
     assert_eq!(ask_leader(&nodes[1..], &["GET", "a"]), "2");
 }
 
+#[slow]
 #[test]
 fn a_timeout_out_of_range_is_refused() {
     for timeout in ["499", "4001", "2s"] {

@@ -110,6 +110,7 @@ fn wait_for_line(node: &Node, expected: &str) {
     panic!("no {expected:?} in {log}");
 }
 
+#[slow]
 #[test]
 fn nodes_of_one_authority_agree_and_clients_see_who_they_are() {
     let root = tempfile::tempdir().unwrap();
@@ -221,6 +222,7 @@ fn tell(address: SocketAddr, bytes: &[u8]) -> String {
     String::from_utf8_lossy(&answer).into_owned()
 }
 
+#[slow]
 #[test]
 fn certificates_that_are_of_no_use_are_refused_at_the_start() {
     let root = tempfile::tempdir().unwrap();
@@ -323,6 +325,7 @@ fn failure(node: &Node, connector: &TlsConnector) -> String {
     read.unwrap_err().to_string()
 }
 
+#[slow]
 #[test]
 fn a_peer_has_to_prove_by_certificate_which_node_it_is() {
     let root = tempfile::tempdir().unwrap();

@@ -16,7 +16,7 @@ for_both! {
     unwatch_outside_a_transaction_forgets_the_keys;
     a_transaction_goes_to_the_leader_and_reaches_everybody;
     a_lock_comes_with_a_number_that_only_grows;
-    transfers_between_accounts_keep_their_sum_while_leaders_are_killed;
+    #[slow] transfers_between_accounts_keep_their_sum_while_leaders_are_killed;
 }
 
 /// Sends all of them at once, as client libraries do.

@@ -15,8 +15,8 @@ use resp::reply::Reply;
 use crate::support::{Client, Node, for_both, wait_for};
 
 for_both! {
-    hashes_and_streams_answer_as_in_redis_alone_and_in_a_transaction;
-    a_change_to_a_watched_collection_stops_a_transaction;
+    #[slow] hashes_and_streams_answer_as_in_redis_alone_and_in_a_transaction;
+    #[slow] a_change_to_a_watched_collection_stops_a_transaction;
 }
 
 /// Requests and their replies.

@@ -27,7 +27,7 @@ use crate::support::{
 };
 
 for_both! {
-    a_member_that_reads_less_holds_back_new_entries_and_is_sent_none;
+    #[slow] a_member_that_reads_less_holds_back_new_entries_and_is_sent_none;
     #[ignore = "cargo xtask upgrade"] nodes_are_replaced_one_after_the_other_while_writes_go_on;
     #[ignore = "cargo xtask upgrade"] nothing_is_written_that_a_member_cannot_read;
     #[ignore = "cargo xtask upgrade"] a_member_that_went_back_too_late_is_sent_nothing_by_those_that_restart;

@@ -38,10 +38,10 @@ completes() {
 curl() { command curl --fail --no-progress-meter "$@"; }
 redis-cli() { command redis-cli -e "$@"; }
 
-# Builds nothing: `cargo test` has built the programs and run the tests.
+# Builds nothing: CI has built the programs and run the tests.
 cargo() {
   case $1 in
-    build | test) return ;;
+    build | test | test-all) return ;;
     install) PATH=$PROGRAMS:$PATH; return ;;
     new | add | verify-project) command cargo "$@"; return ;;
     run) ;;

@@ -235,6 +235,7 @@ impl<const IS_LENIENT: bool> Judge<Node> for Stamps<IS_LENIENT> {
     }
 }
 
+#[slow]
 #[test]
 fn restarts_and_hazards() {
     super::check::<Node, Stamps<false>>("`clocks`: `hybrid::Persisted`", 100);

@@ -187,6 +187,7 @@ impl Judge<Node> for Order {
     }
 }
 
+#[slow]
 #[test]
 fn restarts_and_hazards() {
     super::check::<Node, Order>("`clocks`: `lamport::Clock`, `vector::Dense`", 100);

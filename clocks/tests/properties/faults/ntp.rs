@@ -215,6 +215,7 @@ impl Judge<Node> for Truth {
     }
 }
 
+#[slow]
 #[test]
 fn restarts_and_hazards() {
     super::check::<Node, Truth>("`clocks`: NTP client, `bounded::Clock`, `Discipline`", 50);

@@ -298,11 +298,13 @@ impl Judge<Replica> for Writes {
     }
 }
 
+#[slow]
 #[test]
 fn restarts_and_hazards() {
     super::check::<Replica, Writes>("`clocks`: `version::Siblings`", 100);
 }
 
+#[slow]
 #[test]
 fn replicas_diverge_silently_only_without_the_check() {
     let first_silent = |fault| {

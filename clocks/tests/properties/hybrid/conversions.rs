@@ -46,6 +46,7 @@ proptest! {
     }
 }
 
+#[slow]
 #[test]
 fn no_microsecond_of_a_second_overlaps_the_next() {
     let mut before = (0, 0);

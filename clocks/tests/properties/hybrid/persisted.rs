@@ -166,6 +166,7 @@ fn drop_error<E>(refused: Refused<E>) -> Refused<()> {
 }
 
 /// Bounded model checking of all orders of steps, with a crash possible between any two.
+#[slow]
 #[test]
 fn persist_before_promise() {
     let mut steps = vec![
@@ -186,6 +187,7 @@ fn persist_before_promise() {
 }
 
 /// The same, with readings so far apart that the bound is lowered.
+#[slow]
 #[test]
 fn lowered_bound_covers_every_issued_timestamp() {
     let mut steps = vec![Step::ReachStorage, Step::Report, Step::Abandon, Step::Crash];

@@ -49,6 +49,7 @@ const STACK: &str = "CLOCKS_TEST_STACK";
 const BY_TURNS: &str = "CLOCKS_TEST_BY_TURNS";
 
 /// A recursive implementation would let other members decide how much stack it needs.
+#[slow]
 #[test]
 fn depth_needs_no_recursion() {
     if let Ok(stack) = env::var(STACK) {
@@ -231,6 +232,7 @@ fn churn(asked: usize) -> usize {
 }
 
 /// Ids fragment if a random member takes over.
+#[slow]
 #[test]
 fn churn_fragments_ids_unless_the_best_member_is_chosen() {
     assert_eq!([8, 3, 1].map(churn), [8, 21, 50]);

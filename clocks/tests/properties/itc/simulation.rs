@@ -227,6 +227,8 @@ fn run<const LEAVES: usize>(steps: &[Step]) -> Group<LEAVES> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(cases!(256)))]
+
     #[test]
     fn order_of_stamps_is_order_of_known_events(steps in steps(60)) {
         prop_assert_eq!(run::<64>(&steps).refused, 0);
@@ -263,6 +265,7 @@ proptest! {
 }
 
 /// Every sequence of steps among up to three members.
+#[slow]
 #[test]
 fn every_short_history_is_ordered() {
     fn explore(group: &Group<8>, steps_left: usize) {

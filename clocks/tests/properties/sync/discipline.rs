@@ -188,6 +188,7 @@ fn drift_is_learnt_from_estimates_that_come_rarely() {
 }
 
 /// The small corrections of frequent estimates must not be rounded away.
+#[slow]
 #[test]
 fn estimates_that_come_often_are_followed() {
     let mut discipline = Discipline::new(Config {

@@ -141,6 +141,7 @@ proptest! {
 }
 
 /// All runs of six steps with two replicas and a client that remembers its last read.
+#[slow]
 #[test]
 fn every_short_run_of_two_replicas_agrees() {
     fn explore(cluster: &Cluster, steps_left: u8) {

@@ -46,6 +46,7 @@ fn line<P: Policy<u8>>(name: &str, policy: impl Fn(u64) -> P) -> String {
     )
 }
 
+#[slow]
 #[test]
 fn documented_table_matches_the_simulation() {
     let nodes = Highest((0..10).collect());

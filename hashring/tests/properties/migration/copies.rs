@@ -169,6 +169,7 @@ fn where_a_rule_finds_no_other_zone_there_are_fewer_copies() {
     }
 }
 
+#[slow]
 #[test]
 fn no_acknowledged_write_is_lost_while_copies_move() {
     no_acknowledged_write_is_lost::<3>();

@@ -76,6 +76,8 @@ fn point() -> impl Strategy<Value = Point<u8>> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(cases!(256)))]
+
     #[test]
     fn table_agrees_with_the_model_after_any_changes(
         start in vec(point(), 1..24),

@@ -113,6 +113,7 @@ fn p90_peak(nodes: u32, points: u16, sets: u32) -> f64 {
     peaks[peaks.len() * 9 / 10]
 }
 
+#[slow]
 #[test]
 fn table_of_points_is_true() {
     for (nodes, points, with_160) in [(3, 320, 1.12), (10, 640, 1.18), (100, 1024, 1.25)] {

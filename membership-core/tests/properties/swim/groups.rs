@@ -26,8 +26,8 @@ fn crash_is_noticed_by_all_and_nobody_else_is_accused() {
 
 /// With a thousand members, all detect a crash well within two rounds, and 10 % loss causes no
 /// false positive.
+#[long]
 #[test]
-#[ignore = "cargo xtask slow-tests"]
 fn thousand_members_notice_a_crash() {
     let mut world = group::<1_000>(1_000, 100, 1);
     world.run(Duration::from_secs(20));

@@ -148,6 +148,7 @@ fn the_wait_for_a_fast_quorum_ends_after_a_corrected_clock() {
     assert_eq!(group.hosts[0].machine.counters().slow_commits, 1);
 }
 
+#[slow]
 #[test]
 fn round_trips_of_many_timeouts_slow_the_group_but_do_not_stop_it() {
     for round_trip in [6, 20] {

@@ -108,6 +108,7 @@ impl Drop for Replay {
     }
 }
 
+#[slow]
 #[test]
 fn progress() {
     let shapes = shapes();

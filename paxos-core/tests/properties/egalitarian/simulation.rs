@@ -190,6 +190,7 @@ fn holds(word: &Word) -> String {
     check(run::<Driver, Invariants>(word, &[]))
 }
 
+#[slow]
 #[test]
 fn invariants_hold_under_faults() {
     let (mut seed, mut events, mut cases) = (0, 0, BTreeMap::new());
@@ -216,6 +217,7 @@ fn invariants_hold_under_faults() {
     }
 }
 
+#[slow]
 #[test]
 fn invariants_hold_under_restarts_and_partitions() {
     holds(&Word::Storms(harness::fault_table::seeds(scaled(50))));
@@ -224,32 +226,38 @@ fn invariants_hold_under_restarts_and_partitions() {
     ));
 }
 
+#[slow]
 #[test]
 fn persist_before_promise() {
     holds(&Word::CrashPoints(harness::fault_table::seeds(scaled(2))));
 }
 
+#[slow]
 #[test]
 fn no_panic_from_input() {
     holds(&Word::Hostile(harness::fault_table::seeds(scaled(100))));
 }
 
+#[slow]
 #[test]
 fn deterministic() {
     check(determinism::check::<Driver, Invariants>(&Seeds::first(10)));
 }
 
+#[slow]
 #[test]
 fn each_invariant_notices_its_fault() {
     holds(&Word::Faults);
 }
 
+#[slow]
 #[test]
 fn members_meet_each_hazard_as_declared() {
     let verdicts = harness::fault_table::verdicts::<Driver, Invariants>(scaled(50));
     harness::fault_table::check(&hazard::rows("`paxos-core`: `Egalitarian`", &verdicts));
 }
 
+#[slow]
 #[test]
 fn drivers_that_queue_serve_all_clients_of_all_members_in_turn() {
     let options = Options {
@@ -352,6 +360,7 @@ fn search(prefix: &str) {
     assert!(report.contains(": all ") && !report.contains("limit"));
 }
 
+#[slow]
 #[test]
 fn small_models_keep_the_invariants_in_every_state() {
     search("quick");

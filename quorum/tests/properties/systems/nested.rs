@@ -98,6 +98,7 @@ fn has_levels(members: &[Member], levels: &[Level], agreeing: MemberSet) -> bool
         >= level.needed as usize
 }
 
+#[slow]
 #[test]
 fn hierarchical_quorums_have_enough_at_each_level() {
     let shapes: [&[u8]; 12] = [
@@ -225,6 +226,7 @@ fn in_rows(places: impl IntoIterator<Item = usize>) -> Vec<MemberSet> {
     rows
 }
 
+#[slow]
 #[test]
 fn grids_and_walls_of_up_to_six_members_are_those_of_the_papers() {
     for count in 1..=6 {
@@ -261,6 +263,7 @@ fn has_path(members: &[Member], place: usize, agreeing: MemberSet) -> bool {
     }
 }
 
+#[slow]
 #[test]
 fn tree_quorums_are_paths_with_subtrees_for_missing_members() {
     for count in 1..=16 {
@@ -304,7 +307,7 @@ fn smallest_quorums_are_as_small_as_promised() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(24))]
+    #![proptest_config(ProptestConfig::with_cases(cases!(24)))]
 
     #[test]
     fn weights_of_up_to_16_members(votes in prop::collection::btree_map(0..64usize, 1..9u32, 1..=16)) {

@@ -73,6 +73,7 @@ fn filled() -> Store {
     store
 }
 
+#[slow]
 #[test]
 fn a_costly_entry_of_an_older_log_takes_place_without_a_reply() {
     let mut store = filled();
@@ -82,6 +83,7 @@ fn a_costly_entry_of_an_older_log_takes_place_without_a_reply() {
     check(&read(&store, "XPENDING s g 1000-999 + 1"), ":271\r\n");
 }
 
+#[slow]
 #[test]
 fn a_costly_entry_changes_nothing_once_budgets_are_enforced_even_after_a_snapshot() {
     let mut store = filled();

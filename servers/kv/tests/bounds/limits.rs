@@ -8,9 +8,9 @@ use crate::metrics::sample;
 use crate::support::{Node, for_both, free_addresses, wait_for};
 
 for_both! {
-    a_costly_request_is_refused_before_the_log_on_every_path;
-    a_write_in_flight_does_not_help_a_transaction_past_its_budget;
-    a_write_before_watch_in_one_pipeline_is_no_conflict;
+    #[slow] a_costly_request_is_refused_before_the_log_on_every_path;
+    #[slow] a_write_in_flight_does_not_help_a_transaction_past_its_budget;
+    #[slow] a_write_before_watch_in_one_pipeline_is_no_conflict;
 }
 
 fn a_costly_request_is_refused_before_the_log_on_every_path(protocol: &str) {
@@ -77,6 +77,7 @@ fn a_write_before_watch_in_one_pipeline_is_no_conflict(protocol: &str) {
     assert_eq!(transact(&mut client, "INCR k", 1), ":2");
 }
 
+#[slow]
 #[test]
 fn the_first_transaction_that_could_be_costly_makes_replicas_check_budgets() {
     let root = tempfile::tempdir().unwrap();
@@ -90,6 +91,7 @@ fn the_first_transaction_that_could_be_costly_makes_replicas_check_budgets() {
     }
 }
 
+#[slow]
 #[test]
 fn waiting_reads_of_all_clients_share_one_room_and_none_is_lost() {
     let root = tempfile::tempdir().unwrap();
@@ -112,6 +114,7 @@ fn waiting_reads_of_all_clients_share_one_room_and_none_is_lost() {
     wait_for("all the room", || (kept() == 0).then_some(()));
 }
 
+#[slow]
 #[test]
 fn a_pipeline_of_costly_requests_lets_the_engine_take_its_turns() {
     let (root, [metrics]) = (tempfile::tempdir().unwrap(), free_addresses());
@@ -128,6 +131,7 @@ fn a_pipeline_of_costly_requests_lets_the_engine_take_its_turns() {
     assert!(turns() >= before + 199.0);
 }
 
+#[slow]
 #[test]
 fn requests_are_taken_up_to_their_limits_and_no_further() {
     let root = tempfile::tempdir().unwrap();
@@ -213,6 +217,7 @@ fn requests_are_taken_up_to_their_limits_and_no_further() {
     check(&say(client, "WATCH x^1000000"), "at most 8388608 bytes");
 }
 
+#[slow]
 #[test]
 fn a_waiting_reader_is_counted_and_follows_rename_and_copy() {
     let root = tempfile::tempdir().unwrap();
@@ -239,6 +244,7 @@ fn a_waiting_reader_is_counted_and_follows_rename_and_copy() {
     }
 }
 
+#[slow]
 #[test]
 fn a_reader_with_a_backlog_beyond_the_budget_gets_a_part_of_it() {
     let root = tempfile::tempdir().unwrap();
@@ -265,6 +271,7 @@ fn a_reader_with_a_backlog_beyond_the_budget_gets_a_part_of_it() {
     }
 }
 
+#[slow]
 #[test]
 fn a_subscriber_whose_pattern_is_too_costly_is_cut_off_and_the_others_hear() {
     let root = tempfile::tempdir().unwrap();

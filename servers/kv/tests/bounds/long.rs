@@ -10,7 +10,7 @@ use super::{check, repeat, request, say, transact};
 use crate::support::{Node, ask_leader, for_both, run, settled_leader, trio_with, wait_for};
 
 for_both! {
-    a_long_string_passes_a_follower_a_small_window_a_restart_and_a_backup;
+    #[slow] a_long_string_passes_a_follower_a_small_window_a_restart_and_a_backup;
 }
 
 fn apply_change(store: &mut Store, change: Change<'_>) -> Outcome {
@@ -29,6 +29,7 @@ pub(super) fn parts(operation: &[u8]) -> [Change<'_>; 3] {
     })
 }
 
+#[slow]
 #[test]
 fn parts_take_place_together_also_across_a_snapshot_and_never_mixed() {
     let texts = ["SET k a^90", "SET k b^90"].map(entry);
@@ -52,6 +53,7 @@ fn parts_take_place_together_also_across_a_snapshot_and_never_mixed() {
 }
 
 /// `DBSIZE` and `KEYS` in a script have no condition that would catch a stale answer later.
+#[slow]
 #[test]
 fn scripts_of_a_new_leader_did_not_wait_for_an_inherited_long_write() {
     let (mut ahead, write) = (Ahead::default(), entry("SET k a^90"));
@@ -60,6 +62,7 @@ fn scripts_of_a_new_leader_did_not_wait_for_an_inherited_long_write() {
     assert!(ahead.is_overloaded());
 }
 
+#[slow]
 #[test]
 fn the_reads_of_a_long_transaction_took_place_later_than_its_writes() {
     let root = tempfile::tempdir().unwrap();
@@ -71,6 +74,7 @@ fn the_reads_of_a_long_transaction_took_place_later_than_its_writes() {
     check(&say(client, "EXEC"), ":9000000");
 }
 
+#[slow]
 #[test]
 fn a_transaction_read_the_clock_once_for_its_ttls_and_again_for_its_reads() {
     let root = tempfile::tempdir().unwrap();
@@ -84,6 +88,7 @@ fn a_transaction_read_the_clock_once_for_its_ttls_and_again_for_its_reads() {
     }
 }
 
+#[slow]
 #[test]
 fn entries_before_the_raise_keep_their_old_results() {
     let mut store = Store::default();
@@ -113,6 +118,7 @@ fn entries_before_the_raise_keep_their_old_results() {
     check(&read(&store, "ZCARD z"), ":670");
 }
 
+#[slow]
 #[test]
 fn a_long_range_is_freed_in_steps_also_under_a_new_name() {
     let mut store = Store::default();
@@ -126,6 +132,7 @@ fn a_long_range_is_freed_in_steps_also_under_a_new_name() {
     assert!(saved(&store) == before);
 }
 
+#[slow]
 #[test]
 fn the_leader_raises_the_bounds_for_the_first_write_that_needs_them() {
     const SCRIPT: &str = "EVAL return%redis.call(unpack(ARGV)) 0";

@@ -4,7 +4,7 @@ use super::{capped, check, number, request, say, transact};
 use crate::metrics::sample;
 use crate::support::{Node, for_both, free_addresses, wait_for};
 
-for_both! { a_full_map_refuses_new_data_before_the_log_and_lets_it_be_removed; }
+for_both! { #[slow] a_full_map_refuses_new_data_before_the_log_and_lets_it_be_removed; }
 
 fn a_full_map_refuses_new_data_before_the_log_and_lets_it_be_removed(protocol: &str) {
     const MAX: usize = 100 * 1024;
@@ -88,12 +88,14 @@ fn a_full_map_refuses_new_data_before_the_log_and_lets_it_be_removed(protocol: &
     assert_eq!(say(client, "SET k v"), "+OK");
 }
 
+#[slow]
 #[test]
 fn the_default_is_half_of_what_the_system_allows() {
     let root = tempfile::tempdir().unwrap();
     assert_eq!(number(&capped(root.path(), 300), "maxmemory"), 150 << 20);
 }
 
+#[slow]
 #[test]
 fn copies_in_flight_long_names_and_new_consumers_do_not_escape_the_limit() {
     let root = tempfile::tempdir().unwrap();

@@ -23,6 +23,7 @@ fn cases() -> impl Iterator<Item = (&'static str, &'static str)> {
     lines.map(|line| (line.split(' ').next().unwrap(), line))
 }
 
+#[slow]
 #[test]
 fn every_command_has_a_worst_case_that_it_understands() {
     for row in commands() {
@@ -96,6 +97,7 @@ fn ways(row: &table::Specification, line: &str) -> Vec<Vec<u8>> {
     ways
 }
 
+#[slow]
 #[test]
 fn no_command_exhausts_a_node() {
     let root = tempfile::tempdir().unwrap();

@@ -17,6 +17,7 @@ const STEPS: [(&str, [bool; 2]); 6] = [
 /// The source is 0, and the target 1.
 const VICTIMS: [&[usize]; 3] = [&[0], &[1], &[0, 1]];
 
+#[slow]
 #[test]
 fn a_move_survives_restarts_at_each_step() {
     kill_at_each_step("raft", 1);

@@ -7,9 +7,9 @@ use crate::forward::talk;
 use crate::support::{Node, Signal, ask_leader, for_both, form_group, leader, signal, wait_for};
 
 for_both! {
-    hung_and_dead_nodes_were_listed_as_healthy;
-    an_empty_node_answered_reads;
-    a_normal_start_join_and_move_logged_warnings;
+    #[slow] hung_and_dead_nodes_were_listed_as_healthy;
+    #[slow] an_empty_node_answered_reads;
+    #[slow] a_normal_start_join_and_move_logged_warnings;
 }
 
 /// Two shards of three nodes. The `kv cluster` commands, which time out if elections go on for

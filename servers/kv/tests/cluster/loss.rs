@@ -20,6 +20,7 @@ fn restore(node: &Node, from: &str, shard: &str) -> Output {
         .unwrap()
 }
 
+#[slow]
 #[test]
 fn a_backup_becomes_another_cluster_with_the_same_keys() {
     let root = tempfile::tempdir().unwrap();
@@ -59,6 +60,7 @@ fn a_backup_becomes_another_cluster_with_the_same_keys() {
     }
 }
 
+#[slow]
 #[test]
 fn a_plain_backup_of_a_shard_becomes_an_unsharded_group() {
     let root = tempfile::tempdir().unwrap();
@@ -91,6 +93,7 @@ fn a_plain_backup_of_a_shard_becomes_an_unsharded_group() {
     }
 }
 
+#[slow]
 #[test]
 fn the_slots_of_a_lost_shard_are_adopted_only_with_consent() {
     let root = tempfile::tempdir().unwrap();
@@ -123,6 +126,7 @@ fn the_slots_of_a_lost_shard_are_adopted_only_with_consent() {
     assert_eq!(count_keys(&a).to_string(), kept);
 }
 
+#[slow]
 #[test]
 fn an_adoption_did_not_say_that_it_takes_a_copy() {
     let root = tempfile::tempdir().unwrap();
@@ -144,6 +148,7 @@ fn an_adoption_did_not_say_that_it_takes_a_copy() {
     assert!(said.contains("slots 8192-16379 are lost"), "{said}");
 }
 
+#[slow]
 #[test]
 fn a_dead_shard_without_slots_is_removed_without_consent() {
     let root = tempfile::tempdir().unwrap();
@@ -155,6 +160,7 @@ fn a_dead_shard_without_slots_is_removed_without_consent() {
     assert_eq!(cluster(&a, "status").lines().count(), 3);
 }
 
+#[slow]
 #[test]
 fn a_recovered_shard_yields_what_it_gave_and_adopts_what_it_forgot() {
     let root = tempfile::tempdir().unwrap();

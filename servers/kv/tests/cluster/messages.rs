@@ -6,7 +6,7 @@ use crate::subscribers::subscribe;
 use crate::support::{Client, Node, Signal, ask_leader, for_both, leader, signal, wait_for};
 
 for_both! {
-    messages_were_lost_when_a_leader_of_either_shard_failed;
+    #[slow] messages_were_lost_when_a_leader_of_either_shard_failed;
 }
 
 fn unite(a: &Node, b: &Node) {
@@ -38,6 +38,7 @@ fn listen(node: &Node, publishers: &[Node]) -> Client {
     })
 }
 
+#[slow]
 #[test]
 fn a_burst_overflowed_the_queue_of_a_slow_shard() {
     let root = tempfile::tempdir().unwrap();
@@ -90,6 +91,7 @@ fn messages_were_lost_when_a_leader_of_either_shard_failed(protocol: &str) {
     });
 }
 
+#[slow]
 #[test]
 fn a_subscriber_that_missed_messages_stayed_connected() {
     let root = tempfile::tempdir().unwrap();
@@ -107,6 +109,7 @@ fn a_subscriber_that_missed_messages_stayed_connected() {
     listen(&b[0], a);
 }
 
+#[slow]
 #[test]
 fn a_restart_lost_the_first_message_silently() {
     let root = tempfile::tempdir().unwrap();

@@ -48,6 +48,7 @@ fn hold(source: &Node, step: &str, target_and_slot: &str) {
     await_field(source, "held", step);
 }
 
+#[slow]
 #[test]
 fn a_quota_counted_encoded_bytes_and_its_refusal_was_retried_for_ever() {
     let root = tempfile::tempdir().unwrap();
@@ -67,6 +68,7 @@ fn a_quota_counted_encoded_bytes_and_its_refusal_was_retried_for_ever() {
     assert_eq!(call(&two, &["ZCARD", "a"]), ":5000");
 }
 
+#[slow]
 #[test]
 fn arriving_keys_count_against_other_moves_and_against_clients() {
     let root = tempfile::tempdir().unwrap();
@@ -88,6 +90,7 @@ fn arriving_keys_count_against_other_moves_and_against_clients() {
     await_field(&three, "slots", A);
 }
 
+#[slow]
 #[test]
 fn a_target_that_died_before_it_heard_the_decision_held_up_all_other_moves() {
     let root = tempfile::tempdir().unwrap();
@@ -109,6 +112,7 @@ fn a_target_that_died_before_it_heard_the_decision_held_up_all_other_moves() {
     cluster(&one, "status");
 }
 
+#[slow]
 #[test]
 fn a_repaired_target_was_reported_until_a_batch_was_complete() {
     let root = tempfile::tempdir().unwrap();
@@ -123,6 +127,7 @@ fn a_repaired_target_was_reported_until_a_batch_was_complete() {
 }
 
 #[cfg(target_os = "linux")]
+#[slow]
 #[test]
 fn a_move_took_three_times_its_size_and_the_default_quota_ignored_the_address_space() {
     const MEBIBYTES: usize = 60;

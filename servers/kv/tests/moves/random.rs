@@ -168,6 +168,7 @@ impl World {
     }
 }
 
+#[slow]
 #[test]
 fn the_invariants_hold() {
     let count = std::env::var("SEEDS").map_or(3, |seeds| seeds.parse().unwrap());
@@ -211,6 +212,7 @@ fn the_invariants_hold() {
     }
 }
 
+#[slow]
 #[test]
 fn each_planted_bug_is_found() {
     for (bug, violation) in [

@@ -5,6 +5,7 @@ use kv::state::store::{PIECE_BYTES_MAX, Store};
 
 use super::maps::{Maps, saved, slot};
 
+#[slow]
 #[test]
 fn a_snapshot_has_the_pieces_as_they_were_sent_before_and_after_they_are_decoded() {
     let mut maps = super::filled();
@@ -75,7 +76,8 @@ fn parked(maps: &mut Maps) {
     assert!(maps.shard(3).holds(slot("b").first) && maps.shard(1).holds(slot("c").first));
 }
 
-#[test]
+// In every tier, because the slow test of planted bugs runs it too.
+#[core::prelude::v1::test]
 fn a_parked_move_that_its_source_forgets_loses_no_key() {
     let mut maps = super::filled();
     let before = saved(maps.store(1));

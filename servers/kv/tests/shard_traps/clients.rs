@@ -8,6 +8,7 @@ use crate::support::{Client, Node, wait_for};
 
 type Shard = [Node; 2];
 
+#[slow]
 #[test]
 fn clients_follow_a_slot_there_and_back() {
     let root = tempfile::tempdir().unwrap();

@@ -8,6 +8,7 @@ use super::{
 use crate::support::{Node, copy_directory, run, wait_for};
 
 /// redis#6339 and valkey#2724.
+#[slow]
 #[test]
 fn a_restart_neither_forgets_a_move_nor_takes_a_given_slot_back() {
     let root = tempfile::tempdir().unwrap();
@@ -33,6 +34,7 @@ fn a_restart_neither_forgets_a_move_nor_takes_a_given_slot_back() {
     check(&target, "DBSIZE", ":0");
 }
 
+#[slow]
 #[test]
 fn a_target_that_is_down_holds_up_no_other_and_only_then_can_be_forgotten() {
     let root = tempfile::tempdir().unwrap();
@@ -81,6 +83,7 @@ fn no_write_slips_in_before_the_log_shows_the_shard(recovered: &Node) {
     });
 }
 
+#[slow]
 #[test]
 fn a_recovered_shard_gives_up_what_it_had_moved_and_lost_slots_need_adoption() {
     let root = tempfile::tempdir().unwrap();

@@ -6,6 +6,7 @@ use super::certificates::Authority;
 use super::{call, found, node};
 use crate::support::{PROGRAM, wait_for};
 
+#[slow]
 #[test]
 fn cluster_commands_use_the_password_and_the_authority() {
     let root = tempfile::tempdir().unwrap();

@@ -11,6 +11,7 @@ fn rewrite(path: &Path, change: impl Fn(&str) -> Vec<u8>) {
     fs::write(path, change(&fs::read_to_string(path).unwrap())).unwrap();
 }
 
+#[slow]
 #[test]
 fn a_byte_order_mark_and_crlf_mean_nothing() {
     let root = tempfile::tempdir().unwrap();
@@ -39,6 +40,7 @@ fn a_byte_order_mark_and_crlf_mean_nothing() {
     assert!(table.contains("led by node 1"), "{output:?}");
 }
 
+#[slow]
 #[test]
 fn a_key_that_is_given_in_place_of_its_file_is_not_quoted() {
     let root = tempfile::tempdir().unwrap();
@@ -51,6 +53,7 @@ fn a_key_that_is_given_in_place_of_its_file_is_not_quoted() {
     harness::secrets::assert_hidden(&said, key.lines().nth(2).unwrap().as_bytes());
 }
 
+#[slow]
 #[test]
 fn utf_16_and_an_encrypted_key_are_named() {
     let root = tempfile::tempdir().unwrap();

@@ -2,6 +2,7 @@
 
 use super::*;
 
+#[slow]
 #[test]
 fn a_follower_forwards_with_tls_and_its_password() {
     let root = tempfile::tempdir().unwrap();

@@ -23,6 +23,7 @@ fn expiry_metric(address: SocketAddr, authority: &Authority) -> Option<u64> {
     Some(value.expect("the gauge").parse().unwrap())
 }
 
+#[slow]
 #[test]
 fn a_bad_renewal_keeps_the_old_certificate_and_no_secret_reaches_the_log() {
     let root = tempfile::tempdir().unwrap();
@@ -67,6 +68,7 @@ fn a_bad_renewal_keeps_the_old_certificate_and_no_secret_reaches_the_log() {
     }
 }
 
+#[slow]
 #[test]
 fn a_new_authority_is_taken_up_by_peers_and_by_forwarding() {
     let root = tempfile::tempdir().unwrap();

@@ -5,6 +5,7 @@ use std::fs;
 use super::{Authority, call, found, node, wait_for_line};
 use crate::support::{Node, wait_for};
 
+#[slow]
 #[test]
 fn only_a_group_with_certificates_of_the_authority_becomes_a_shard() {
     let root = tempfile::tempdir().unwrap();

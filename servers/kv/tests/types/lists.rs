@@ -12,7 +12,7 @@ use super::map::{Map, saved, with_words};
 use super::{pairs, push, say, show};
 use crate::support::{Node, for_both};
 
-for_both! { lists_and_sets_answer_the_same_in_a_transaction_and_in_a_script; }
+for_both! { #[slow] lists_and_sets_answer_the_same_in_a_transaction_and_in_a_script; }
 
 fn talk() -> impl Iterator<Item = (&'static str, &'static str)> {
     pairs(include_str!("lists.txt"))

@@ -335,6 +335,7 @@ fn rough_trimming_goes_by_the_hundred_and_never_too_far() {
     assert_eq!(map.say("XTRIM s MAXLEN ~ 0"), ":150");
 }
 
+#[slow]
 #[test]
 fn one_read_hands_out_a_bounded_batch_and_the_next_one_the_rest() {
     for (count, value, batch) in [(BATCH_LEN_MAX + 1, 1, BATCH_LEN_MAX), (18, 1_000_000, 17)] {

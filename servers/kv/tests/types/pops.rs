@@ -11,10 +11,10 @@ use crate::support::{
 };
 
 for_both! {
-    pops_are_served_by_arrival_and_waiting_costs_no_entry;
-    a_pop_waits_for_its_own_type_however_the_key_comes_to_be;
-    a_key_that_gets_another_type_does_not_fail_a_waiting_pop;
-    a_forwarded_move_outlives_its_leader;
+    #[slow] pops_are_served_by_arrival_and_waiting_costs_no_entry;
+    #[slow] a_pop_waits_for_its_own_type_however_the_key_comes_to_be;
+    #[slow] a_key_that_gets_another_type_does_not_fail_a_waiting_pop;
+    #[slow] a_forwarded_move_outlives_its_leader;
 }
 
 fn wait_for_blocked(client: &mut Client, count: usize) {
@@ -101,6 +101,7 @@ fn raw_waiter(node: &Node) -> TcpStream {
     stream
 }
 
+#[slow]
 #[test]
 fn a_node_that_shuts_down_answers_no_pop_with_null() {
     let root = tempfile::tempdir().unwrap();

@@ -7,7 +7,7 @@ use super::{push, say, wait_until};
 use crate::support::{Client, Node, for_both, is_excuse, leader, trio_with, wait_for};
 
 for_both! {
-    a_queue_loses_nothing_when_its_leader_and_a_consumer_die;
+    #[slow] a_queue_loses_nothing_when_its_leader_and_a_consumer_die;
 }
 
 const JOBS: usize = 60;

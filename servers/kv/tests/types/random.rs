@@ -4,7 +4,7 @@
 //! CI compares checksums of the replies with those that redis-server gave. This shows the requests
 //! whose replies differ, and prints the checksums after a change to one of the `TEMPLATES`:
 //!
-//! `SEEDS=200 cargo test -p kv --test all types::random -- --ignored`
+//! `SEEDS=200 cargo test-all -p kv --test all types::random -- --ignored`
 
 use std::fs;
 
@@ -108,6 +108,7 @@ fn checksums(client: &mut Client) -> [[u32; 4]; 3] {
     })
 }
 
+#[slow]
 #[test]
 fn every_command_of_these_types_is_drawn() {
     let drawn = TEMPLATES
@@ -132,6 +133,7 @@ fn every_command_of_these_types_is_drawn() {
     }
 }
 
+#[slow]
 #[test]
 fn random_commands_get_the_replies_that_redis_gave() {
     let root = tempfile::tempdir().unwrap();

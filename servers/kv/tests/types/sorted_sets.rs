@@ -6,6 +6,7 @@ use kv::store::Store;
 use super::map::{Map, saved};
 use super::random::{TEMPLATES, requests};
 
+#[slow]
 #[test]
 fn after_random_commands_a_replica_a_snapshot_and_an_export_hold_the_same() {
     let (mut map, mut replica) = (Map::default(), Store::default());

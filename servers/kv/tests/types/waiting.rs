@@ -6,8 +6,8 @@ use super::{push, say, show, wait_until};
 use crate::support::{Client, Node, for_both, wait_for};
 
 for_both! {
-    a_reader_waits_for_what_comes_after_its_request;
-    one_entry_goes_to_one_of_many_consumers_and_none_to_one_that_has_gone;
+    #[slow] a_reader_waits_for_what_comes_after_its_request;
+    #[slow] one_entry_goes_to_one_of_many_consumers_and_none_to_one_that_has_gone;
 }
 
 /// A client whose request has arrived: it came in one piece with one that is answered.

@@ -4,6 +4,9 @@
 //! postcard. JSON pins the names of fields and variants, and postcard pins their order and their
 //! encoding. The tests are here so that one checker serves all libraries.
 
+#[macro_use]
+extern crate test_tiers;
+
 mod clocks;
 mod consensus;
 mod coordination;

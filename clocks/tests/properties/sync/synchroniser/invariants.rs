@@ -159,6 +159,7 @@ fn deterministic() {
 }
 
 /// The worst case: 32 servers, each with eight samples, a request due and an event pending.
+#[slow]
 #[test]
 fn bounded_work() {
     let mut machine = Synchroniser::<32>::new(Config::default(), [1, 2]);
