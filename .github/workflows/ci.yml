@@ -23,7 +23,7 @@ jobs:
         # command, such as `upgrade`, which would take the other steps as its arguments.
         include:
           - name: test
-            command: cargo test
+            command: cargo xtask unit
           - name: integration
             command: cargo xtask integration slow-tests counts on-paxos
           - name: text
@@ -37,13 +37,13 @@ jobs:
           - name: manual
             command: cargo xtask clients course c-api ntp playground
           - name: models
-            command: cargo xtask simulate proof loom
+            command: cargo xtask simulate simulate-long proof loom
           - name: firmware
-            command: cargo xtask bare-metal boards templates big-endian
+            command: cargo xtask bare-metal portability boards templates big-endian
           - name: mutation
             command: cargo xtask features mutation
           - name: fuzz
-            command: cargo xtask fuzz
+            command: cargo xtask corpora fuzz
           - name: packages
             command: cargo xtask package release
     uses: ./.github/workflows/linux.yml
@@ -73,10 +73,12 @@ jobs:
           save-if: ${{ github.ref == 'refs/heads/main' }}
       # The package all-features turns on the features of the others.
       - run: >-
-          cargo test --no-fail-fast -p all-features -p raft-driver -p paxos-driver
+          cargo test-all --no-fail-fast -p all-features -p paxos-driver
           -p quorum -p clocks -p hashring -p membership-core -p resilience-core
           -p coordination-core -p replication-core -p raft-core -p paxos-core -p pbft-core
           -p replication-driver -p pbft-driver -p flashlog -p links -p node-io -p proof-kit
+      - run: cargo test-all -p all-features -p raft-driver --lib
+      - run: cargo test-all -p all-features -p raft-driver --doc
       # These tests copy and move whole data directories, which open files prevent on Windows.
       - if: runner.os == 'macOS'
-        run: cargo test -p all-features -p raft-driver --test all
+        run: cargo test-all -p all-features -p raft-driver --test all

@@ -12,6 +12,7 @@ use anyhow::Result;
 use crate::book::blocks;
 use crate::install;
 use crate::tools::{self, Context};
+use crate::unit;
 
 const SCRIPTS: &str = "servers/kv/tests/clients";
 const PYTHON: [&str; 8] = [
@@ -63,7 +64,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         rust,
     ];
 
-    let mut cargo = context.cargo(&["test", "--test", "all"]);
+    let mut cargo = unit::slow_tests(context, "all")?;
     cargo.args(["--", "clients::", "import::", "--ignored", "--nocapture"]);
     cargo.env("KV_VALKEY", &valkey);
     let locks = format!(

@@ -23,6 +23,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail, ensure};
 
 use crate::tools::{self, Context, skip};
+use crate::unit::{self, Tiers};
 use crate::usable;
 use crate::workspace::{self, Package};
 
@@ -110,7 +111,8 @@ fn each_has_a_list(libraries: &[Package], lists: &BTreeSet<String>) -> Result<()
 
 /// Applies the rules of [`usable`] to the rustdoc JSON that this step has already generated.
 fn usable_alone(context: &Context, libraries: &[Package]) -> Result<()> {
-    let mut controls = context.cargo(&["test", "--bins", "usable::", "--", "--ignored"]);
+    let mut controls = unit::optimised(context, Tiers::Slow, &["test", "--bins", "usable::"])?;
+    controls.args(["--", "--ignored"]);
     ensure!(
         !tools::passed_tests(&mut controls)?.is_empty(),
         "no test of the rules ran"

@@ -1,7 +1,7 @@
 //! Counts the instructions and system calls of a write, and compares them with `bench/README.md`.
 //!
-//! The programs are those of `cargo test`, and run under callgrind. Their counts repeat on a busy
-//! machine because [`measure`] leaves nothing to timers, disks or the scheduler.
+//! The programs are those of the optimised build, and run under callgrind. Their counts repeat on a
+//! busy machine because [`measure`] leaves nothing to timers, disks or the scheduler.
 
 mod measure;
 
@@ -41,7 +41,7 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     }
     tools::program("valgrind", "valgrind")?;
     let kv = unit::program(context, "kv")?;
-    let mut cargo = context.cargo(&["test", "--test", "all"]);
+    let mut cargo = unit::slow_tests(context, "all")?;
     let driver = unit::test_programs(&mut cargo, |artifact| {
         (artifact["manifest_path"].as_str())
             .is_some_and(|it| it.ends_with("/raft-driver/Cargo.toml"))

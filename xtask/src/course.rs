@@ -1,7 +1,7 @@
 //! The CI step `course`: it runs every command of the course that is not marked as needing more.
 //!
-//! A remark in parentheses behind a command is that mark. Programs and tests are those that
-//! `cargo test` has built, so cargo's own options, such as `--release`, are left out.
+//! A remark in parentheses behind a command is that mark. Programs and tests are those of
+//! the optimised build, so cargo's own options, such as `--release`, are left out.
 //! The step also runs those [`blocks`] of the manual that need only these programs.
 
 use std::collections::BTreeSet;
@@ -13,6 +13,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::book::blocks;
 use crate::tools::{self, Context, Scratch};
+use crate::unit::{self, Tiers};
 
 const PAGE: &str = "docs/curriculum.md";
 /// The file into which students write the page's block of text.
@@ -36,7 +37,8 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     let scenario = scratch.path().join(SCENARIO);
     let block = page.split("```").find_map(|part| part.strip_prefix("text"));
     fs::write(&scenario, block.context("the course has no scenario")?)?;
-    context.run(&mut context.cargo(&["build", "--bins", "--examples"]))?;
+    let words = ["build", "--bins", "--examples"];
+    context.run(&mut unit::optimised(context, Tiers::Slow, &words)?)?;
     for call in &calls {
         let (mut command, expected) = match call {
             Call::Run(program, arguments) => {
@@ -49,7 +51,11 @@ pub(crate) fn step(context: &Context) -> Result<()> {
             }
             // A filter that matches no test succeeds too.
             Call::Test(target, filter) => {
-                (context.cargo(&["test", "--test", target, filter]), "... ok")
+                let words = ["test", "--test", target, filter];
+                (
+                    unit::optimised(context, Tiers::QuickAndSlow, &words)?,
+                    "... ok",
+                )
             }
         };
         let (success, said) = tools::capture(command.current_dir(&context.root))?;
@@ -103,7 +109,7 @@ fn call(command: &str) -> Option<Call<'_>> {
             .skip_while(move |word| *word != option)
             .skip(1)
     };
-    if cargo.starts_with("cargo test ") {
+    if cargo.starts_with("cargo test ") || cargo.starts_with("cargo test-all ") {
         return Some(Call::Test(
             behind("--test").next()?,
             behind("--test").nth(1)?,

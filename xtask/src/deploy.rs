@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::tools::{self, Context};
-use crate::{files, install, unit};
+use crate::{install, unit};
 
 const PYTHON: [&str; 1] = ["pyyaml==6.0.3"];
 /// It only parses the compose files, which needs no container engine.
@@ -40,8 +40,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         let alternative = format!("put that program at {}", compose.display());
         install::conda(&prefix, &[COMPOSE.into()], &alternative)?;
     }
-    unit::build_programs(context, &["kv", "mesh", "cache"])?;
-    files::build(context)?;
+    unit::build_programs(context, &["kv", "mesh", "cache", "files"])?;
     let mut scenarios = Command::new(python);
     scenarios
         .arg("-B")

@@ -23,11 +23,15 @@ const FLAGS: &str = "--cfg fuzzing -Cpasses=sancov-module \
                      -Cllvm-args=-sanitizer-coverage-trace-compares \
                      -Cllvm-args=-simplifycfg-branch-fold-threshold=0";
 
+/// Replays the corpora without libFuzzer, unoptimised. kv's tests replay its own.
+pub(crate) fn replay(context: &Context) -> Result<()> {
+    let mut cargo = context.cargo(&["test", "--manifest-path", MANIFEST, "--lib", "--test=*"]);
+    context.stream(cargo.env("CARGO_PROFILE_DEV_DEBUG", "false"))
+}
+
 pub(crate) fn step(context: &Context) -> Result<()> {
     // libFuzzer is built from its source.
     tools::program("c++", "g++")?;
-    // Without libFuzzer the programs replay files.
-    context.run(&mut cargo(context, "check", ""))?;
     context.stream(&mut cargo(context, "test", FLAGS))?;
     let targets = targets(&context.root)?;
     ensure!(!targets.is_empty(), "no fuzz targets");

@@ -8,6 +8,7 @@ use anyhow::{Result, ensure};
 use crate::steps;
 use crate::tools::{self, Context, Scratch};
 use crate::unit;
+use crate::workspace;
 
 /// The environment that `cargo clippy -- -Dwarnings` gives to `cargo check`. With it `cargo doc`
 /// finds the crates already checked.
@@ -25,12 +26,17 @@ const RUSTDOC: &str =
 
 pub(crate) fn clippy(context: &Context) -> Result<()> {
     warning_fails_the_check(context)?;
-    let check = |words: &[&str]| cargo(context, &[&["check"], words].concat());
     // `--all-targets` leaves out the test programs that have `test = false`.
     for targets in ["--all-targets", "--test=*"] {
-        context.run(check(&[targets, "--all-features"]).args(selection(context)?))?;
+        let mut check = cargo(context, &["check", "--all-features"]);
+        context.run(check.arg(targets).args(selection(context)?))?;
     }
-    context.run(&mut check(&["-p", "conformance"]))?;
+    Ok(())
+}
+
+/// The configurations that [`clippy`] does not see.
+pub(crate) fn other_configurations(context: &Context) -> Result<()> {
+    let check = |words: &[&str]| cargo(context, &[&["check"], words].concat());
     // With default features. Apart from the core crates, no other crate would differ.
     context.run(&mut check(&["--lib", "-p", "raft-driver", "-p", "device"]))?;
     context.run(check(&["--lib", "--no-default-features"]).args(steps::packages()))?;
@@ -76,11 +82,11 @@ pub(crate) fn doc(context: &Context) -> Result<()> {
     Ok(())
 }
 
-/// The default members and these others, together, so that what they share is checked once.
+/// These members together, so that what they share is checked once.
 fn selection(context: &Context) -> Result<Vec<String>> {
-    let mut selection = crate::workspace::default_selection(context)?;
-    selection.extend(["-p", "files", "-p", "kv-bench"].map(String::from));
-    Ok(selection)
+    let packages = workspace::tested(context)?;
+    let selection = workspace::selection(&packages).chain(["-p", "conformance", "-p", "kv-bench"]);
+    Ok(selection.map(String::from).collect())
 }
 
 /// `cargo` that has clippy check the crates of the workspace.

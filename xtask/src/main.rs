@@ -15,7 +15,6 @@ mod counts;
 mod course;
 mod deny;
 mod deploy;
-mod files;
 mod fuzz;
 mod install;
 mod lints;
@@ -32,8 +31,8 @@ mod proof;
 mod release;
 mod s3_clients;
 mod scripts;
+mod simulate;
 mod size_report;
-mod slow_tests;
 mod soak;
 mod source;
 mod steps;
@@ -340,7 +339,9 @@ mod tests {
 
     /// Users' scripts rely on these names. Their flags are tested where they are parsed.
     const RELEASED: &str = "test fmt style clippy unit doc bare-metal big-endian boards ntp simulate museum loom fuzz \
-         outside campaign ledger mutants on-target upgrade storm clients course promises playground";
+         outside campaign ledger mutants on-target upgrade storm clients course promises playground \
+         checks long integration slow-tests counts on-paxos features files s3-clients mishaps deploy scripts deny \
+         workflows monitoring book bench release templates c-api proof corpus lamps mutate";
 
     #[test]
     fn released_and_shown_names_are_accepted() {

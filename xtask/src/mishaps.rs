@@ -8,11 +8,12 @@ use crate::tools::{self, Context, skip};
 use crate::unit;
 
 /// The harness, and the programs of its columns, which it finds beside itself.
-const PROGRAMS: [&str; 9] = [
+const PROGRAMS: [&str; 10] = [
     "mishaps",
     "mishaps-service",
     "kv",
     "mesh",
+    "files",
     "treasury",
     "service-kv",
     "service-redb",
@@ -55,7 +56,6 @@ fn part_of(hash: &str) -> u16 {
 /// Builds the programs, and returns the harness with these arguments.
 pub(crate) fn command(context: &Context, arguments: &[String]) -> Result<Command> {
     unit::build_programs(context, &PROGRAMS)?;
-    crate::files::build(context)?;
     let mut harness = Command::new(context.target.join("debug").join(PROGRAMS[0]));
     if context.verbose {
         harness.arg("--messages");

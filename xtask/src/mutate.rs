@@ -13,6 +13,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use crate::mutants::{PAGE, install, is_explained};
 use crate::mutation::{Copy, by_test};
 use crate::tools::{self, Context};
+use crate::unit;
 
 const USAGE: &str = "cargo xtask mutate [CRATE]... [--shard I/N] [--list] [--hand-written]";
 
@@ -155,7 +156,8 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
     let mut rows = Vec::new();
     let mut unexplained = 0;
     for subject in arguments.subjects {
-        let mutants = || cargo_mutants(context, &copy, subject);
+        let flags = unit::with_slow_tests(context, subject.name)?;
+        let mutants = || cargo_mutants(context, &copy, subject, &flags);
         let all = list(&mut mutants())?.lines().count() as u64;
         ensure!(all > 0, "{} has no mutants", subject.name);
         let (part, parts) = arguments.shard.unwrap_or((0, all.div_ceil(SAMPLE_MAX)));
@@ -185,7 +187,7 @@ pub(crate) fn main(context: &Context, words: &[String]) -> Result<()> {
     Ok(())
 }
 
-fn cargo_mutants(context: &Context, copy: &Copy, subject: &Subject) -> Command {
+fn cargo_mutants(context: &Context, copy: &Copy, subject: &Subject, flags: &[&str]) -> Command {
     let mut cargo = copy.debug_cargo(context, &["mutants", "--in-place", "--colors=never"]);
     cargo.args(["--package", subject.name, "--all-features", "--no-shuffle"]);
     cargo.args(["--exclude-re", MUTANTS_LEFT_OUT]);
@@ -193,7 +195,8 @@ fn cargo_mutants(context: &Context, copy: &Copy, subject: &Subject) -> Command {
         cargo.arg(format!("--file={}/src/{file}", subject.name));
     }
     cargo.args(FILES_LEFT_OUT.map(|file| format!("--exclude={file}")));
-    cargo.args(subject.tests.iter().map(|it| format!("--cargo-arg={it}")));
+    let tests = subject.tests.iter().chain(flags);
+    cargo.args(tests.map(|it| format!("--cargo-arg={it}")));
     cargo
 }
 

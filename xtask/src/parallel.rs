@@ -28,17 +28,27 @@ const APART: [(&str, &[&str]); 2] = [
     (
         "5",
         &[
-            "clippy", "doc", "promises", "museum", "simulate", "proof", "c-api", "boards",
+            "clippy",
+            "doc",
+            "promises",
+            "museum",
+            "simulate",
+            "simulate-long",
+            "proof",
+            "c-api",
+            "boards",
         ],
     ),
     (
         "15",
         &[
+            "corpora",
             "fuzz",
             "outside",
             "big-endian",
             "loom",
             "templates",
+            "portability",
             "bare-metal",
         ],
     ),

@@ -17,6 +17,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::sysroot::WEB;
 use crate::tools::{self, Context, Scratch};
+use crate::unit;
 
 const HOME: &str = "learn/playground";
 /// What the visitor does.
@@ -157,8 +158,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
         println!("   in a window of {window} node {story}");
         versions = found.to_owned();
     }
-    let words = ["test", "--test", "playground"];
-    let mut cargo = context.cargo(&words);
+    let mut cargo = unit::slow_tests(context, "playground")?;
     cargo.env("PLAYGROUND_VERSIONS", &versions);
     context.run(cargo.args(["--", "--ignored"]))?;
     println!("   and its history equals that of a native build ({versions})");

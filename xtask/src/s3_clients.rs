@@ -8,7 +8,7 @@ use anyhow::Result;
 
 use crate::book::blocks;
 use crate::tools::{self, Context};
-use crate::{files, install, playground};
+use crate::{install, playground, unit};
 
 const PYTHON: [&str; 3] = ["boto3==1.45.8", "botocore==1.45.8", "pyarrow==27.0.0"];
 const NODE: [&str; 3] = [
@@ -30,7 +30,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     // The tests without TLS and the manual use the distribution's rclone, which may be old.
     tools::program("rclone", "rclone")?;
     context.stream(
-        files::test(context)?
+        unit::slow_tests(context, unit::FILES)?
             .args(["clients::", "--", "--ignored"])
             .env("FILES_PYTHON", &python)
             .envs(["FILES_AWS", "FILES_RCLONE"].into_iter().zip(programs))

@@ -14,7 +14,6 @@ use crate::counts;
 use crate::course;
 use crate::deny;
 use crate::deploy;
-use crate::files;
 use crate::fuzz;
 use crate::lints;
 use crate::mishaps;
@@ -25,8 +24,8 @@ use crate::playground;
 use crate::proof;
 use crate::s3_clients;
 use crate::scripts;
+use crate::simulate;
 use crate::size_report;
-use crate::slow_tests;
 use crate::style;
 use crate::sysroot::{self, Sysroot};
 use crate::templates;
@@ -57,8 +56,13 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "clippy",
-        what: "no warnings, without and with all features; node-io for Windows and macOS too",
+        what: "no warnings, with all features",
         run: lints::clippy,
+    },
+    Step {
+        word: "portability",
+        what: "no warnings with fewer features; node-io compiles for Windows and macOS, and no_std code for more CPUs",
+        run: portability,
     },
     Step {
         word: "unit",
@@ -67,13 +71,13 @@ pub(crate) const STEPS: &[Step] = &[
     },
     Step {
         word: "integration",
-        what: "the long test programs of raft-driver, the simulator, kv and mesh, without `slow-tests`",
+        what: "the tests marked `#[slow]`, and those of the examples, the other servers and the tools",
         run: unit::integration,
     },
     Step {
         word: "slow-tests",
-        what: "the slowest tests of the libraries, of the simulator and of kv on Paxos",
-        run: slow_tests::step,
+        what: "the tests marked `#[long]`",
+        run: unit::long,
     },
     Step {
         word: "counts",
@@ -103,7 +107,7 @@ pub(crate) const STEPS: &[Step] = &[
     Step {
         word: "files",
         what: "the tests of the file store",
-        run: files::step,
+        run: unit::files,
     },
     Step {
         word: "s3-clients",
@@ -213,7 +217,12 @@ pub(crate) const STEPS: &[Step] = &[
     Step {
         word: "simulate",
         what: "deterministic simulation and model checking of Raft, Paxos and the driver",
-        run: simulate,
+        run: simulate::short,
+    },
+    Step {
+        word: "simulate-long",
+        what: "the same with more seeds and larger models",
+        run: simulate::long,
     },
     Step {
         word: "proof",
@@ -231,6 +240,11 @@ pub(crate) const STEPS: &[Step] = &[
         run: loom,
     },
     Step {
+        word: "corpora",
+        what: "every fuzz target passes its committed inputs",
+        run: fuzz::replay,
+    },
+    Step {
         word: "fuzz",
         what: "the committed corpora, then some new inputs",
         run: fuzz::step,
@@ -244,8 +258,8 @@ pub(crate) const STEPS: &[Step] = &[
 
 /// The steps that do not fit into the time of `.ci/run`. The workflows and the soak test run them.
 pub(crate) const LONG: &[&str] = &[
+    "portability",
     "slow-tests",
-    "on-paxos",
     "features",
     "s3-clients",
     "clients",
@@ -257,8 +271,7 @@ pub(crate) const LONG: &[&str] = &[
     "big-endian",
     "boards",
     "playground",
-    "simulate",
-    "proof",
+    "simulate-long",
     "museum",
     "fuzz",
     "outside",
@@ -289,31 +302,6 @@ const OTHER_WORKSPACES: [&str; 4] = [
     "fuzz",
 ];
 
-const SIMULATOR_BINARY: &str = "simulator/src/main.rs";
-/// Short runs of the simulator's checks. `soak` runs them for hours.
-const SIMULATE: &[&str] = &[
-    "histories --seeds 10000",
-    "explore --events 1000000 --seconds 600",
-    "crash-points --seeds 6",
-    "topologies",
-    "hostile --inputs 10000000",
-    "linear --histories 200000",
-    "search --all --bound figure-8.terms=3 --bound unsynced.crashes=0 --bound reads.terms=1 \
-     --bound membership.terms=1 --bound leases.members=2 --memory-mib 1024",
-    "paxos",
-    "paxos-histories --seeds 4000",
-    "prove register crash-points",
-    "prove chain crash-points",
-    "prove register hostile",
-    "prove chain hostile",
-    "drivers --seeds 1000",
-    "prove drivers crash-points",
-    "prove drivers hostile",
-];
-/// Words whose last line that begins with `hash` must be the same in two processes. The soak test
-/// also compares a release build with a debug build.
-const DETERMINISM: &str = "determinism --seeds 2000";
-
 /// What threads and interrupt handlers share, in every interleaving.
 const LOOM: &str = "-p raft-core -p clocks -p resilience-core -p transports \
                     --features raft-core/status,clocks/atomic,resilience-core/atomic --test loom_*";
@@ -339,50 +327,60 @@ fn storm(context: &Context) -> Result<()> {
         storm.args(line.split(' '));
         context.stream(storm.env("RUST_LOG", "warn"))?;
     }
-    let mut cargo = context.cargo(&["test", "--test", "all"]);
+    let mut cargo = unit::slow_tests(context, "all")?;
     context.stream(cargo.args(["fault_test::a_write_to_a_frozen_slot", "--", "--ignored"]))
 }
 
 fn bare_metal(context: &Context) -> Result<()> {
     let sysroot = Sysroot::prepare(context)?;
     let _reserved = Sysroot::reserve(context)?;
-    // Missing dependencies show before code generation, so a check proves as much as a build.
-    // `--release` lets the firmware reuse the macros built here, where its features are the same.
-    let check = |words: &[&str]| {
-        let mut cargo = sysroot.cargo(context, &["check", "--release"]);
-        cargo.args(words);
-        cargo
-    };
-    let kinds = sysroot::KINDS.map(|target| ["--target", target]);
+    compile_without_alloc(context, &sysroot, &[sysroot::CORTEX_M0], |_| true)?;
+    alloc_is_absent(context, &sysroot)?;
+    size_report::compare_memory(context, &sysroot)
+}
+
+fn portability(context: &Context) -> Result<()> {
+    lints::other_configurations(context)?;
+    let sysroot = Sysroot::prepare(context)?;
+    let _reserved = Sysroot::reserve(context)?;
+    compile_without_alloc(context, &sysroot, &sysroot::KINDS, |_| true)?;
+    let is_async = |name: &str| ASYNC_CRATES.contains(&name);
+    compile_without_alloc(context, &sysroot, &[sysroot::CORTEX_M4], is_async)?;
+    // Features only add code, so without them the most limited CPU is enough.
+    let mut poorest = sysroot.cargo(context, &["check", "--release", "--no-default-features"]);
+    poorest.args(["--target", sysroot::CORTEX_M0]);
     let mut libraries = workspace::libraries(context)?;
-    libraries.retain(|library| library.is_no_std);
+    // raft-c would turn on features of the crates below it.
+    libraries.retain(|library| library.is_no_std && library.name != "raft-c");
+    context.run(poorest.args(workspace::selection(&libraries)))
+}
+
+/// Checks the selected `no_std` libraries with every feature that does not need `std`.
+fn compile_without_alloc(
+    context: &Context,
+    sysroot: &Sysroot,
+    targets: &[&str],
+    is_selected: impl Fn(&str) -> bool,
+) -> Result<()> {
+    let mut libraries = workspace::libraries(context)?;
+    libraries.retain(|library| library.is_no_std && is_selected(&library.name));
     let features = libraries.iter().flat_map(|library| {
         let turns_on_std = |name: &str| library.features[name].iter().any(|it| it == "std");
         let is_bare = move |name: &&String| *name != "std" && !turns_on_std(name);
         let features = library.features.keys().filter(is_bare);
-        features.map(|feature| format!("{}/{feature}", library.name))
+        features.map(|feature| format!("--features={}/{feature}", library.name))
     });
-    let features: Vec<_> = features.collect();
-    let is_async = |feature: &&str| ASYNC_CRATES.iter().any(|name| feature.starts_with(name));
-    let of_async = features.iter().map(String::as_str).filter(is_async);
-    let of_async = of_async.collect::<Vec<_>>().join(",");
-    let mut on_m4 = check(&["--features", &of_async, "--target", sysroot::CORTEX_M4]);
-    context.run(on_m4.args(ASYNC_CRATES.iter().flat_map(|name| ["-p", name])))?;
-    let features = features.join(",");
-    // Features only add code, so without them the most limited CPU is enough.
-    let mut poorest = check(&["--no-default-features", "--target", sysroot::CORTEX_M0]);
-    // raft-c would turn on features of the crates below it.
-    let plain = libraries.iter().filter(|library| library.name != "raft-c");
-    context.run(poorest.args(plain.flat_map(|library| ["-p", &library.name])))?;
-    let all = [&["--features", &features], kinds.as_flattened()].concat();
-    context.run(check(&all).args(workspace::selection(&libraries)))?;
+    // Missing dependencies show before code generation, so a check proves as much as a build.
+    // `--release` lets the firmware reuse the macros built here, where its features are the same.
+    let mut cargo = sysroot.cargo(context, &["check", "--release"]);
+    cargo.args(features).args(workspace::selection(&libraries));
+    context.run(cargo.args(targets.iter().flat_map(|target| ["--target", target])))?;
     println!(
         "   {} no_std libraries compile without alloc for {}",
         libraries.len(),
-        sysroot::KINDS.join(", ")
+        targets.join(", ")
     );
-    alloc_is_absent(context, &sysroot)?;
-    size_report::compare_memory(context, &sysroot)
+    Ok(())
 }
 
 /// The negative control: unless a crate that wants `alloc` fails, the builds above prove nothing.
@@ -411,45 +409,13 @@ fn alloc_is_absent(context: &Context, sysroot: &Sysroot) -> Result<()> {
 
 fn ntp(context: &Context) -> Result<()> {
     tools::program("chronyd", "chrony")?;
-    let words = ["test", "--test", "chrony"];
-    context.stream(context.cargo(&words).args(["--", "--ignored"]))
-}
-
-fn simulate(context: &Context) -> Result<()> {
-    context.needs_file(SIMULATOR_BINARY)?;
-    // The build of `cargo test` is optimised, and has every assertion. The soak test uses faster ones.
-    let simulator = program(context, "simulator")?;
-    let command = |words: &str| {
-        let mut command = Command::new(&simulator);
-        command.args(words.split(' ')).current_dir(&context.root);
-        command
-    };
-    for words in SIMULATE {
-        context.stream(&mut command(words))?;
-    }
-    context.run(&mut context.cargo(&["build", "--example", "lock"]))?;
-    println!("   a leased lock, the example in proof-kit's README:");
-    context.stream(&mut Command::new(
-        context.target.join("debug/examples/lock"),
-    ))?;
-    let mut hashes = Vec::new();
-    for _ in 0..2 {
-        let (success, output) = tools::capture(&mut command(DETERMINISM))?;
-        ensure!(success, "{DETERMINISM} failed:\n{output}");
-        let hash = output.lines().rev().find(|line| line.starts_with("hash"));
-        hashes.push(hash.map(str::to_owned));
-    }
-    ensure!(
-        hashes[0].is_some() && hashes[0] == hashes[1],
-        "two processes give different histories: {hashes:?}"
-    );
-    println!("   two processes give the same 2000 histories");
-    Ok(())
+    context.stream(unit::slow_tests(context, "chrony")?.args(["--", "--ignored"]))
 }
 
 /// Its own target directory, since the flag rebuilds every dependency.
 fn loom(context: &Context) -> Result<()> {
     let mut cargo = context.cargo(&["test"]);
+    cargo.arg(unit::OPTIMISED);
     cargo.args(LOOM.split(' ')).env("RUSTFLAGS", "--cfg loom");
     context.stream(cargo.env("CARGO_TARGET_DIR", context.target.join("loom")))
 }

@@ -1,4 +1,4 @@
-//! The CI steps that run the workspace's tests, and the programs that `cargo test` has built.
+//! The CI steps that run the workspace's tests, and the optimised build that other steps share.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -6,36 +6,136 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use serde_json::Value;
 
-use crate::slow_tests;
-use crate::tools::Context;
+use crate::tools::{self, Context};
+use crate::workspace::{self, Package};
 
 /// An example of `raft-core` that builds quickly.
 pub(crate) const SMALL_EXAMPLE: &str = "append_header";
+pub(crate) const OPTIMISED: &str = "--config=.cargo/optimised.toml";
+/// The test program that runs raft-driver's tests on paxos-driver.
+const ON_PAXOS: &str = "on_paxos";
+/// The test program of the file store.
+pub(crate) const FILES: &str = "store";
+
+/// The tests that a program has if it uses `test-tiers`. Ignored tests are always among them.
+#[derive(Clone, Copy)]
+pub(crate) enum Tiers {
+    Slow,
+    QuickAndSlow,
+    Long,
+}
+
+impl Tiers {
+    pub(crate) const fn flag(self) -> &'static str {
+        match self {
+            Self::Slow => "--features=test-tiers/slow",
+            Self::QuickAndSlow => "--features=test-tiers/quick,test-tiers/slow",
+            Self::Long => "--features=test-tiers/long",
+        }
+    }
+}
+
+/// A cargo command of the optimised build. It always selects the same members, because others would
+/// have other features, and cargo would build everything again.
+pub(crate) fn optimised(context: &Context, tiers: Tiers, words: &[&str]) -> Result<Command> {
+    let mut cargo = context.cargo(words);
+    cargo.args([OPTIMISED, tiers.flag()]);
+    cargo.args(workspace::selection(&workspace::tested(context)?));
+    Ok(cargo)
+}
+
+/// The flags that make `cargo test -p PACKAGE` run the package's slow tests too, optimised.
+pub(crate) fn with_slow_tests(context: &Context, package: &str) -> Result<Vec<&'static str>> {
+    let has_marks = |it: &Package| {
+        let mut dependencies = it.metadata["dependencies"].as_array().into_iter().flatten();
+        it.name == package && dependencies.any(|dependency| dependency["name"] == "test-tiers")
+    };
+    let mut flags = vec![OPTIMISED];
+    // Cargo refuses the features of a crate that the package does not depend on.
+    if workspace::packages(context)?.iter().any(has_marks) {
+        flags.push(Tiers::QuickAndSlow.flag());
+    }
+    Ok(flags)
+}
+
+/// `cargo test` for the test programs of this name, as the step `integration` builds them.
+pub(crate) fn slow_tests(context: &Context, program: &str) -> Result<Command> {
+    optimised(context, Tiers::Slow, &["test", "--test", program])
+}
 
 /// The README's test command. `test-support/all-features` turns every feature on for it.
 pub(crate) fn step(context: &Context) -> Result<()> {
-    context.stream(&mut context.cargo(&["test"]))
+    let mut cargo = context.cargo(&["test"]);
+    context.stream(cargo.env("ALL_CASES", "1"))
 }
 
-/// The test programs named `all` that have `test = false`, so that a plain `cargo test` leaves them
-/// out. They run without cargo, whose lock on the target folder other steps need meanwhile.
+/// Every test that a plain `cargo test` leaves out, except those that have a step of their own.
 pub(crate) fn integration(context: &Context) -> Result<()> {
-    let mut cargo = context.cargo(&["test", "--test", "all"]);
-    let programs = test_programs(&mut cargo, |artifact| artifact["target"]["test"] == false)?;
-    ensure!(!programs.is_empty(), "no test program has `test = false`");
-    let skips = Vec::from_iter(slow_tests::SKIPPED.iter().map(|it| format!("--skip={it}")));
+    let mut cargo = optimised(context, Tiers::Slow, &["test", "--bins"])?;
+    cargo.args(test_program_flags(context)?);
+    let mut programs = test_programs(&mut cargo, |_| true)?;
+    programs.extend(other_library_tests(context)?);
+    // They run without cargo, whose lock on the target folder other steps need meanwhile.
     let failures: Vec<_> = programs
-        .into_iter()
-        .filter_map(|mut program| context.stream(program.args(&skips)).err())
+        .iter_mut()
+        .filter_map(|program| context.stream(program).err())
         .map(|error| error.to_string())
         .collect();
     ensure!(failures.is_empty(), "{}", failures.join("; "));
     Ok(())
 }
 
+fn test_program_flags(context: &Context) -> Result<Vec<String>> {
+    let packages = workspace::tested(context)?;
+    let names = packages.iter().flat_map(|package| &package.test_programs);
+    let names = names.filter(|name| ![ON_PAXOS, FILES].contains(&name.as_str()));
+    Ok(names.map(|name| format!("--test={name}")).collect())
+}
+
+/// The unit and documentation tests in library targets of members that are not default ones.
+///
+/// `--lib` also selects the default members' unit tests. So these use the build of `cargo test`,
+/// which has those already.
+fn other_library_tests(context: &Context) -> Result<Vec<Command>> {
+    let packages = with_library_tests(context)?;
+    let cargo = |targets| {
+        let mut cargo = context.cargo(&["test", targets]);
+        cargo.args(workspace::selection(&packages));
+        cargo
+    };
+    let is_other = |artifact: &Value| {
+        let has_it = |package: &Package| package.metadata["id"] == artifact["package_id"];
+        packages.iter().any(|it| !it.is_default && has_it(it))
+    };
+    let mut programs = test_programs(&mut cargo("--lib"), is_other)?;
+    programs.push(cargo("--doc"));
+    Ok(programs)
+}
+
+fn with_library_tests(context: &Context) -> Result<Vec<Package>> {
+    let mut packages = workspace::tested(context)?;
+    packages.retain(|package| package.is_default || package.has_library_tests);
+    Ok(packages)
+}
+
+/// The tests that are marked `#[long]`.
+pub(crate) fn long(context: &Context) -> Result<()> {
+    let words = ["test", "--test=all", "--test=properties"];
+    let passed = tools::passed_tests(&mut optimised(context, Tiers::Long, &words)?)?;
+    ensure!(!passed.is_empty(), "no test ran");
+    println!("   {} tests passed", passed.len());
+    Ok(())
+}
+
 /// raft-driver's tests, compiled against paxos-driver.
 pub(crate) fn on_paxos(context: &Context) -> Result<()> {
-    context.stream(&mut context.cargo(&["test", "--test", "on_paxos"]))
+    let mut cargo = optimised(context, Tiers::QuickAndSlow, &["test", "--test", ON_PAXOS])?;
+    context.stream(&mut cargo)
+}
+
+/// The tests of the file store.
+pub(crate) fn files(context: &Context) -> Result<()> {
+    context.stream(&mut slow_tests(context, FILES)?)
 }
 
 /// Builds the test programs of a `cargo test` command, and returns those whose artifact message is
@@ -66,7 +166,14 @@ pub(crate) fn test_programs(
 /// because other members would turn features on.
 pub(crate) fn without_features(context: &Context) -> Result<()> {
     let mut cargo = context.cargo(&["test", "--no-default-features"]);
-    cargo.args(["-p", "clocks", "-p", "raft-core"]);
+    cargo.args([
+        "-p",
+        "clocks",
+        "-p",
+        "raft-core",
+        OPTIMISED,
+        Tiers::QuickAndSlow.flag(),
+    ]);
     // The compile-fail tests do not depend on features.
     context.stream(cargo.args(["--", "--skip", "promises_cannot_be_forged"]))?;
     without_parts(context)
@@ -83,40 +190,47 @@ fn without_parts(context: &Context) -> Result<()> {
     context.stream(Command::new(program).arg("group_works_with_a_part"))
 }
 
-/// A program of the workspace, built as `cargo test` builds it.
+/// A program of the workspace, from the optimised build.
 pub(crate) fn program(context: &Context, name: &str) -> Result<PathBuf> {
     build_programs(context, &[name])?;
     Ok(context.target.join("debug").join(name))
 }
 
-/// Builds programs of the workspace as `cargo test` builds them.
+/// Builds programs of the workspace as the optimised tests build them.
 ///
 /// Another choice of features would rebuild nearly everything. Cargo counts the features of
 /// dev-dependencies only if it builds a test or an example, so a small example is built as well.
 pub(crate) fn build_programs(context: &Context, names: &[&str]) -> Result<()> {
-    let mut cargo = context.cargo(&["build", "--example", SMALL_EXAMPLE]);
+    let mut cargo = optimised(context, Tiers::Slow, &["build", "--example", SMALL_EXAMPLE])?;
     context.run(cargo.args(names.iter().flat_map(|name| ["--bin", name])))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workspace;
 
     /// `defmt` links only with a firmware's logger, and `_quorate` turns nothing on.
     const LEFT_OUT: [&str; 3] = ["default", "defmt", "_quorate"];
 
+    /// Otherwise CI builds the default members a third time.
     #[test]
-    fn every_test_program_that_cargo_test_leaves_out_has_a_step() {
+    fn other_library_tests_keep_the_features_of_cargo_test() {
         let context = Context::from_environment(false).unwrap();
-        for package in workspace::packages(&context).unwrap() {
-            for target in package.metadata["targets"].as_array().unwrap() {
-                let name = target["name"].as_str().unwrap();
-                let is_left_out = target["kind"][0] == "test" && target["test"] == false;
-                let has_step = ["all", "on_paxos"].contains(&name);
-                assert!(has_step || !is_left_out, "{}: {name}", package.name);
-            }
-        }
+        let tree = |packages: &[Package]| {
+            let mut cargo = context.cargo(&["tree", "--prefix=none", "--format={p} {f}"]);
+            let output = cargo.args(workspace::selection(packages)).output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+            String::from_utf8(output.stdout)
+                .unwrap()
+                .replace(" (*)", "")
+        };
+        let (default, more) = (tree(&[]), tree(&with_library_tests(&context).unwrap()));
+        let is_changed = |line: &&str| !more.lines().any(|it| it == *line);
+        let changed: Vec<_> = default.lines().filter(is_changed).collect();
+        assert_eq!(
+            changed, [""; 0],
+            "add the features to test-support/all-features"
+        );
     }
 
     #[test]

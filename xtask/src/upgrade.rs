@@ -12,6 +12,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 
 use crate::tools::{self, Context, skip};
+use crate::unit::{self, Tiers};
 
 /// The released commits, oldest first. What they stored and sent stays readable.
 pub(crate) const RELEASES: [&str; 4] = [
@@ -100,14 +101,14 @@ pub(crate) fn main(context: &Context, arguments: &[String]) -> Result<()> {
     files(context)
 }
 
-/// `files` is built apart from the other programs, and its tests have orders of their own.
+/// The tests of `files` have orders of their own.
 fn files(context: &Context) -> Result<()> {
     let files = program("files", NODE_IO..LATEST, &["upgrade::"]);
     for index in files.releases.clone() {
         let release = RELEASES[index];
         println!("   files from {}:", short(release));
         let released = build(context, release, &[&files])?.join(files.name);
-        let mut cargo = crate::files::test(context)?;
+        let mut cargo = unit::slow_tests(context, unit::FILES)?;
         if index < HOSTS {
             cargo.env("UPGRADE_ADDS_TAGS", "1");
         }
@@ -117,15 +118,15 @@ fn files(context: &Context) -> Result<()> {
 }
 
 fn run(context: &Context, orders: &str, since: usize) -> Result<()> {
-    // The examples make cargo take the features of `cargo test`, which has built them all.
-    let mut today = context.cargo(&["build", "--bin", "udp"]);
+    // The examples make cargo take the features of the tests.
+    let mut today = unit::optimised(context, Tiers::Slow, &["build", "--bin", "udp"])?;
     context.run(today.args(EXAMPLES.iter().flat_map(|(name, ..)| ["--example", name])))?;
     for (index, release) in RELEASES.into_iter().enumerate().skip(since) {
         println!("   from {}, in the orders {orders}:", short(release));
         let programs = PROGRAMS.iter().filter(|it| it.releases.contains(&index));
         let programs: Vec<_> = programs.collect();
         let released = build(context, release, &programs)?;
-        let mut cargo = context.cargo(&["test", "--test", "all"]);
+        let mut cargo = unit::slow_tests(context, "all")?;
         for Program { name, .. } in &programs {
             let variable = format!("{}_RELEASED", name.to_uppercase().replace('-', "_"));
             cargo.env(variable, released.join(name));

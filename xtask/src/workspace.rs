@@ -11,6 +11,17 @@ use serde_json::Value;
 
 use crate::tools::Context;
 
+/// The members that need a build of their own: the benchmarks bring the libraries that they compare
+/// with, and `conformance` turns on `defmt`, which does not link on a host.
+const BUILT_APART: [&str; 6] = [
+    "bench",
+    "bench-floor",
+    "bench-nodes",
+    "conformance",
+    "driver-bench",
+    "kv-bench",
+];
+
 /// A member of the workspace.
 pub(crate) struct Package {
     pub(crate) name: String,
@@ -20,6 +31,12 @@ pub(crate) struct Package {
     pub(crate) features: BTreeMap<String, Vec<String>>,
     /// The names of its binaries.
     pub(crate) programs: Vec<String>,
+    /// The names of its integration test programs.
+    pub(crate) test_programs: Vec<String>,
+    /// Whether cargo runs unit or documentation tests of its library target.
+    pub(crate) has_library_tests: bool,
+    /// Whether a cargo command without `-p` selects it.
+    pub(crate) is_default: bool,
     /// Whether its library target declares `no_std`.
     pub(crate) is_no_std: bool,
     /// Its entry in the output of `cargo metadata`.
@@ -28,7 +45,9 @@ pub(crate) struct Package {
 }
 
 impl Package {
-    fn from_metadata(root: &Path, metadata: &Value) -> Option<Self> {
+    fn from_metadata(workspace: &Value, metadata: &Value) -> Option<Self> {
+        let root = workspace["workspace_root"].as_str()?;
+        let default_members = workspace["workspace_default_members"].as_array()?;
         let manifest = Path::new(metadata["manifest_path"].as_str()?);
         let folder = manifest.parent()?.strip_prefix(root).ok()?;
         let targets = metadata["targets"].as_array()?;
@@ -38,12 +57,19 @@ impl Package {
         };
         let root_module = std::fs::read_to_string(manifest.with_file_name("src/lib.rs"));
         let is_no_std = |line: &str| line.starts_with("#![") && line.contains("no_std");
+        let is_tested_library = |target: &Value| {
+            let kind = target["kind"][0].as_str().unwrap_or_default();
+            kind.ends_with("lib") && (target["test"] == true || target["doctest"] == true)
+        };
         Some(Self {
             is_no_std: root_module.is_ok_and(|text| text.lines().any(is_no_std)),
             name: metadata["name"].as_str()?.to_owned(),
             folder: folder.to_str()?.to_owned(),
             features: serde_json::from_value(metadata["features"].clone()).ok()?,
             programs: names_of("bin").collect(),
+            test_programs: names_of("test").collect(),
+            has_library_tests: targets.iter().any(is_tested_library),
+            is_default: default_members.contains(&metadata["id"]),
             has_library_target: names_of("lib").next().is_some(),
             metadata: metadata.clone(),
         })
@@ -72,20 +98,19 @@ fn metadata(context: &Context) -> Result<Value> {
 pub(crate) fn packages(context: &Context) -> Result<Vec<Package>> {
     let metadata = metadata(context)?;
     let read = || {
-        let root = Path::new(metadata["workspace_root"].as_str()?);
         let packages = metadata["packages"].as_array()?.iter();
         packages
-            .map(|it| Package::from_metadata(root, it))
+            .map(|it| Package::from_metadata(&metadata, it))
             .collect::<Option<_>>()
     };
     read().context("cargo metadata printed an unknown format")
 }
 
-/// `-p ID` for each default member.
-pub(crate) fn default_selection(context: &Context) -> Result<Vec<String>> {
-    let ids: Vec<String> =
-        serde_json::from_value(metadata(context)?["workspace_default_members"].take())?;
-    Ok(ids.into_iter().flat_map(|id| ["-p".into(), id]).collect())
+/// The members that CI tests together.
+pub(crate) fn tested(context: &Context) -> Result<Vec<Package>> {
+    let mut packages = packages(context)?;
+    packages.retain(|package| !BUILT_APART.contains(&package.name.as_str()));
+    Ok(packages)
 }
 
 /// The members that users depend on.
@@ -104,27 +129,14 @@ pub(crate) fn selection(packages: &[Package]) -> impl Iterator<Item = &str> {
 mod tests {
     use super::*;
 
-    /// Plain `cargo test` and `cargo clippy` see only the default members.
     #[test]
-    fn only_benchmarks_conformance_and_files_are_not_default_members() {
+    fn cargo_test_covers_every_library_and_ci_covers_every_member_but_those_built_apart() {
         let context = Context::from_environment(false).unwrap();
-        let defaults = metadata(&context).unwrap()["workspace_default_members"].take();
-        let mut others = packages(&context).unwrap();
-        others.retain(|it| !defaults.as_array().unwrap().contains(&it.metadata["id"]));
-        let mut names: Vec<_> = others.iter().map(|it| it.name.as_str()).collect();
-        names.sort_unstable();
-        assert_eq!(
-            names,
-            [
-                "bench",
-                "bench-floor",
-                "bench-nodes",
-                "conformance",
-                "driver-bench",
-                "files",
-                "kv-bench"
-            ]
-        );
+        for library in libraries(&context).unwrap() {
+            assert!(library.is_default, "{}", library.name);
+        }
+        let count = packages(&context).unwrap().len() - BUILT_APART.len();
+        assert_eq!(tested(&context).unwrap().len(), count);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 
 use super::{LISTS, listed};
 use crate::tools::{self, Context};
+use crate::unit::{self, Tiers};
 use crate::workspace;
 
 const TEST: &str = "command_line_is_as_promised";
@@ -76,9 +77,9 @@ pub(super) fn write(context: &Context) -> Result<()> {
 }
 
 fn tests(context: &Context) -> Result<[Command; 2]> {
-    let mut files = crate::files::test(context)?;
-    files.arg(TEST);
-    Ok([context.cargo(&["test", "--lib", "--bins", TEST]), files])
+    let words = ["test", "--bins", "--test", unit::FILES, TEST];
+    let programs = unit::optimised(context, Tiers::Slow, &words)?;
+    Ok([context.cargo(&["test", "--lib", TEST]), programs])
 }
 
 /// `bench` is not a default member, because it depends on the libraries that it compares with.

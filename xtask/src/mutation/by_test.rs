@@ -12,6 +12,7 @@ use anyhow::{Result, ensure};
 use super::Copy;
 use super::mutant::{self, Edit, Mutant};
 use crate::tools::{self, Context};
+use crate::unit;
 
 const MUTANTS: &str = "simulator/museum/by-test";
 
@@ -87,6 +88,7 @@ fn crate_of(mutant: &Mutant) -> &str {
 /// Runs the tests that the mutant names on the copy as it is now, and returns their output.
 fn test(context: &Context, copy: &Copy, mutant: &Mutant) -> Result<String> {
     let mut cargo = copy.debug_cargo(context, &["test", "--package", crate_of(mutant)]);
+    cargo.args(unit::with_slow_tests(context, crate_of(mutant))?);
     cargo.args([
         "--all-features",
         "--lib",

@@ -12,6 +12,7 @@ use super::findings::{Subject, hash};
 use super::mutant::Mutant;
 use crate::steps::CORE_CRATES;
 use crate::tools::{self, Context};
+use crate::unit::Tiers;
 
 /// The environment variable that selects a process's mutant.
 pub(crate) const SELECTOR: &str = "MUSEUM_MUTANT";
@@ -197,7 +198,7 @@ impl Copy {
         Ok(fs::write(&to, bytes)?)
     }
 
-    /// Cargo in the copy, with the settings of a plain `cargo test`.
+    /// Cargo in the copy, with the dev profile.
     pub(crate) fn debug_cargo(&self, context: &Context, arguments: &[&str]) -> Command {
         let mut cargo = context.cargo(arguments);
         cargo
@@ -249,6 +250,7 @@ impl Copy {
             .into_iter()
             .filter(|name| !CRATES_LEFT_OUT.contains(name));
         cargo.args(crates.flat_map(|name| ["-p", name]));
+        cargo.arg(Tiers::QuickAndSlow.flag());
         let (success, output) = tools::capture(&mut cargo)?;
         ensure!(success, "the tests of the copy do not build:\n{output}");
         let programs = output

@@ -9,8 +9,9 @@ use anyhow::Result;
 
 use super::simulator;
 use crate::tools::Context;
+use crate::unit::{self, Tiers};
 use crate::workspace::{self, Package};
-use crate::{files, fuzz, mishaps, steps, unit, upgrade};
+use crate::{fuzz, mishaps, steps, upgrade};
 
 /// Builds what the slice with this number needs. `None` means that there are no more slices.
 type Prepare = dyn Fn(&Context, u64) -> Result<Option<Slice>>;
@@ -131,7 +132,8 @@ fn tests(context: &Context, package: &Package, number: u64) -> Result<Slice> {
         command.env("SOAK", number.to_string());
     }
     let line = format!(
-        "SOAK={number} cargo test -p {} --all-features --lib --test '*'",
+        "SOAK={number} cargo test {} -p {} --all-features --lib --test '*'",
+        unit::with_slow_tests(context, &package.name)?.join(" "),
         package.name
     );
     Ok(Slice { line, commands })
@@ -155,7 +157,7 @@ fn models(context: &Context, number: u64) -> Result<Option<Slice>> {
     let (mut lines, mut commands) = (Vec::new(), Vec::new());
     for (_, (package, test)) in (0..).zip(MODELS).filter(|(index, _)| index % 2 == number) {
         lines.push(format!(
-            "cargo test -p {package} --all-features {test} -- --ignored"
+            "cargo test-all -p {package} --all-features {test} -- --ignored"
         ));
         for mut command in test_programs(context, package)? {
             command.args([test, "--ignored", "--nocapture"]);
@@ -168,10 +170,8 @@ fn models(context: &Context, number: u64) -> Result<Option<Slice>> {
 
 /// The test programs of the package in a folder, also those that a plain `cargo test` leaves out.
 fn test_programs(context: &Context, folder: &str) -> Result<Vec<Command>> {
-    let mut cargo = match folder {
-        "servers/files" => files::test(context)?,
-        _ => context.cargo(&["test", "--lib", "--bins", "--test=*"]),
-    };
+    let words = ["test", "--lib", "--bins", "--test=*"];
+    let mut cargo = unit::optimised(context, Tiers::QuickAndSlow, &words)?;
     let manifest = context.root.join(folder).join("Cargo.toml");
     unit::test_programs(&mut cargo, |artifact| {
         artifact["manifest_path"].as_str() == manifest.to_str()

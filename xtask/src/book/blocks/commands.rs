@@ -9,7 +9,7 @@ use crate::book::{self, Files, files_in, markdown};
 use crate::tools::{self, Context};
 use crate::workspace::{self, Package};
 
-/// The programs of the default members have to be built.
+/// The programs of the members that CI tests have to be built.
 pub(crate) fn check_commands(context: &Context) -> Result<()> {
     let (known, mut findings) = (Known::new(context)?, Vec::new());
     for page in book::chapters(&known.files) {
@@ -29,7 +29,7 @@ struct Known<'a> {
     context: &'a Context,
     files: Files,
     packages: Vec<Package>,
-    default_members: Vec<String>,
+    built: Vec<Package>,
 }
 
 impl<'a> Known<'a> {
@@ -38,7 +38,7 @@ impl<'a> Known<'a> {
             context,
             files: book::read(context)?,
             packages: workspace::packages(context)?,
-            default_members: workspace::default_selection(context)?,
+            built: workspace::tested(context)?,
         })
     }
 
@@ -130,10 +130,7 @@ impl<'a> Known<'a> {
         else {
             return Ok(());
         };
-        let is_built = self
-            .default_members
-            .iter()
-            .any(|id| package.metadata["id"] == *id);
+        let is_built = self.built.iter().any(|it| it.name == package.name);
         let has_parser = self
             .files
             .contains_key(&format!("xtask/promises/commands/{name}.txt"));
@@ -195,7 +192,7 @@ mod tests {
             "cargo run --bin kv -- serve \\\n --gone",
             "if true; then $kv serve --hel; fi",
             "target/release/mesh gone",
-            "files serve --no-such-option",
+            "cargo run -p bench -- --no-such-option",
         ] {
             assert!(known.check(wrong).is_err(), "{wrong}");
         }
