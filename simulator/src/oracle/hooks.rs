@@ -123,7 +123,7 @@ impl Oracles {
                 let mut after = View::of(raft);
                 // In fast failover, a pre-candidate leaves the election to one with a lower id.
                 let may_yield = matches!(message.body, Body::PreVote(_))
-                    && self.patience.has_abandoned(host)
+                    && self.patience.may_yield(host)
                     && from < host;
                 if may_yield && (before.role, after.role) == (Role::PreCandidate, Role::Follower) {
                     after.role = before.role;

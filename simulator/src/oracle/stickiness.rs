@@ -33,8 +33,10 @@ struct Wait {
     is_told: bool,
     /// Its leader has just told it to campaign.
     is_ordered: bool,
-    /// It has abandoned the leader that it heard last on evidence, and has not yielded since.
+    /// It has abandoned the leader that it heard last, on evidence that the leader is down.
     has_abandoned: bool,
+    /// It has abandoned a leader, and has not left the election to another candidate since.
+    may_yield: bool,
     /// Per requester, the pre-vote attempt that it must refuse.
     refuses: [Option<u32>; HOSTS_MAX],
 }
@@ -82,17 +84,20 @@ impl Patience {
 
     /// A host has abandoned its leader.
     pub(super) fn on_abandoned(&mut self, host: usize) {
-        (self.waits[host].has_abandoned, self.waits[host].since) = (true, None);
+        let wait = &mut self.waits[host];
+        wait.has_abandoned = true;
+        wait.may_yield = true;
+        wait.since = None;
     }
 
     /// A host has left the election to another candidate, which it may do only once.
     pub(super) fn on_yield(&mut self, host: usize) {
-        self.waits[host].has_abandoned = false;
+        self.waits[host].may_yield = false;
     }
 
     /// Whether a host has abandoned the leader that it heard last, and has not yielded since.
-    pub(super) fn has_abandoned(&self, host: usize) -> bool {
-        self.waits[host].has_abandoned
+    pub(super) fn may_yield(&self, host: usize) -> bool {
+        self.waits[host].has_abandoned && self.waits[host].may_yield
     }
 
     /// Whether the host would still be waiting for its leader, had it not abandoned it.
