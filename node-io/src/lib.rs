@@ -10,7 +10,7 @@
 //! | durable records, with one write and one sync for each batch | [`Journal`] |
 //! | large files with checksums, as streams | [`snapshot`] |
 //! | small files that are replaced atomically | [`file`](mod@file) |
-//! | connections that refuse foreign, duplicate and rolled-back nodes | [`peer`] |
+//! | connections that refuse foreign, duplicate, rolled-back and replaced nodes | [`peer`] |
 //! | an operator's passwords and certificates, as editors save them | [`text`] |
 //!
 //! The features `tcp` and `tokio` add the TCP transports, `tls` adds mutual TLS, and `testing` a

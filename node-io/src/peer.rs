@@ -23,6 +23,8 @@
 //! | has the id of a process that still answers | refused, and it stops: [`Stop::Duplicate`] |
 //! | remembers a start of this node that this node does not | this node stops: [`Stop::RolledBack`] |
 //! | belongs to another cluster, and has met this node's id at this address | this node stops, unless it has met its own cluster there: [`Stop::Displaced`] |
+//! | belongs to a cluster that has replaced this node's | this node stops, and stays stopped: [`Stop::Replaced`] |
+//! | has no cluster yet, and restores another [backup](Settings::backup) | refused |
 //!
 //! Both ends log a refusal, at most once a minute, and [count](Peers::refusals) it.
 //!
@@ -36,6 +38,22 @@
 //! the hour before it stopped. Only the protocol above can notice these, by what the node had
 //! acknowledged.
 //!
+//! # Restored and recovered clusters
+//!
+//! Such a cluster has a [`Lineage`]: the cluster that it replaces, and the addresses of that
+//! cluster's members. A copy for staging has one too, and must stop nothing. So a node stops only if
+//! it has dialled one of those addresses, and a successor has answered there. Only after
+//! [`Lineage::replace_explicitly`] does the successor's own dial count.
+//!
+//! Nodes at those addresses also probe the other ones each second, to find a second successor. Of
+//! two successors, the first of these rules that tells them apart decides which one goes on:
+//!
+//! 1. The one that replaces explicitly, or the later one if both do.
+//! 2. The one that a second node has joined.
+//! 3. If both have grown: the later one if it runs at the address of a member of the earlier one,
+//!    which it is meant to correct. Otherwise the earlier one, because the later may be a drill.
+//! 4. If both are alone: the one with the better log, and then the earlier one.
+//!
 //! A single peer's claim can stop a node, so this does not suit Byzantine protocols.
 
 mod closed;
@@ -45,7 +63,9 @@ mod greeting;
 mod handler;
 mod history;
 mod legacy;
+mod lineage;
 mod peers;
+mod probe;
 mod settings;
 #[cfg(all(any(feature = "tcp", feature = "tokio"), not(target_family = "wasm")))]
 mod socket;
@@ -65,6 +85,7 @@ pub use greeting::{Greeting, Sighting};
 pub use handler::{Contact, Handler};
 pub use history::History;
 pub use legacy::{Legacy, Parsed};
+pub use lineage::{Lineage, Predecessor, resume};
 pub use peers::Peers;
 pub use settings::{Security, Settings};
 pub use wire::{frames, push_frame};

@@ -5,6 +5,7 @@ mod handshake;
 mod reactor;
 mod simulation;
 mod sockets;
+mod succession;
 mod tls;
 
 use std::net::SocketAddr;

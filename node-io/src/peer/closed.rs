@@ -28,6 +28,22 @@ pub enum Stop {
         /// That cluster.
         cluster: ClusterId,
     },
+    /// A restored or recovered cluster has taken the place of this node's. The stop is stored, until
+    /// [`resume`](super::resume) undoes it.
+    Replaced {
+        /// A member of the successor.
+        peer: NodeId,
+        /// The successor.
+        cluster: ClusterId,
+    },
+    /// This node was to restore a [backup](super::Settings::backup) at the address of a member of a
+    /// running cluster.
+    StillRunning {
+        /// A member of that cluster.
+        peer: NodeId,
+        /// That cluster.
+        cluster: ClusterId,
+    },
 }
 
 impl fmt::Display for Stop {
@@ -50,6 +66,22 @@ impl fmt::Display for Stop {
                 "node {peer} of another cluster, {cluster}, knows this id at this address, so the \
                  data directory was wiped or replaced; put the right directory back, or remove \
                  this node from that cluster, {REJOIN}"
+            ),
+            Self::Replaced { peer, cluster } => write!(
+                f,
+                "this node's cluster was replaced: node {peer} belongs to cluster {cluster}, which \
+                 a restore or a recovery has created in its place; keep this directory, because it \
+                 may hold writes that cluster {cluster} lacks, and to get them out, recover a copy \
+                 of it at other addresses; to join cluster {cluster}, move the directory aside and \
+                 start with an empty directory; if the replacement was a mistake, stop cluster \
+                 {cluster} and resume this node"
+            ),
+            Self::StillRunning { peer, cluster } => write!(
+                f,
+                "node {peer} of the running cluster {cluster} knows this node's address, so no \
+                 backup is restored here; to go back to the backup, stop all members first; to \
+                 replace one member, let it join with an empty directory; for a copy, choose other \
+                 addresses"
             ),
         }
     }
@@ -78,6 +110,11 @@ pub enum Refusal {
         /// This node's cluster.
         ours: ClusterId,
     },
+    /// It belongs to this cluster, which this node's has replaced.
+    Replaced(ClusterId),
+    /// One of the two is about to restore a [backup](super::Settings::backup) that the other has
+    /// not begun with.
+    Backup,
     /// The dialer wants another node than the one at this address.
     Address {
         /// The node that the dialer wants.
@@ -132,6 +169,15 @@ impl fmt::Display for Refusal {
                 f,
                 "it belongs to another cluster, {theirs}, and not to {ours}; correct the list of \
                  addresses, or start it with its own directory"
+            ),
+            Self::Replaced(theirs) => write!(
+                f,
+                "it belongs to another cluster, {theirs}, which this one has replaced; it stops \
+                 by itself, unless it runs an earlier release and has to be stopped by hand"
+            ),
+            Self::Backup => f.write_str(
+                "the two nodes do not begin with the same backup; give every member the same \
+                 file, or let a new node join the running cluster without one",
             ),
             Self::Address { wanted, found } => write!(
                 f,

@@ -68,6 +68,8 @@ pub struct Connection {
     has_advanced: bool,
     legacy: Option<Arc<dyn Legacy>>,
     peer: Option<Greeting>,
+    /// It ends after the acceptor's greeting, and its failures are no refusals.
+    is_probe: bool,
     /// Whether a frame or a ping has arrived since the handshake and the last tick. The first frame
     /// after a tick counts as a ping, since a dialer that sends frames leaves its pings out.
     is_heard: bool,
@@ -103,12 +105,29 @@ impl Connection {
         let own = Box::new(hello.clone());
         let mut connection = Self::new(now, peers, remote, Role::Dialer { own });
         connection.legacy = legacy;
-        let begun = (peers.stop().map_or(Ok(()), |stop| Err(Closed::Stop(stop))))
-            .and_then(|()| Ok(connection.channel.secure(peers, Some(to))?))
-            .and_then(|()| connection.greet(&hello))
-            .and_then(|()| connection.shake_hands());
-        connection.conclude(now, begun);
+        connection.say_hello(now, &hello);
         connection
+    }
+
+    /// Asks whichever node is at `remote` for its [lineage](super::Lineage), and closes after the
+    /// answer. Either node may have to [stop](Peers::stop) then. A node from [`Peers::open`] makes
+    /// its probes by itself.
+    pub fn probe(now: Instant, peers: &Peers, remote: SocketAddr) -> Self {
+        let hello = peers.state().greeting(None, None, &[]);
+        let own = Box::new(hello.clone());
+        let mut connection = Self::new(now, peers, remote, Role::Dialer { own });
+        connection.is_probe = true;
+        connection.say_hello(now, &hello);
+        connection
+    }
+
+    fn say_hello(&mut self, now: Instant, hello: &Greeting) {
+        let peers = self.peers.clone();
+        let begun = (peers.stop().map_or(Ok(()), |stop| Err(Closed::Stop(stop))))
+            .and_then(|()| Ok(self.channel.secure(&peers, Some(hello.to))?))
+            .and_then(|()| self.greet(hello))
+            .and_then(|()| self.shake_hands());
+        self.conclude(now, begun);
     }
 
     fn new(now: Instant, peers: &Peers, remote: SocketAddr, role: Role) -> Self {
@@ -124,6 +143,7 @@ impl Connection {
             has_advanced: false,
             legacy: None,
             peer: None,
+            is_probe: false,
             is_heard: false,
             heard_in: None,
             has_sent: false,
@@ -295,7 +315,11 @@ impl Connection {
                     return Err(Closed::Replaced);
                 }
             }
-            Role::Dialer { .. } => {}
+            Role::Dialer { own } => {
+                if state.is_lineage_late && own.lineage.is_none() {
+                    return Err(Closed::Replaced);
+                }
+            }
         }
         Ok(ping)
     }
@@ -365,6 +389,7 @@ impl Connection {
         let (complaints, remote) = (self.peers.complaints(), self.remote);
         let node = self.peer.as_ref().map(Greeting::node);
         match (closed, &self.role) {
+            _ if self.is_probe => return tracing::debug!("probe with {remote}: {closed}"),
             (Closed::Refused(Refusal::Busy), _) => return,
             (Closed::Refused(refusal), Role::Acceptor { .. }) => {
                 let claim = node.map(|node| format!("it says that it is node {node}, but "));

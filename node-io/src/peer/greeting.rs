@@ -2,6 +2,7 @@
 
 use quorum::NodeId;
 
+use super::Lineage;
 use crate::{ClusterId, Identity};
 
 /// The handshake message of one end. A [legacy](super::Legacy) handshake leaves some fields empty.
@@ -24,6 +25,9 @@ pub struct Greeting {
     pub application: Vec<u8>,
     /// Whether the sender joins frames that come in pieces, and sends receipts.
     pub(super) takes_pieces: bool,
+    /// The backup that the sender's cluster has begun with, or is to begin with.
+    pub(super) backup: Option<u64>,
+    pub(super) lineage: Option<Lineage>,
 }
 
 /// What one node has most recently recorded about another.
@@ -55,6 +59,8 @@ impl Greeting {
             remembers: None,
             application: Vec::new(),
             takes_pieces: false,
+            backup: None,
+            lineage: None,
         }
     }
 

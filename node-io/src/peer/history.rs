@@ -133,6 +133,11 @@ impl History {
         }
     }
 
+    /// The address that the node announced when it last met a member of its cluster.
+    pub fn own_address(&self) -> Option<&str> {
+        self.settled.as_deref()
+    }
+
     /// The latest sighting of a node, in this incarnation or in any.
     pub(super) fn sighting(&self, node: NodeId, incarnation: Option<u64>) -> Option<&Sighting> {
         let of_node = self.sightings.iter().filter(|(other, _)| *other == node);

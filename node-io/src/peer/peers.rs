@@ -1,6 +1,10 @@
 //! The state that all connections of one node share, and the rules for admitting a peer.
 
-use std::collections::BTreeSet;
+mod succession;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::DerefMut;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -11,9 +15,12 @@ use quorum::NodeId;
 
 use super::greeting::is_plain;
 use super::speakers::Speakers;
-use super::{Closed, Greeting, History, Legacy, Refusal, Settings, Sighting, Stop, lock};
+use super::{Closed, Greeting, History, Legacy, Lineage, Refusal, Settings, Sighting, Stop};
+use super::{lineage, lock, probe};
 use crate::identity::check_program;
 use crate::{ClusterId, Complaints, Directory, Error, Identity, random};
+pub(super) use succession::Source;
+use succession::Stored;
 
 /// A running node draws a new start number this often.
 const RENEWAL_TIME: Duration = Duration::from_secs(3600);
@@ -52,30 +59,53 @@ pub(super) struct State {
     stop: Option<Stop>,
     /// The cluster from whose backup this node's was restored.
     predecessor: Option<ClusterId>,
+    /// As [`Settings::backup`].
+    backup: Option<u64>,
+    lineage: Option<Lineage>,
+    /// How many probes each node of an earlier sibling has answered.
+    rival_answers: BTreeMap<(ClusterId, NodeId), u8>,
+    /// The lineage was set while the node ran, so earlier handshakes lack it.
+    pub(super) is_lineage_late: bool,
 }
 
 impl Peers {
     /// Begins a start of the node whose directory this is. A thread keeps the directory, and stores
-    /// the file `peers` there, until the last clone and the last connection are dropped.
+    /// the files `peers`, `lineage` and `replaced` there, until the last clone and the last connection are dropped.
     ///
     /// # Errors
     ///
-    /// That file is damaged or cannot be read, or the settings are not valid. If it cannot be
-    /// written, as on a full disk, the node warns and goes on with its previous start number.
+    /// One of those files is damaged or cannot be read, or the settings are not valid. If `peers`
+    /// cannot be written, as on a full disk, the node warns and goes on with its previous start number.
     pub fn open(
         mut directory: impl Directory + Send + 'static,
         identity: Identity,
         settings: Settings,
     ) -> Result<Self, Error> {
         let history = History::load(&mut directory)?.unwrap_or_default();
+        let mut succession = Stored {
+            lineage: Lineage::load(&mut directory)?,
+            stop: lineage::load_stop(&mut directory, identity.cluster)?,
+        };
         let mut shared = Shared::new(identity, settings, history, random()?)?;
         let (changed, changes) = sync_channel(1);
         let state = Arc::clone(&shared.state);
-        lock(&state).changed = Some(changed);
+        {
+            let mut state = lock(&state);
+            state.changed = Some(changed);
+            state.lineage.clone_from(&succession.lineage);
+            state.stop = succession.stop.or(state.stop);
+        }
+        let mut prober = Some(shared.without_directory());
         let mut is_stored = store(|| lock(&state), &mut directory, Some(random()?), true);
         let mut renewed = is_stored.then(Instant::now);
         let keep = move || {
             loop {
+                if let Some(peers) = prober.take_if(|it| it.state().has_rivals()) {
+                    let thread = thread::Builder::new().name("probes".into());
+                    if let Err(error) = thread.spawn(move || probe::run(&peers)) {
+                        tracing::warn!("this node cannot look for a second successor: {error}");
+                    }
+                }
                 let age = renewed.map_or(RENEWAL_TIME, |at| at.elapsed());
                 let wait = match is_stored {
                     true => RENEWAL_TIME.saturating_sub(age),
@@ -89,6 +119,10 @@ impl Peers {
                 is_stored = store(|| lock(&state), &mut directory, start, is_stored);
                 if is_stored && is_due {
                     renewed = Some(Instant::now());
+                }
+                if let Err(error) = succession.update(&state, &mut directory) {
+                    tracing::debug!("the succession is not stored yet: {error}");
+                    is_stored = false;
                 }
             }
         };
@@ -156,6 +190,17 @@ impl Peers {
         self.state().predecessor = Some(cluster);
     }
 
+    /// Gives a running cluster its lineage, unless it has one. The other members learn it, and a
+    /// node with a directory stores it.
+    pub fn set_lineage(&self, lineage: Lineage) {
+        let mut state = self.state();
+        if state.own_lineage().is_none() {
+            state.lineage = Some(lineage);
+            state.is_lineage_late = true;
+            state.note_change();
+        }
+    }
+
     /// Whether every member has used the current protocol, in this run or an earlier one.
     pub fn is_upgraded(&self) -> bool {
         self.state().history.is_upgraded
@@ -167,8 +212,8 @@ impl Peers {
     }
 
     /// Why this node has to stop, if it has to. From then on no connection carries a frame.
-    /// [`Stop::RolledBack`] is stored, at the latest when the last clone is dropped, and then holds
-    /// for every later start in this cluster.
+    /// [`Stop::RolledBack`] and [`Stop::Replaced`] are stored, at the latest when the last clone is
+    /// dropped, and then hold for every later start in this cluster.
     pub fn stop(&self) -> Option<Stop> {
         self.state().stop
     }
@@ -232,7 +277,8 @@ impl Shared {
             let rule = "an announced address has at most 255 bytes, and no blanks";
             return Err(Error::Misuse(rule));
         }
-        let state = State::new(identity, &settings.announce, history, process);
+        let mut state = State::new(identity, &settings.announce, history, process);
+        state.backup = settings.backup;
         Ok(Self {
             settings,
             complaints: Complaints::default(),
@@ -240,13 +286,23 @@ impl Shared {
             keeper: None,
         })
     }
+
+    /// The same node for a thread that must not keep the directory locked.
+    fn without_directory(&self) -> Peers {
+        Peers(Arc::new(Self {
+            settings: self.settings.clone(),
+            complaints: Complaints::default(),
+            state: Arc::clone(&self.state),
+            keeper: None,
+        }))
+    }
 }
 
 impl Drop for Shared {
     fn drop(&mut self) {
         // The thread stores a last change, and then gives the directory up.
-        lock(&self.state).changed = None;
         if let Some(keeper) = self.keeper.take() {
+            lock(&self.state).changed = None;
             let _ = keeper.join();
         }
     }
@@ -270,7 +326,16 @@ impl State {
             speakers: Speakers::default(),
             refusals: 0,
             predecessor: None,
+            backup: None,
+            lineage: None,
+            rival_answers: BTreeMap::new(),
+            is_lineage_late: false,
         }
+    }
+
+    /// Whether a node that was opened with a directory still runs.
+    pub(super) fn is_open(&self) -> bool {
+        self.changed.is_some()
     }
 
     /// This node's greeting for a peer. The peer's incarnation is known when answering a hello.
@@ -290,6 +355,8 @@ impl State {
             remembers: remembers.cloned(),
             application: application.to_vec(),
             takes_pieces: true,
+            backup: self.backup(),
+            lineage: self.lineage.clone(),
         }
     }
 
@@ -300,6 +367,7 @@ impl State {
             return Err(Refusal::Program(peer.identity.program.clone()).into());
         }
         self.check(peer)?;
+        self.check_backup(peer)?;
         let own = &self.identity;
         if let Some(wanted) = peer.to.filter(|to| *to != own.node) {
             let found = own.node;
@@ -340,6 +408,7 @@ impl State {
             && remembered.is_some_and(|address| !address.is_empty() && *address == self.announce)
             && self.history.settled.as_ref() != Some(&self.announce)
             && self.predecessor != Some(theirs)
+            && !self.own_lineage().is_some_and(|it| it.replaces(theirs))
         {
             let (peer, cluster) = (peer.node(), theirs);
             return Err(self.halt(Stop::Displaced { peer, cluster }));
@@ -361,6 +430,7 @@ impl State {
             return;
         }
         self.settle();
+        self.share_lineage(peer, start.is_some());
         if let Some(own) = self
             .start
             .filter(|_| start.is_none() && self.members.contains(&peer.node()))
@@ -414,38 +484,5 @@ impl State {
     fn note_change(&self) {
         // If one notice is waiting, the thread will see this change too.
         let _ = self.changed.as_ref().map(|changed| changed.try_send(()));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::SimulatedDirectory;
-
-    #[test]
-    fn a_start_is_stored_before_it_is_announced_and_no_sighting_is_lost_in_any_interleaving() {
-        loom::model(|| {
-            let cluster = Some(ClusterId::new(1));
-            let [own, peer] = [1, 2].map(|id| Greeting::new("test", cluster, NodeId::new(id), id));
-            let state = State::new(own.identity, "host:1", History::default(), 1);
-            let state = loom::sync::Arc::new(loom::sync::Mutex::new(state));
-            let mut directory = SimulatedDirectory::new();
-            let (shared, mut stored) = (state.clone(), directory.clone());
-            let keep = move || store(|| shared.lock().unwrap(), &mut stored, Some(7), true);
-            let keeper = loom::thread::spawn(keep);
-            state.lock().unwrap().meet(&peer, Some(9));
-            if let Some(start) = state.lock().unwrap().greeting(None, None, &[]).start {
-                assert_eq!(
-                    History::load(&mut directory).unwrap().unwrap().starts,
-                    [start]
-                );
-            }
-            assert!(keeper.join().unwrap());
-            let greeting = state.lock().unwrap().greeting(Some(peer.node()), None, &[]);
-            assert_eq!(
-                (greeting.start, greeting.remembers.map(|it| it.start)),
-                (Some(7), Some(9))
-            );
-        });
     }
 }

@@ -60,6 +60,10 @@ pub struct Settings {
     pub frame_bytes_max: usize,
     /// The handshake of the program's earlier releases, for a rolling upgrade.
     pub legacy: Option<Arc<dyn Legacy>>,
+    /// Identifies the backup from which this node, which has no cluster yet, is to restore one. It
+    /// then refuses nodes with another backup or none, and stops if a running cluster that has not
+    /// begun with this backup knows its address.
+    pub backup: Option<u64>,
 }
 
 impl Settings {
@@ -71,6 +75,7 @@ impl Settings {
             timeout: Duration::from_secs(2),
             frame_bytes_max: 1 << 20,
             legacy: None,
+            backup: None,
         }
     }
 

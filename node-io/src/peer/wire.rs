@@ -5,7 +5,7 @@
 //! greeting:  program | has cluster u8 | cluster u64 | node u64 | incarnation u64 | start u64
 //!            | process u64 | address | has to u8 | to u64
 //!            | remembered incarnation u64 | start u64 | address | length u16 | application
-//!            | features u8
+//!            | features u8 [ | has backup u8 | backup u64 | length u16 | lineage ]
 //! frame:     length u32 | bytes
 //! ping:      length u32 with the top bit set | has cluster u8 | cluster u64 | start u64 | challenge u64
 //! piece:     length u32 with the top two bits set | a part of one frame, which begins with its length
@@ -16,13 +16,16 @@
 //! that byte. Whole frames may come between the pieces of another. A dialer's first piece is empty,
 //! and asks for receipts.
 //!
+//! Only restored and recovered clusters send the part in brackets, and probes. Commit 639d299d
+//! ignores the former, and hangs up on the latter.
+//!
 //! A text has a length of one byte. A later release may append to a greeting or a ping. The earlier
 //! handshakes of our programs all hang up on the first twelve bytes.
 
 use quorum::NodeId;
 
 use super::greeting::is_plain;
-use super::{Greeting, Parsed, Sighting};
+use super::{Greeting, Lineage, Parsed, Sighting};
 use crate::ClusterId;
 use crate::file::take;
 use crate::identity::check_program;
@@ -90,6 +93,8 @@ pub(super) enum Message {
     Busy,
     /// The dialer's id is in use at this node.
     Duplicate(NodeId),
+    /// A hello that only asks for the acceptor's greeting.
+    Probe(Greeting),
     /// Never sent: the received message has this unsupported version.
     Version(u8),
 }
@@ -110,6 +115,10 @@ impl Message {
             Self::Duplicate(node) => {
                 body.push(3);
                 body.extend(node.value().to_le_bytes());
+            }
+            Self::Probe(greeting) => {
+                body.push(4);
+                put_greeting(&mut body, greeting);
             }
         }
         let len = (body.len() as u32).to_le_bytes();
@@ -137,6 +146,7 @@ impl Message {
             Some([1, why @ ..]) => Some(Self::Refused(String::from_utf8_lossy(why).into_owned())),
             Some([2, ..]) => Some(Self::Busy),
             Some([3, node @ ..]) => word(&mut &*node).map(NodeId::new).map(Self::Duplicate),
+            Some([4, body @ ..]) => take_greeting(body).map(Self::Probe),
             Some(_) => None,
         };
         message.map_or(Parsed::Invalid, |message| Parsed::Done(message, head + len))
@@ -188,6 +198,13 @@ fn put_greeting(out: &mut Vec<u8>, greeting: &Greeting) {
     out.extend((greeting.application.len() as u16).to_le_bytes());
     out.extend(&greeting.application);
     out.push(u8::from(greeting.takes_pieces) * TAKES_PIECES);
+    if greeting.backup.is_some() || greeting.lineage.is_some() {
+        let lineage = greeting.lineage.as_ref().map(Lineage::text);
+        let lineage = lineage.unwrap_or_default();
+        put_option(out, greeting.backup);
+        out.extend((lineage.len() as u16).to_le_bytes());
+        out.extend(lineage.as_bytes());
+    }
 }
 
 fn take_greeting(mut body: &[u8]) -> Option<Greeting> {
@@ -207,7 +224,12 @@ fn take_greeting(mut body: &[u8]) -> Option<Greeting> {
     greeting.remembers = (sighting.start != 0).then_some(sighting);
     let len = u16::from_le_bytes(take(rest)?);
     greeting.application = rest.split_off(..len.into())?.to_vec();
-    greeting.takes_pieces = rest.first().is_some_and(|it| it & TAKES_PIECES != 0);
+    greeting.takes_pieces = take(rest).is_some_and(|[it]| it & TAKES_PIECES != 0);
+    if let (Some(backup), Some(len)) = (take_option(rest), take(rest)) {
+        let lineage = rest.split_off(..u16::from_le_bytes(len).into());
+        greeting.backup = backup;
+        greeting.lineage = lineage.and_then(Lineage::parse);
+    }
     Some(greeting)
 }
 

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use super::{Connection, Phase, Role};
+use crate::peer::peers::Source;
 use crate::peer::wire::{APPLICATION_BYTES_MAX, HANDSHAKE_BYTES_MAX, MAGIC, Message};
 use crate::peer::{Closed, Greeting, Parsed, Refusal, Stop};
 
@@ -33,6 +34,7 @@ impl Connection {
             return Err(Refusal::Application(why.to_owned()).into());
         }
         let bytes = match (&self.legacy, &self.role) {
+            (None, Role::Dialer { .. }) if self.is_probe => Message::Probe(own.clone()).encode(),
             (None, _) => Message::Greeting(own.clone()).encode(),
             (Some(legacy), Role::Dialer { .. }) => legacy.hello(own),
             (Some(legacy), Role::Acceptor { .. }) => legacy.answer(Ok(own)),
@@ -60,6 +62,7 @@ impl Connection {
         let (hello, len) = match Message::read(bytes) {
             Parsed::Incomplete => return Ok(()),
             Parsed::Done(Message::Greeting(hello), len) => (hello, len),
+            Parsed::Done(Message::Probe(hello), _) => return self.answer_probe(&hello),
             Parsed::Done(Message::Version(version), _) => {
                 return Err(Refusal::Version(version).into());
             }
@@ -99,6 +102,8 @@ impl Connection {
             return Err(Refusal::LegacyEnded.into());
         }
         let state = &mut *self.peers.state();
+        state.check_successor(hello, Source::Hello)?;
+        state.check_predecessor(hello)?;
         state.judge(hello)?;
         let claimed = state
             .speakers
@@ -113,6 +118,23 @@ impl Connection {
         };
         self.phase = Phase::Asked;
         Ok(())
+    }
+
+    fn answer_probe(&mut self, hello: &Greeting) -> Result<(), Closed> {
+        self.is_probe = true;
+        self.channel.prove(hello.node())?;
+        self.peers.state().check_successor(hello, Source::Hello)?;
+        if let Some(stop) = self.peers.stop() {
+            return Err(Closed::Stop(stop));
+        }
+        self.channel.send(&self.introduction());
+        Err(Closed::Replaced)
+    }
+
+    /// A greeting for a node of another cluster. It names no receiver and no sighting, from which an
+    /// earlier release could conclude that it was displaced.
+    fn introduction(&self) -> Vec<u8> {
+        Message::Greeting(self.peers.state().greeting(None, None, &[])).encode()
     }
 
     fn read_answer(&mut self) -> Result<(), Closed> {
@@ -136,7 +158,7 @@ impl Connection {
             Parsed::Invalid if bytes.starts_with(&[0x15]) => {
                 return Err(Refusal::UnexpectedTls.into());
             }
-            Parsed::Invalid => return Err(Closed::Unanswered),
+            Parsed::Invalid | Parsed::Done(Message::Probe(_), _) => return Err(Closed::Unanswered),
             Parsed::Done(Message::Greeting(answer), len) => (answer, len),
             Parsed::Done(Message::Refused(why), _) => {
                 return Err(Closed::RefusedByPeer(escape(&why)));
@@ -151,6 +173,19 @@ impl Connection {
         };
         self.channel.input.take(len);
         let found = answer.node();
+        // The address of a former member may belong to a copy by now.
+        let is_member = |node| self.peers.state().members.contains(&node);
+        if (self.is_probe || own.to.is_some_and(is_member)) && self.channel.prove(found).is_ok() {
+            let source = if self.is_probe {
+                Source::Probe
+            } else {
+                Source::Member
+            };
+            self.peers.state().check_successor(&answer, source)?;
+        }
+        if self.is_probe {
+            return Err(Closed::Replaced);
+        }
         if let Some(wanted) = own.to.filter(|to| *to != found) {
             return Err(Refusal::Address { wanted, found }.into());
         }
@@ -186,6 +221,7 @@ impl Connection {
         };
         let bytes = match (&self.legacy, closed) {
             (Some(legacy), _) => legacy.answer(Err(&why)),
+            (None, Closed::Refused(Refusal::Replaced(_))) => self.introduction(),
             (None, Closed::Refused(Refusal::Busy)) => Message::Busy.encode(),
             (None, Closed::Refused(Refusal::Duplicate)) => Message::Duplicate(own).encode(),
             (None, _) => Message::Refused(why).encode(),

@@ -1,0 +1,263 @@
+//! Which cluster a restored or recovered one replaces, and which of two such clusters goes on.
+//!
+//! The file `lineage` and the handshake have the same lines. Numbers are hexadecimal, and a line
+//! that is not known is skipped:
+//!
+//! ```text
+//! cluster ID | backup CHECKSUM | replaces ID... | address ADDRESS... | last TERM INDEX
+//! | created MICROSECONDS | explicit | grown
+//! ```
+//!
+//! The file `replaced` keeps a node stopped. It has the node's cluster, the successor, and the
+//! successor's node that said so.
+
+use std::time::UNIX_EPOCH;
+
+use quorum::NodeId;
+
+use super::Stop;
+use super::greeting::is_plain;
+use crate::{ClusterId, Directory, Error, file};
+
+const FILE: &str = "lineage";
+const REPLACED_FILE: &str = "replaced";
+/// These limits keep a lineage within the room that a handshake has for it.
+const PREDECESSORS_MAX: usize = 8;
+const ADDRESS_BYTES_MAX: usize = 4 << 10;
+
+/// The cluster that a backup or a survivor's directory comes from.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Predecessor {
+    /// Its id.
+    pub cluster: ClusterId,
+    /// The addresses that its members announced.
+    pub addresses: Vec<String>,
+    /// The term and the index of the last entry that the new cluster has of it.
+    pub last: (u64, u64),
+}
+
+/// What a restored or recovered cluster remembers of its origin. Store it at the first node, before
+/// the cluster's first record. The other members learn it from their handshakes.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Lineage {
+    pub(super) cluster: ClusterId,
+    pub(super) backup: Option<u64>,
+    /// The predecessor, and then the clusters that the predecessor had replaced.
+    replaced: Vec<ClusterId>,
+    /// The addresses of the members of those clusters.
+    pub(super) addresses: Vec<String>,
+    last: (u64, u64),
+    created: u64,
+    /// The operator has asked to replace the predecessor, wherever the new members run.
+    pub(super) is_explicit: bool,
+    /// A second node has joined the cluster.
+    pub(super) has_grown: bool,
+}
+
+impl Lineage {
+    /// The lineage of a cluster that is created now. `backup` identifies the file that it begins
+    /// with, as in [`Settings::backup`](super::Settings::backup).
+    pub fn new(cluster: ClusterId, backup: Option<u64>, predecessor: Option<Predecessor>) -> Self {
+        let age = UNIX_EPOCH.elapsed().unwrap_or_default();
+        let mut lineage = Self::of(cluster);
+        lineage.backup = backup;
+        lineage.created = u64::try_from(age.as_micros()).unwrap_or(u64::MAX);
+        if let Some(predecessor) = predecessor {
+            lineage.last = predecessor.last;
+            lineage.extend(&[predecessor.cluster], &predecessor.addresses);
+        }
+        lineage
+    }
+
+    const fn of(cluster: ClusterId) -> Self {
+        Self {
+            cluster,
+            backup: None,
+            replaced: Vec::new(),
+            addresses: Vec::new(),
+            last: (0, 0),
+            created: 0,
+            is_explicit: false,
+            has_grown: false,
+        }
+    }
+
+    /// The cluster that this one was restored or recovered from, if that is known.
+    pub fn predecessor(&self) -> Option<ClusterId> {
+        self.replaced.first().copied()
+    }
+
+    /// Makes the members dial the predecessor's addresses, and stop its members there. A cluster at
+    /// new addresses is otherwise a copy, and stops no other.
+    pub fn replace_explicitly(&mut self) {
+        self.is_explicit = true;
+    }
+
+    /// The lineage in a directory, if it has one.
+    ///
+    /// # Errors
+    ///
+    /// The file cannot be read, is damaged, or has a newer format.
+    pub fn load(directory: &mut dyn Directory) -> Result<Option<Self>, Error> {
+        let damaged = || Error::damaged(FILE, 0, "a line is missing or wrong");
+        let parse = |bytes: Vec<u8>| Self::parse(&bytes).ok_or_else(damaged);
+        file::load(directory, FILE)?.map(parse).transpose()
+    }
+
+    /// Stores it atomically and durably. In the directory of a survivor, the new cluster also
+    /// replaces the clusters that its predecessor had replaced.
+    ///
+    /// # Errors
+    ///
+    /// The disk is full or failed.
+    pub fn store(mut self, directory: &mut dyn Directory) -> Result<(), Error> {
+        // A damaged file must not prevent a recovery.
+        if let Ok(Some(earlier)) = Self::load(directory) {
+            // A copy for staging has replaced nothing, so its successor must not claim that either.
+            let has_taken_over = self.addresses.iter().any(|it| earlier.is_active_at(it));
+            if Some(earlier.cluster) == self.predecessor() && has_taken_over {
+                self.extend(&earlier.replaced, &earlier.addresses);
+            }
+        }
+        self.overwrite(directory)
+    }
+
+    pub(super) fn overwrite(&self, directory: &mut dyn Directory) -> Result<(), Error> {
+        file::store(directory, FILE, self.text().as_bytes())
+    }
+
+    fn extend(&mut self, replaced: &[ClusterId], addresses: &[String]) {
+        self.replaced.extend(replaced);
+        self.replaced.truncate(PREDECESSORS_MAX);
+        let line_bytes = |address: &String| "address \n".len() + address.len();
+        let mut bytes: usize = self.addresses.iter().map(line_bytes).sum();
+        for address in addresses {
+            let is_new = !address.is_empty() && !self.addresses.contains(address);
+            if is_new && is_plain(address) && bytes + line_bytes(address) <= ADDRESS_BYTES_MAX {
+                bytes += line_bytes(address);
+                self.addresses.push(address.clone());
+            }
+        }
+    }
+
+    /// Whether a member that announces this address stands in for the replaced clusters.
+    pub(super) fn is_active_at(&self, address: &str) -> bool {
+        self.is_explicit || self.addresses.iter().any(|listed| listed == address)
+    }
+
+    pub(super) fn replaces(&self, cluster: ClusterId) -> bool {
+        self.replaced.contains(&cluster)
+    }
+
+    /// Whether another cluster has to stop when it meets this one.
+    pub(super) fn supersedes(&self, cluster: ClusterId, lineage: Option<&Self>) -> bool {
+        let is_weaker_sibling =
+            |other: &Self| self.is_sibling_of(other) && other.rank() < self.rank();
+        self.replaces(cluster) || lineage.is_some_and(is_weaker_sibling)
+    }
+
+    /// Whether both have replaced the same cluster, and neither has replaced the other.
+    pub(super) fn is_sibling_of(&self, other: &Self) -> bool {
+        let is_related = self.replaces(other.cluster) || other.replaces(self.cluster);
+        !is_related && other.replaced.iter().any(|it| self.replaces(*it))
+    }
+
+    /// Orders the successors of one cluster. A rank never falls, so two nodes cannot stop each
+    /// other.
+    pub(super) fn rank(&self) -> (u8, (u64, u64), u64, ClusterId) {
+        if self.is_explicit || self.has_grown {
+            // An operator has completed both, so the later one is a correction of the earlier one.
+            (
+                1 + u8::from(self.is_explicit),
+                (0, 0),
+                self.created,
+                self.cluster,
+            )
+        } else {
+            // With equal logs the earlier one wins, because it may have taken writes already.
+            (0, self.last, u64::MAX - self.created, self.cluster)
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let mut lines = vec![format!("cluster {}", self.cluster)];
+        lines.extend(self.backup.map(|backup| format!("backup {backup:x}")));
+        lines.extend(self.replaced.iter().map(|it| format!("replaces {it}")));
+        lines.extend(self.addresses.iter().map(|it| format!("address {it}")));
+        lines.push(format!("last {:x} {:x}", self.last.0, self.last.1));
+        lines.push(format!("created {:016x}", self.created));
+        lines.extend(self.is_explicit.then(|| "explicit".to_owned()));
+        lines.extend(self.has_grown.then(|| "grown".to_owned()));
+        lines.join("\n") + "\n"
+    }
+
+    pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
+        let mut lines = str::from_utf8(bytes).ok()?.lines();
+        let cluster = number(lines.next()?.strip_prefix("cluster ")?)?;
+        let mut lineage = Self::of(ClusterId::new(cluster));
+        for line in lines {
+            match line.split(' ').collect::<Vec<_>>()[..] {
+                ["backup", backup] => lineage.backup = Some(number(backup)?),
+                ["replaces", cluster] => lineage.extend(&[ClusterId::new(number(cluster)?)], &[]),
+                ["address", address] => lineage.extend(&[], &[address.to_owned()]),
+                ["last", term, index] => lineage.last = (number(term)?, number(index)?),
+                ["created", time] => lineage.created = number(time)?,
+                ["explicit"] => lineage.is_explicit = true,
+                ["grown"] => lineage.has_grown = true,
+                _ => {}
+            }
+        }
+        Some(lineage)
+    }
+}
+
+fn number(digits: &str) -> Option<u64> {
+    u64::from_str_radix(digits, 16).ok()
+}
+
+/// Lets a node run again after [`Stop::Replaced`], and returns whether it had stopped for that. It
+/// stops again if it reaches a member of the successor.
+///
+/// # Errors
+///
+/// The disk has failed.
+pub fn resume(directory: &mut dyn Directory) -> Result<bool, Error> {
+    let len = directory.len(REPLACED_FILE);
+    if len.map_err(Error::io(REPLACED_FILE))?.is_none() {
+        return Ok(false);
+    }
+    let removed = directory.remove(REPLACED_FILE);
+    let synced = removed.and_then(|()| directory.sync_names());
+    synced.map_err(Error::io(REPLACED_FILE))?;
+    Ok(true)
+}
+
+/// The stored [`Stop::Replaced`]. It does not hold for a cluster that was recovered from the
+/// directory since.
+pub(super) fn load_stop(
+    directory: &mut dyn Directory,
+    own: Option<ClusterId>,
+) -> Result<Option<Stop>, Error> {
+    let Some(bytes) = file::load(directory, REPLACED_FILE)? else {
+        return Ok(None);
+    };
+    let text = String::from_utf8_lossy(&bytes);
+    let numbers: Option<Vec<u64>> = text.split_whitespace().map(number).collect();
+    let Some(&[stopped, successor, peer]) = numbers.as_deref() else {
+        return Err(Error::damaged(REPLACED_FILE, 0, "a number is invalid"));
+    };
+    let stop = Stop::Replaced {
+        peer: NodeId::new(peer),
+        cluster: ClusterId::new(successor),
+    };
+    Ok((own == Some(ClusterId::new(stopped))).then_some(stop))
+}
+
+pub(super) fn store_stop(
+    directory: &mut dyn Directory,
+    own: ClusterId,
+    (peer, successor): (NodeId, ClusterId),
+) -> Result<(), Error> {
+    let text = format!("{own} {successor} {:x}\n", peer.value());
+    file::store(directory, REPLACED_FILE, text.as_bytes())
+}

@@ -1,0 +1,210 @@
+//! The rules of the handshake for restored and recovered clusters. The [module](crate::peer) states
+//! them.
+
+use quorum::NodeId;
+
+use super::State;
+use crate::peer::lineage::{self, Lineage};
+use crate::peer::{Closed, Greeting, Refusal, Stop};
+use crate::{Directory, Error};
+
+/// An earlier sibling has to answer this many probes, a second apart, before a node yields to it.
+const RIVAL_ANSWERS_MIN: u8 = 6;
+
+/// How a greeting has reached this node.
+#[derive(Clone, Copy)]
+pub(in crate::peer) enum Source {
+    /// The peer has dialled.
+    Hello,
+    /// It has answered at the address of a current member.
+    Member,
+    /// It has answered a probe.
+    Probe,
+}
+
+/// What the files `lineage` and `replaced` hold, or are to hold.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Stored {
+    pub(super) lineage: Option<Lineage>,
+    pub(super) stop: Option<Stop>,
+}
+
+impl Stored {
+    /// Brings the files up to date with the state. The lock is not held during the writes.
+    pub(super) fn update(
+        &mut self,
+        state: &std::sync::Mutex<State>,
+        directory: &mut dyn Directory,
+    ) -> Result<(), Error> {
+        let (own, lineage, stop) = {
+            let state = crate::peer::lock(state);
+            (state.identity.cluster, state.lineage.clone(), state.stop)
+        };
+        if let (Some(own), Some(Stop::Replaced { peer, cluster })) = (own, stop)
+            && stop != self.stop
+        {
+            lineage::store_stop(directory, own, (peer, cluster))?;
+            self.stop = stop;
+        }
+        if let Some(lineage) = lineage.filter(|it| Some(it) != self.lineage.as_ref()) {
+            lineage.overwrite(directory)?;
+            self.lineage = Some(lineage);
+        }
+        Ok(())
+    }
+}
+
+impl Greeting {
+    /// The lineage of the sender's cluster.
+    fn own_lineage(&self) -> Option<&Lineage> {
+        let lineage = self.lineage.as_ref();
+        lineage.filter(|it| Some(it.cluster) == self.identity.cluster)
+    }
+}
+
+impl State {
+    /// The lineage of this node's cluster. The stored one may be for a cluster that is not created
+    /// yet, or that an interrupted start did not create.
+    pub(in crate::peer) fn own_lineage(&self) -> Option<&Lineage> {
+        let lineage = self.lineage.as_ref();
+        lineage.filter(|it| Some(it.cluster) == self.identity.cluster)
+    }
+
+    /// The backup that this node's cluster has begun with, or is to begin with.
+    pub(super) fn backup(&self) -> Option<u64> {
+        self.own_lineage().map_or(self.backup, |it| it.backup)
+    }
+
+    /// Stops this node if the peer's cluster has replaced its own. Unless the operator has asked
+    /// for that, only an answer counts: it proves that the peer is at the address that was dialled.
+    pub(in crate::peer) fn check_successor(
+        &mut self,
+        peer: &Greeting,
+        source: Source,
+    ) -> Result<(), Closed> {
+        let (Some(own), Some(theirs)) = (self.identity.cluster, peer.own_lineage()) else {
+            return Ok(());
+        };
+        let is_other = theirs.cluster != own && peer.identity.program == self.identity.program;
+        if !(is_other && theirs.is_active_at(&peer.address)) {
+            return Ok(());
+        }
+        let is_superseded = theirs.supersedes(own, self.own_lineage());
+        let must_stop = match source {
+            _ if theirs.is_explicit => is_superseded,
+            Source::Hello => false,
+            Source::Member => is_superseded,
+            Source::Probe => self.yields_to_probed(peer.node(), theirs),
+        };
+        if !must_stop {
+            return Ok(());
+        }
+        let closed = self.halt(Stop::Replaced {
+            peer: peer.node(),
+            cluster: theirs.cluster,
+        });
+        self.note_change();
+        Err(closed)
+    }
+
+    /// A probe reaches addresses that this cluster has given up, where a drill may run by now. So
+    /// of two grown clusters the later one yields here.
+    fn yields_to_probed(&mut self, node: NodeId, theirs: &Lineage) -> bool {
+        let Some(own) = self.own_lineage().filter(|own| own.is_sibling_of(theirs)) else {
+            return false;
+        };
+        if own.is_explicit || !own.has_grown {
+            return own.rank() < theirs.rank();
+        }
+        if !theirs.has_grown || own.rank() < theirs.rank() {
+            return false;
+        }
+        // If this cluster has taken a member's address of the earlier one, that one stops meanwhile.
+        let rival = (theirs.cluster, node);
+        let answers = self.rival_answers.entry(rival).or_default();
+        *answers = answers.saturating_add(1);
+        *answers >= RIVAL_ANSWERS_MIN
+    }
+
+    /// Refuses a dialer whose cluster this node's has replaced. The answer tells it so.
+    pub(in crate::peer) fn check_predecessor(&self, peer: &Greeting) -> Result<(), Refusal> {
+        let (Some(theirs), Some(own)) = (peer.identity.cluster, self.own_lineage()) else {
+            return Ok(());
+        };
+        let is_active = self.stop.is_none() && own.is_active_at(&self.announce);
+        if is_active && theirs != own.cluster && own.supersedes(theirs, peer.own_lineage()) {
+            return Err(Refusal::Replaced(theirs));
+        }
+        Ok(())
+    }
+
+    /// A node that is about to restore a backup talks only to nodes of the same backup.
+    pub(super) fn check_backup(&mut self, peer: &Greeting) -> Result<(), Closed> {
+        if self.backup() == peer.backup {
+            return Ok(());
+        }
+        let is_restoring = self.identity.cluster.is_none() && self.backup.is_some();
+        let remembered = peer.remembers.as_ref().map(|seen| &seen.address);
+        // Otherwise a drill at the address of a member that is down would stop that cluster.
+        if let Some(cluster) = peer.identity.cluster
+            && is_restoring
+            && remembered == Some(&self.announce)
+        {
+            let peer = peer.node();
+            return Err(self.halt(Stop::StillRunning { peer, cluster }));
+        }
+        if is_restoring || (peer.identity.cluster.is_none() && peer.backup.is_some()) {
+            return Err(Refusal::Backup.into());
+        }
+        Ok(())
+    }
+
+    /// Takes the lineage of a member of the same cluster, which has thereby grown.
+    ///
+    /// A new member must not count the cluster as grown before the founder does. Otherwise a rival
+    /// could stop the founder, and be stopped by that member.
+    pub(super) fn share_lineage(&mut self, member: &Greeting, has_met_this_node: bool) {
+        let theirs = member.own_lineage();
+        let known = (self.own_lineage()).or(theirs.filter(|it| it.has_grown || has_met_this_node));
+        if let Some(known) = known
+            && !self.own_lineage().is_some_and(|own| own.has_grown)
+        {
+            let mut lineage = known.clone();
+            lineage.has_grown = true;
+            self.lineage = Some(lineage);
+            self.note_change();
+        }
+    }
+
+    /// Whether this node may have to probe, now or once it has created its cluster.
+    pub(super) fn has_rivals(&self) -> bool {
+        let lineage = self.lineage.as_ref();
+        lineage.is_some_and(|it| it.is_active_at(&self.announce))
+    }
+
+    /// The replaced clusters' addresses at which another cluster may run.
+    pub(in crate::peer) fn addresses_to_probe(&self) -> Vec<String> {
+        let lineage = self.own_lineage().filter(|_| self.stop.is_none());
+        let Some(lineage) = lineage.filter(|it| it.is_active_at(&self.announce)) else {
+            return Vec::new();
+        };
+        // A recovered directory also remembers members of the old cluster, under the same ids.
+        let is_connected_member = |address: &String| {
+            let mut connected = self
+                .members
+                .iter()
+                .filter(|it| self.speakers.contains(**it));
+            connected.any(|member| {
+                let seen = self.history.sighting(*member, None);
+                seen.is_some_and(|seen| seen.address == *address)
+            })
+        };
+        let is_foreign = |it: &&String| **it != self.announce && !is_connected_member(it);
+        lineage
+            .addresses
+            .iter()
+            .filter(is_foreign)
+            .cloned()
+            .collect()
+    }
+}

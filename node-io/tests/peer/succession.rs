@@ -1,0 +1,231 @@
+//! Restored and recovered clusters beside their predecessor and each other, without sockets.
+//!
+//! Production is cluster 1, with the nodes 1 to 3 at `host-1:1` to `host-3:1`.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use node_io::peer::{
+    Connection, Dialer, History, Lineage, Peers, Predecessor, Refusal, Stop, resume,
+};
+use node_io::testing::SimulatedDirectory;
+use node_io::{ClusterId, file};
+use proof_kit::Random;
+use proof_kit::random::Stream;
+
+use super::{Pair, id, identity, node, pass, remote, settings, start};
+
+fn member(cluster: u64, number: u64) -> Peers {
+    let peers = node(cluster, number);
+    peers.set_members([1, 2, 3].map(id));
+    peers
+}
+
+/// Of a cluster that has production's log up to `index`.
+fn lineage(cluster: u64, index: u64) -> Lineage {
+    let predecessor = Predecessor {
+        cluster: ClusterId::new(1),
+        addresses: (1..=3).map(|host| format!("host-{host}:1")).collect(),
+        last: (1, index),
+    };
+    Lineage::new(ClusterId::new(cluster), None, Some(predecessor))
+}
+
+/// Node `number` of a successor, at the address of `host`.
+fn successor(cluster: u64, (number, host): (u64, u64), lineage: Lineage) -> Peers {
+    let peers = start(
+        identity(cluster, number),
+        settings(host),
+        History::default(),
+    );
+    peers.set_members([1, 2, 3].map(id));
+    peers.set_lineage(lineage);
+    peers
+}
+
+fn probe(from: &Peers, to: &Peers) {
+    let now = Instant::now();
+    let mut dialer = Connection::probe(now, from, remote());
+    let mut acceptor = Connection::incoming(now, to, remote());
+    pass(now, &mut dialer, &mut acceptor);
+    pass(now, &mut acceptor, &mut dialer);
+}
+
+fn replaced_by(peers: &Peers) -> Option<u64> {
+    match peers.stop()? {
+        Stop::Replaced { cluster, .. } => Some(cluster.value()),
+        other => panic!("{other}"),
+    }
+}
+
+#[test]
+fn a_copy_for_staging_stops_no_member_of_production() {
+    let (production, staging) = (member(1, 1), successor(2, (2, 9), lineage(2, 5)));
+    // Each side has the other's address in its list, by mistake.
+    assert!(!Pair::connect(&staging, &production).carries(b"command"));
+    assert!(!Pair::connect(&production, &staging).carries(b"command"));
+    probe(&staging, &production);
+    assert_eq!((production.stop(), staging.stop()), (None, None));
+
+    // A drill in another network has the same host names, and can only dial out.
+    let drill = successor(3, (2, 2), lineage(3, 5));
+    Pair::connect(&drill, &production);
+    probe(&drill, &production);
+    assert_eq!((production.stop(), drill.stop()), (None, None));
+}
+
+#[test]
+fn an_old_member_that_dials_the_successor_stays_stopped_until_it_is_resumed() {
+    let (mut directory, recovered) = (
+        SimulatedDirectory::new(),
+        successor(2, (3, 3), lineage(2, 5)),
+    );
+    let disk = directory.clone();
+    let open = || Peers::open(disk.clone(), identity(1, 1), settings(1)).unwrap();
+    let old = open();
+    old.set_members([1, 2, 3].map(id));
+    let pair = Pair::connect(&old, &recovered);
+    assert_eq!(
+        pair.acceptor.closed(),
+        Some(&Refusal::Replaced(ClusterId::new(1)).into())
+    );
+    assert_eq!((replaced_by(&old), recovered.stop()), (Some(2), None));
+    drop((pair, old));
+
+    let stored = file::load(&mut directory, "replaced").unwrap().unwrap();
+    assert_eq!(stored, b"0000000000000001 0000000000000002 3\n");
+    assert_eq!(replaced_by(&open()), Some(2));
+    assert!(resume(&mut directory).unwrap() && !resume(&mut directory).unwrap());
+    assert_eq!(open().stop(), None);
+}
+
+#[test]
+fn an_explicit_replacement_stops_production_from_a_new_address() {
+    let mut explicit = lineage(2, 5);
+    explicit.replace_explicitly();
+    let (production, other) = (member(1, 1), member(7, 2));
+    let replacement = successor(2, (1, 9), explicit);
+    probe(&replacement, &production);
+    probe(&replacement, &other);
+    assert_eq!((replaced_by(&production), other.stop()), (Some(2), None));
+}
+
+#[test]
+fn of_two_successors_the_grown_one_goes_on_and_otherwise_the_one_with_the_better_log() {
+    for has_grown in [false, true] {
+        let (worse, better) = (
+            successor(2, (1, 1), lineage(2, 5)),
+            successor(3, (2, 2), lineage(3, 6)),
+        );
+        if has_grown {
+            assert!(Pair::connect(&worse, &member(2, 3)).carries(b"hello"));
+        }
+        probe(&worse, &better);
+        probe(&better, &worse);
+        let expected = if has_grown {
+            [None, Some(2)]
+        } else {
+            [Some(3), None]
+        };
+        assert_eq!([&worse, &better].map(replaced_by), expected);
+    }
+}
+
+#[test]
+fn a_drill_on_retired_machines_stops_itself_and_not_the_recovered_cluster() {
+    let grown = |cluster, host| {
+        // The clock orders the two.
+        std::thread::sleep(std::time::Duration::from_millis(2));
+        let peers = successor(cluster, (1, host), lineage(cluster, 5));
+        assert!(Pair::connect(&peers, &member(cluster, 3)).carries(b"hello"));
+        peers
+    };
+    let (recovered, drill) = (grown(2, 1), grown(3, 2));
+    for _ in 0..10 {
+        probe(&recovered, &drill);
+        probe(&drill, &recovered);
+    }
+    assert_eq!([&recovered, &drill].map(replaced_by), [None, Some(2)]);
+}
+
+#[test]
+fn nodes_with_different_backups_refuse_each_other() {
+    let restoring = |number, backup| {
+        let mut settings = settings(number);
+        settings.backup = backup;
+        start(identity(0, number), settings, History::default())
+    };
+    assert!(Pair::connect(&restoring(1, Some(7)), &restoring(2, Some(7))).carries(b"hello"));
+    for other in [Some(8), None] {
+        let reasons = Pair::connect(&restoring(1, Some(7)), &restoring(2, other)).reasons();
+        assert!(
+            reasons.iter().all(|it| it.contains("the same backup")),
+            "{reasons:?}"
+        );
+    }
+}
+
+/// Each of the three addresses has an old member, a new successor, or a node that joins one.
+#[slow]
+#[test]
+fn in_any_order_of_handshakes_exactly_one_cluster_goes_on() {
+    for seed in 0..1000 {
+        let mut random = Random::new(seed, Stream::Network);
+        let mut nodes = vec![successor(2, (1, 1), lineage(2, random.below(2)))];
+        for host in 2..=3 {
+            nodes.push(match random.below(3) {
+                0 => member(1, host),
+                1 => member(2, host),
+                _ => successor(host + 1, (host, host), lineage(host + 1, random.below(2))),
+            });
+        }
+        for _ in 0..200 {
+            let [from, to] = [(); 2].map(|()| random.index(3));
+            if from != to && random.chance(500) {
+                probe(&nodes[from], &nodes[to]);
+            } else if from != to {
+                drop(Pair::dial(
+                    &mut Dialer::new(&nodes[from], Some(id(to as u64 + 1))),
+                    &nodes[to],
+                ));
+            }
+        }
+        let cluster_of = |peers: &Peers| peers.identity().cluster.unwrap().value();
+        let has_majority = |cluster: &u64| {
+            let members = nodes.iter().filter(|it| cluster_of(it) == *cluster);
+            2 * members.clone().filter(|it| it.stop().is_none()).count() > members.count()
+        };
+        let clusters: BTreeSet<u64> = nodes.iter().map(cluster_of).filter(has_majority).collect();
+        assert!(
+            clusters.len() == 1 && !clusters.contains(&1),
+            "seed {seed}: {:?}",
+            Vec::from_iter(nodes.iter().map(|it| (cluster_of(it), it.stop())))
+        );
+    }
+}
+
+#[test]
+fn version_1_of_the_lineage_keeps_its_bytes_in_the_file_and_in_a_probe() {
+    let text = "cluster 0000000000000002\nbackup ab\nreplaces 0000000000000001\naddress host-1:1\n\
+                last 3 1f\ncreated 0000000000000064\nexplicit\ngrown\n";
+    let (mut directory, mut again) = (SimulatedDirectory::new(), SimulatedDirectory::new());
+    file::store(&mut directory, "lineage", text.as_bytes()).unwrap();
+    let lineage = Lineage::load(&mut directory).unwrap().unwrap();
+    assert_eq!(lineage.predecessor(), Some(ClusterId::new(1)));
+    lineage.clone().store(&mut again).unwrap();
+    assert_eq!(again.files(), directory.files());
+
+    let history = History::parse("own c").unwrap();
+    let peers = Peers::new(identity(2, 1), settings(1), history, 0x77).unwrap();
+    peers.set_lineage(lineage);
+    let probe = Connection::probe(Instant::now(), &peers, remote());
+    let hex: String = probe
+        .poll_output()
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
+    assert_eq!(
+        hex,
+        include_str!("../specimens/peers-1/probe.hex").trim_end()
+    );
+}
