@@ -94,6 +94,9 @@ pub struct Paxos<B, V, const N: usize, const W: usize> {
     is_joint: bool,
     is_removed: bool,
     has_amnesia: bool,
+    /// It has stopped for another member's loss, and not for its own. Only servers tell the two apart.
+    #[cfg(feature = "std")]
+    is_contradicted: bool,
     /// The highest term of the log or of any status. `leader` is the node that claims to lead in
     /// it.
     term: Term,

@@ -24,7 +24,10 @@ pub(crate) const LOST: &str = "lost-entries";
 /// Exists after another cluster has claimed this node's id and address. The next start then waits
 /// for that cluster before it acknowledges anything.
 const DISPLACED: &str = "displaced";
-const REJOIN: &str = "start it with an empty directory, and it joins again";
+/// The cure for a node whose data cannot be used. That data may be the only copy of some commands. A
+/// host of many groups replaces this text, because its directory has the other groups too.
+pub(crate) const REJOIN: &str =
+    "move its data aside, start the node with an empty directory, and it joins again";
 
 /// A locked directory, and the identity of its node.
 #[derive(Debug)]
@@ -104,9 +107,10 @@ impl Data {
         let (marker, cure) = match stop {
             Stop::RolledBack { .. } => (
                 Some(LOST),
-                " (emptying the directory is enough: the leader removes it by itself)",
+                " (an empty directory is enough: the leader removes the old member by itself)",
             ),
             Stop::Displaced { .. } => (Some(DISPLACED), " (start it with `join`)"),
+            Stop::Replaced { .. } => (None, " (`server::resume` does that)"),
             _ => (None, ""),
         };
         if let Some(Err(error)) = marker.map(|name| file::store(&mut self.folder, name, b"")) {

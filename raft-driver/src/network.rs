@@ -20,7 +20,7 @@ use std::time;
 use std::vec::Vec;
 
 use clocks::{Duration, Instant};
-use node_io::peer::{History, Peers, Security, Stop};
+use node_io::peer::{History, Lineage, Peers, Security, Stop};
 use node_io::{ClusterId, Folder};
 use quorum::NodeId;
 use raft_core::{GroupId, LogIndex};
@@ -77,6 +77,32 @@ pub(crate) struct Setup {
     pub(crate) frame_bytes_max: usize,
     /// A connection that is silent for this long is replaced.
     pub(crate) timeout: time::Duration,
+    pub(crate) succession: Succession,
+}
+
+/// What the handshakes have to know of a restore or a recovery, besides the stored lineage.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Succession {
+    /// The backup from which the node is to restore a cluster.
+    pub(crate) backup: Option<u64>,
+    /// The cluster that the operator wants stopped, even from other addresses.
+    pub(crate) replaces: Option<GroupId>,
+}
+
+impl Succession {
+    /// Whether the operator has named this predecessor. Fails if it is another cluster.
+    pub(crate) fn names(self, predecessor: Option<ClusterId>) -> Result<bool> {
+        let Some(named) = self.replaces.map(|it| ClusterId::new(it.value())) else {
+            return Ok(false);
+        };
+        let why = match predecessor {
+            Some(found) if found == named => return Ok(true),
+            Some(found) => format!("the data is that of cluster {found}, and not of {named}"),
+            None => format!("the backup does not name cluster {named}, because it is too old"),
+        };
+        let why = format!("{why}; correct `replacing`, or leave it out");
+        Err(Error::new(ErrorKind::InvalidInput, why))
+    }
 }
 
 impl Setup {
@@ -92,7 +118,7 @@ pub(crate) fn unlisted(id: u64) -> Error {
 }
 
 /// Records that this address is the node's own, whatever members of another cluster remember. Call
-/// it before a recovery or a restore stores its new group. The old members are then refused, and do
+/// it before a restore stores its new group. The old members are then refused, and do
 /// not stop the node.
 pub(crate) fn claim_address(folder: &mut Folder, announce: &str) -> Result<()> {
     let mut history = History::load(folder)?.unwrap_or_default();
@@ -257,6 +283,13 @@ impl Network {
         if let Some(peers) = &self.carrier.peers {
             peers.set_cluster(ClusterId::new(cluster.value()));
             peers.set_members(hosts.keys().copied());
+        }
+    }
+
+    /// Gives the cluster of a host its lineage, unless it has one.
+    pub(crate) fn set_lineage(&self, lineage: Lineage) {
+        if let Some(peers) = &self.carrier.peers {
+            peers.set_lineage(lineage);
         }
     }
 

@@ -32,7 +32,7 @@ use raft_core::{
 };
 
 #[cfg(feature = "std")]
-pub use crate::server::builder::{Builder, inspect};
+pub use crate::server::{builder::Builder, offline::inspect};
 #[cfg(feature = "testing")]
 pub use crate::testing::cluster::Cluster;
 #[cfg(feature = "std")]
@@ -265,6 +265,19 @@ pub trait Protocol {
     /// Whether a frame has proved that this node has lost entries. The node must then stop.
     fn has_amnesia(&self) -> bool {
         false
+    }
+    /// With [`has_amnesia`](Self::has_amnesia): whether this node has in fact lost nothing, and
+    /// another member has committed other entries than it has.
+    fn is_contradicted(&self) -> bool {
+        false
+    }
+    /// Whether a frame shows that its sender has committed other entries than this node has.
+    fn contradicts(&self, _frame: &[u8]) -> bool {
+        false
+    }
+    /// Whether this node's delivered entries are known to be the leader's.
+    fn has_matched_leader(&self) -> bool {
+        true
     }
     /// Whether a frame shows that its sender does not lead any more.
     fn is_campaign(&self, _frame: &[u8]) -> bool {

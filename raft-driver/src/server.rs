@@ -54,6 +54,7 @@ pub(crate) mod job;
 mod keys;
 #[cfg(test)]
 mod models;
+pub(crate) mod offline;
 mod position;
 pub(crate) mod replica;
 mod roster;
@@ -76,6 +77,7 @@ pub use digest::{Digest, Verification};
 pub use error::{Error, Refusal, Stop};
 pub use event::{Event, Events};
 pub use handle::Handle;
+pub use offline::resume;
 pub use position::Position;
 pub use raft_core::Survivor;
 pub use settings::Settings;
@@ -94,7 +96,7 @@ pub type Builder = builder::Builder<crate::Machine>;
 ///
 /// The directory is in use or damaged, or holds no member's log.
 pub fn inspect(directory: impl AsRef<std::path::Path>) -> std::io::Result<Survivor> {
-    builder::inspect::<crate::Machine>(directory.as_ref())
+    offline::inspect::<crate::Machine>(directory.as_ref())
 }
 
 /// The consensus protocol of a node. The code calls it `raft`, after the API that it has.

@@ -120,6 +120,7 @@ fn list(members: &[(u64, impl ToString)]) -> Listed {
 fn setup(id: u64, announce: String, listed: Listed, options: &Options) -> Result<Setup> {
     let id = NodeId::new(id);
     Ok(Setup {
+        succession: Default::default(),
         id,
         protocol: Protocol::Tcp,
         listen: options.listen.clone().unwrap_or_else(|| announce.clone()),

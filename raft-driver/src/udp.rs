@@ -82,6 +82,7 @@ fn setup(id: u64, own: impl ToSocketAddrs, members: &[(u64, impl ToSocketAddrs)]
         listed.insert(NodeId::new(*member), addresses.collect());
     }
     Ok(Setup {
+        succession: Default::default(),
         id: NodeId::new(id),
         protocol: Protocol::Udp,
         listen: own.to_string(),

@@ -6,6 +6,7 @@ mod builder;
 mod burst;
 mod calls;
 mod cluster;
+mod disasters;
 mod failures;
 mod health;
 mod keys;

@@ -144,6 +144,10 @@ where
             && (status.your_stored > self.storage.stored || status.held.is_some_and(has_lost))
         {
             self.has_amnesia = true;
+            #[cfg(feature = "std")]
+            {
+                self.is_contradicted = status.your_stored == wire::INDEX_MAX;
+            }
             return None;
         }
         let was_heard = self
@@ -157,6 +161,10 @@ where
         let own_term = own.map_or(status.commit_term, |cursor| cursor.id.term);
         if own_term < status.commit_term {
             self.has_amnesia = true;
+            #[cfg(feature = "std")]
+            {
+                self.is_contradicted = true;
+            }
             return None;
         }
         match member.and_then(|member| self.peers.get_mut(member.index())) {

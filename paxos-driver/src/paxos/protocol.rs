@@ -410,6 +410,11 @@ where
         self.has_amnesia
     }
 
+    #[cfg(feature = "std")]
+    fn is_contradicted(&self) -> bool {
+        self.is_contradicted
+    }
+
     fn may_overtake(&self, frame: &[u8]) -> bool {
         wire::may_overtake(frame)
     }

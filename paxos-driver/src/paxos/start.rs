@@ -41,6 +41,8 @@ where
             is_joint: false,
             is_removed: false,
             has_amnesia: false,
+            #[cfg(feature = "std")]
+            is_contradicted: false,
             term: Term::ZERO,
             leader: None,
             leader_heard: Instant::ZERO,

@@ -89,6 +89,7 @@ fn load<S: State + Send + 'static>(
     Ok(Loaded {
         last: EntryId::ZERO,
         roster: Default::default(),
+        tail: Vec::new(),
         content: Content::Full,
         value: Box::new(state),
     })

@@ -7,7 +7,7 @@ use std::net::{TcpListener, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node_io::peer::{Peers, Security, Settings, tcp, udp};
+use node_io::peer::{Lineage, Peers, Security, Settings, tcp, udp};
 use quorum::NodeId;
 
 use super::bootstrap::Witness;
@@ -45,7 +45,14 @@ fn open_peers(setup: &Setup, data: &Data) -> Result<Peers> {
     if is_plain && data.identity.program == PROGRAM {
         settings.legacy = Some(Arc::new(legacy::Released));
     }
-    let (folder, identity) = (data.folder.clone(), data.identity.clone());
+    settings.backup = setup.succession.backup;
+    let (mut folder, identity) = (data.folder.clone(), data.identity.clone());
+    if let Some(mut lineage) = Lineage::load(&mut folder)?
+        && setup.succession.names(lineage.predecessor())?
+    {
+        lineage.replace_explicitly();
+        lineage.store(&mut folder)?;
+    }
     Ok(Peers::open(folder, identity, settings)?)
 }
 

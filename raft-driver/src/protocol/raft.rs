@@ -183,6 +183,28 @@ impl<B: AsRef<[u8]> + AsMut<[u8]>, const N: usize> Protocol for Raft<B, N> {
         chunk.map(|chunk| chunk.stored)
     }
 
+    fn contradicts(&self, frame: &[u8]) -> bool {
+        let message = wire::decode(frame).ok();
+        let body = message.filter(|it| it.group == self.group());
+        let Some(Body::Append(append)) = body.map(|it| it.body) else {
+            return false;
+        };
+        let differs = |theirs: EntryId| {
+            let own = self.entry(theirs.index).map_or(self.base(), |it| it.id);
+            own.index == theirs.index && own.term != theirs.term
+        };
+        let entries = append.entries.iter(append.prev.index.next());
+        let ids = [append.prev].into_iter().chain(entries.map(|it| it.id));
+        let committed = append.commit.min(self.commit());
+        ids.take_while(|id| id.index <= committed).any(differs)
+    }
+
+    /// A leader's first entry is committed before it confirms a read, and logs that share an entry
+    /// are equal up to it.
+    fn has_matched_leader(&self) -> bool {
+        self.last_delivered().term == self.term()
+    }
+
     /// A non-voter has no election timer, so it does not notice by itself that its leader has
     /// stepped down and is asking for pre-votes in the same term.
     fn is_campaign(&self, frame: &[u8]) -> bool {

@@ -3,7 +3,6 @@
 use std::any::Any;
 use std::io::{self, Write};
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -15,6 +14,7 @@ use super::call::Reply;
 use super::prelude::*;
 use super::roster::Roster;
 use super::storage::Storage;
+use super::storage::backup::{Backup, Unapplied};
 use super::{Position, SnapshotReader, Stop};
 
 /// A type-erased state machine, so that the rest of the node is compiled once.
@@ -73,6 +73,8 @@ pub(crate) struct Loaded {
     /// The last command in it, if the format says.
     pub(crate) last: EntryId,
     pub(crate) roster: Roster,
+    /// Only in a salvaged backup.
+    pub(crate) tail: Vec<Unapplied>,
     pub(crate) content: Content,
     pub(crate) value: Box<dyn Any + Send>,
 }
@@ -109,7 +111,7 @@ pub(crate) enum Look {
     Read(Read),
     /// It is repeated after each change of the state, until its call has ended.
     Watch(Watch),
-    Backup(PathBuf),
+    Backup(Box<Backup>),
 }
 
 /// A local read that has to wait.
@@ -236,7 +238,7 @@ impl<'a> Entries<'a> {
 /// A frozen state, and its purpose.
 pub(super) enum Output {
     Snapshot(Export),
-    Backup(Export, PathBuf, Reply),
+    Backup(Export, Box<Backup>, Reply),
     Digest(Hasher, LogIndex),
 }
 
@@ -286,9 +288,9 @@ impl Applier {
                     look(self.app.state());
                     self.watches.push((look, reply));
                 }
-                Item::Look(Look::Backup(path), reply) => {
+                Item::Look(Look::Backup(backup), reply) => {
                     let export = self.app.freeze(Content::Full)?;
-                    self.outputs.push(Output::Backup(export, path, reply));
+                    self.outputs.push(Output::Backup(export, backup, reply));
                 }
                 Item::Freeze(content) => {
                     self.outputs

@@ -6,9 +6,8 @@ use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::{fmt, str};
 
-use node_io::{Directory as _, Folder, Identity};
 use quorum::NodeId;
-use raft_core::{GroupId, Survivor};
+use raft_core::GroupId;
 
 use super::prelude::*;
 use super::replica::open::{Begin, Found, Parts};
@@ -19,7 +18,9 @@ use super::{Handle, Settings, StateMachine, Transport, runtime};
 use crate::book::is_address;
 use crate::data::Data;
 use crate::member::MEMBERS_MAX;
-use crate::network::{FRAME_BYTES_MIN, Protocol, Setup, TAG_BYTES, claim_address, unlisted};
+use crate::network::{
+    FRAME_BYTES_MIN, Protocol, Setup, Succession, TAG_BYTES, claim_address, unlisted,
+};
 use crate::protocol::Server;
 use crate::tcp::Options;
 
@@ -27,18 +28,23 @@ pub(super) fn wrong(why: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, why)
 }
 
-/// Describes a node of the protocol `P`, and starts it in one of four ways. Programs name it
+/// Describes a node of the protocol `P`, and starts it. Programs name it
 /// `server::Builder`.
 ///
 /// | The node's directory is empty, and | Call |
 /// |---|---|
 /// | it is one of the first members of a new cluster | [`bootstrap`](Self::bootstrap) |
 /// | it is to be added to a running cluster | [`join`](Self::join) |
-/// | it begins a new cluster from a backup | [`restore`](Self::restore) |
+/// | it is one of the first members of a cluster that begins with a backup | [`bootstrap_from`](Self::bootstrap_from) |
+/// | it begins a new cluster from a backup alone | [`restore`](Self::restore) |
 ///
 /// With a directory that has data each of these is a restart, so a node keeps its command line.
 /// The directory stores how its cluster began, and a restart takes only addresses from the list.
 /// [`recover`](Self::recover) is for a cluster that has lost its majority.
+///
+/// A restored or recovered cluster at its predecessor's addresses *replaces* that cluster: an old
+/// member that comes back stops, and stays stopped until [`resume`](crate::server::resume). At other
+/// addresses it is a copy, unless [`replacing`](Self::replacing) says otherwise.
 ///
 /// Starting blocks until the snapshot is loaded, and does not wait for a leader.
 #[must_use]
@@ -51,6 +57,7 @@ pub struct Builder<P> {
     has_tls: bool,
     transport: Option<Box<dyn Transport>>,
     pub(super) settings: Settings,
+    pub(super) succession: Succession,
     protocol: PhantomData<fn() -> P>,
 }
 
@@ -69,6 +76,7 @@ impl<P: Server> Builder<P> {
             has_tls: false,
             transport: None,
             settings: Settings::new(),
+            succession: Succession::default(),
             protocol: PhantomData,
         }
     }
@@ -123,6 +131,16 @@ impl<P: Server> Builder<P> {
         self
     }
 
+    /// Lets a restored or recovered cluster at new addresses stop the members of `predecessor`: it
+    /// dials their addresses, and each that answers stops. That choice is stored. The start fails if
+    /// the data is of another cluster. It has no effect with a custom transport.
+    ///
+    /// **Never use it for a drill or for staging.**
+    pub const fn replacing(mut self, predecessor: GroupId) -> Self {
+        self.succession.replaces = Some(predecessor);
+        self
+    }
+
     /// Starts one of the first members of a cluster. All of them get the same list of ids and
     /// addresses, and an empty `state`. The cluster is created once all of them are running.
     ///
@@ -134,8 +152,37 @@ impl<P: Server> Builder<P> {
     /// damaged or another node's. The text says what to do.
     #[doc(alias("initialize", "start"))]
     pub fn bootstrap<S: StateMachine>(
+        self,
+        members: &[(u64, impl ToString)],
+        state: S,
+    ) -> io::Result<Handle<S>> {
+        self.start_listed(members, Begin::Seeds, state)
+    }
+
+    /// Like [`bootstrap`](Self::bootstrap), for a cluster that begins with a
+    /// [backup](Handle::backup). All members get the same file and the same list. The cluster
+    /// acknowledges no command until all of them vote, and nodes with different files refuse each
+    /// other. Indexes, the cluster's clock and idempotency keys go on from the backup.
+    ///
+    /// Stop the old members first: a node stops if a running cluster knows its address.
+    ///
+    /// # Errors
+    ///
+    /// As [`restore`](Self::restore).
+    #[doc(alias("restore", "initial_cluster"))]
+    pub fn bootstrap_from<S: StateMachine>(
+        self,
+        backup: impl AsRef<Path>,
+        members: &[(u64, impl ToString)],
+        state: S,
+    ) -> io::Result<Handle<S>> {
+        self.start_listed(members, Begin::Restore(backup.as_ref().to_owned()), state)
+    }
+
+    fn start_listed<S: StateMachine>(
         mut self,
         members: &[(u64, impl ToString)],
+        begin: Begin,
         state: S,
     ) -> io::Result<Handle<S>> {
         let listed = self.list(members)?;
@@ -143,7 +190,7 @@ impl<P: Server> Builder<P> {
             .get(&self.id)
             .ok_or_else(|| unlisted(self.id.value()))?;
         self.announce.get_or_insert_with(|| own.clone());
-        self.start(listed, Begin::Seeds, state)
+        self.start(listed, begin, state)
     }
 
     /// Starts a node that joins a running cluster, of which it knows some `members`. It is admitted
@@ -168,8 +215,8 @@ impl<P: Server> Builder<P> {
     }
 
     /// Creates a new cluster from a [backup](Handle::backup), with this node as its only member. Let
-    /// the others [`join`](Self::join) with empty directories. Indexes, the cluster's clock and
-    /// idempotency keys go on from the backup. Restore on one node only.
+    /// the others [`join`](Self::join) with empty directories. Each call creates a cluster of
+    /// its own, so to restore at every node use [`bootstrap_from`](Self::bootstrap_from).
     ///
     /// The same backup again is a restart. With an empty directory the node first listens for a
     /// running cluster, and stops if one knows it: it may only have lost its disk. So stop the old
@@ -199,7 +246,7 @@ impl<P: Server> Builder<P> {
     ///
     /// **Acknowledged commands that this node lacks are lost**, and commands that it holds and that
     /// were never committed take effect. Stop all survivors, [`inspect`](crate::server::inspect) their directories for the id
-    /// of the cluster and for the best log, and recover that one only. Keep the old members off.
+    /// of the cluster and for the best log, and recover that one only.
     ///
     /// # Errors
     ///
@@ -300,6 +347,7 @@ impl<P: Server> Builder<P> {
                 .settings
                 .election_timeout_max
                 .max(crate::network::TIMEOUT),
+            succession: self.succession,
         })
     }
 
@@ -373,36 +421,12 @@ fn prepare(data: &mut Data, found: &Found, begin: &Begin, announce: &str) -> io:
         );
     } else {
         data.note_group(None)?;
+        claim_address(&mut data.folder, announce)?;
     }
     if data.was_displaced()? {
         data.forget_displaced()?;
     }
-    claim_address(&mut data.folder, announce)
-}
-
-/// `server::inspect` for the protocol `P`.
-///
-/// # Errors
-///
-/// The directory is in use or damaged, or holds no member's log.
-pub fn inspect<P: Server>(path: &Path) -> io::Result<Survivor> {
-    let read = || {
-        let not_one = || io::Error::new(ErrorKind::NotFound, "it is not the directory of a node");
-        if Folder::unlocked(path).len("journal")?.is_none() {
-            return Err(not_one());
-        }
-        let mut folder = Folder::open(path)?;
-        Identity::load(&mut folder)?.ok_or_else(not_one)?;
-        // The largest window, whose pages cost nothing until they are used.
-        let found = Found::read(
-            P::engine(),
-            &Storage::new(folder),
-            &Settings::new().window_bytes(1 << 30),
-        )?;
-        let survivor = found.records().survivor().map_err(io::Error::other);
-        found.close().and(survivor)
-    };
-    read().map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+    Ok(())
 }
 
 impl<P> fmt::Debug for Builder<P> {

@@ -142,14 +142,15 @@ pub enum Stop {
     Removed,
     /// The state machine or a closure has panicked with this message.
     Panicked(String),
-    /// The state machine has failed, or cannot read a command.
+    /// The state machine has failed or cannot read a command, or the other members have another
+    /// state.
     State(String),
     /// The data directory has failed or is full.
     Storage(io::ErrorKind, String),
     /// It has lost entries that it had acknowledged, so it must not vote again.
     Amnesia,
     /// Its peers have shown that it must not go on: it runs twice, from an older copy of its
-    /// directory, or in the wrong cluster. Or its transport has failed.
+    /// directory, or in a cluster that is wrong or was replaced. Or its transport has failed.
     Network(String),
     /// The Raft state machine has found one of its invariants broken.
     Internal(String),
@@ -178,8 +179,8 @@ impl fmt::Display for Stop {
         match self {
             Stop::Shutdown => f.write_str("it was shut down"),
             Stop::Removed => f.write_str(
-                "it was removed from the cluster; to bring it back, empty its directory, let it \
-                 join, and add it again",
+                "it was removed from the cluster; to bring it back, let it join with an empty \
+                 directory, and add it again",
             ),
             Stop::Panicked(text) => write!(
                 f,

@@ -15,6 +15,7 @@ use super::prelude::*;
 use super::roster::{Change, Listing};
 use super::runtime::Running;
 use super::shared::{Mail, Request, Shared};
+use super::storage::backup::Backup;
 use super::{
     Call, Error, Events, Position, Settings, StateMachine, Status, Stop, Verification, codec,
     envelope,
@@ -226,7 +227,7 @@ impl<S: StateMachine> Handle<S> {
     /// `path`, atomically. The deadline holds only until the state is frozen.
     #[doc(alias = "export")]
     pub fn backup(&self, path: impl Into<PathBuf>) -> Call<()> {
-        self.call(|_| Request::Read(Look::Backup(path.into())))
+        self.call(|_| Request::Read(Look::Backup(Backup::new(path.into(), None))))
     }
 
     /// Saves a snapshot at this node now, with all that it has applied, so that a restart does not

@@ -5,10 +5,12 @@
 //! [halts](Replica::halt) it.
 
 mod applying;
-mod backup;
+pub(super) mod backup;
 mod clock;
 mod closing;
 mod deadlines;
+mod delivery;
+mod divergence;
 mod env;
 mod floor;
 mod forwarded;
@@ -25,6 +27,7 @@ mod peers;
 mod proposals;
 mod quota;
 mod reads;
+mod rebuilt;
 mod report;
 mod runs;
 mod store;
@@ -37,15 +40,15 @@ use std::slice;
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 use raft_core::error::{FrameError, HandleError};
-use raft_core::{Committed, Event as RaftEvent, GroupId, LogIndex};
+use raft_core::{Event as RaftEvent, GroupId, LogIndex};
 
-use super::applier::{Item, Output};
+use super::applier::{Item, Look, Output};
 use super::call::{Slot, answer};
 use super::envelope::{Note, Readers};
 use super::job::{Job, Work};
 use super::prelude::*;
 use super::shared::{Mail, Request};
-use super::{Stop, envelope};
+use super::{Error, Stop, envelope};
 use crate::admission::{self, Admission, Holder};
 use crate::member::MEMBERS_MAX;
 use crate::message::DriverMessage;
@@ -176,6 +179,10 @@ impl Replica {
                 self.pacing.is_urgent = true;
                 self.reads.push(look, reply);
             }
+            Request::LocalRead(Look::Backup(mut backup)) => match backup.add_tail(self.raft()) {
+                Ok(()) => (self.applying.batch).push(Item::Look(Look::Backup(backup), reply)),
+                Err(why) => reply.fail(Error::Backup(format!("{:?}: {why}", backup.path))),
+            },
             Request::LocalRead(look) => {
                 self.env.counters.reads += 1;
                 self.applying.batch.push(Item::Look(look, reply));
@@ -210,13 +217,17 @@ impl Replica {
         }
         let env = &mut self.env;
         match (job.work, self.machine.raft_mut()) {
-            (Work::Apply(applier), _) => {
+            (Work::Apply(applier), raft) => {
                 self.store.quota.reported = applier.size_bytes;
                 self.store.enforce_quota(env);
                 self.deadlines.free_ended();
-                for output in self.applying.handle_done(applier) {
-                    match &output {
-                        Output::Backup(_, _, reply) => self.deadlines.lift(reply),
+                for mut output in self.applying.handle_done(applier) {
+                    match &mut output {
+                        Output::Backup(_, backup, reply) => {
+                            let own = || Some(self.membership.for_backup(raft.as_deref()?));
+                            backup.roster = backup.roster.take().or_else(own);
+                            self.deadlines.lift(reply);
+                        }
                         Output::Digest(_, index) => {
                             self.verifier.handle_frozen(*index, &mut self.deadlines);
                         }
@@ -268,6 +279,7 @@ impl Replica {
                 if let Some(told) = raft.disputed(from, frame) {
                     env.send(link, from, told.into());
                 }
+                self.verifier.divergence.check_frame(raft, from, frame)?;
                 self.outgoing.note_frame(env, raft, from, frame);
                 let matched = raft.matched(from);
                 match raft.handle_frame(now, from, frame) {
@@ -277,7 +289,7 @@ impl Replica {
                     Err(FrameError::Faulted(fault)) => Err(HandleError::Faulted(fault))?,
                 }
                 if raft.has_amnesia() {
-                    return Err(Stop::Amnesia);
+                    return Err(self.verifier.divergence.explain_amnesia(raft, from));
                 } else if raft.leader() != Some(from) {
                     self.pacing.is_urgent |= raft.matched(from) == matched;
                 } else if raft.is_voter() || !raft.is_campaign(frame) {
@@ -302,7 +314,9 @@ impl Replica {
             }
             (message, _) => {
                 self.report.note_peer(now, from);
-                let send = &mut |to, message: DriverMessage<'_>| env.send(link, to, message);
+                let origin = &self.origin;
+                let message = origin.salt(message);
+                let send = &mut |to, it: DriverMessage<'_>| env.send(link, to, origin.salt(it));
                 let newcomer = self
                     .admission
                     .meet(&mut self.machine, now, from, message, send)?;
@@ -395,61 +409,6 @@ impl Replica {
         }
     }
 
-    /// Passes what is committed to the state, as far as that keeps up.
-    fn deliver(&mut self) -> Result<(), Stop> {
-        let Some(raft) = self.machine.raft_mut() else {
-            return Ok(());
-        };
-        let (env, before) = (&mut self.env, raft.delivered());
-        while !self.applying.is_full() {
-            if runs::deliver(env, raft, &mut self.proposals, &mut self.applying) {
-                continue;
-            }
-            match raft.poll_committed() {
-                Some(Committed::Command(entry)) => {
-                    let mut proposal = self.proposals.decide(env, &entry);
-                    let is_internal =
-                        env.format.has_envelopes && envelope::is_internal(entry.payload);
-                    if is_internal && let Some(note) = envelope::note_in(entry.payload) {
-                        let (batch, reply) =
-                            (&mut self.applying.batch, proposal.map(|it| it.reply));
-                        batch.push_command(&entry, None);
-                        match note {
-                            Note::Verify => self.verifier.begin(env, entry.id.index, reply, batch),
-                            Note::Floor(version) => {
-                                self.membership.roster.raise_floor(version);
-                                reply.iter().for_each(|reply| answer(reply, ()));
-                            }
-                        }
-                        self.report.next_review = env.now;
-                        continue;
-                    } else if is_internal {
-                        let again = self.membership.apply(&entry, proposal.take());
-                        self.proposals.retry(again);
-                        self.report.next_review = env.now;
-                    } else {
-                        env.counters.commands_committed += 1;
-                    }
-                    (self.applying.batch).push_command(&entry, proposal.map(|it| it.reply));
-                }
-                Some(Committed::Snapshot(name)) => {
-                    let mut loaded = self.incoming.take_installed(env, &name)?;
-                    // A leader of commit 14c6d6c0 writes no floor into its snapshots.
-                    loaded.roster.raise_floor(self.membership.roster.floor);
-                    self.proposals.skip_to(name.last);
-                    self.membership.replace(loaded.roster);
-                    self.applying.restore(loaded.value);
-                    self.report.next_review = env.now;
-                }
-                None => break,
-            }
-        }
-        if raft.delivered() > before {
-            self.proposals.settle(env, raft);
-        }
-        Ok(())
-    }
-
     fn advance(&mut self, link: &mut dyn Link) -> Result<(), Stop> {
         let Some(raft) = self.machine.raft_mut() else {
             return Ok(());
@@ -480,7 +439,7 @@ impl Replica {
                 RaftEvent::Removed => self.membership.is_removed |= self.admission.was_admitted(),
                 RaftEvent::Faulted(fault) => Err(HandleError::Faulted(fault))?,
                 RaftEvent::Dropped { from, reason, .. } => {
-                    self.verifier.handle_dropped(from, reason, raft.commit())?;
+                    (self.verifier.divergence).handle_dropped(from, reason, raft.commit())?;
                 }
                 _ => self.report.next_review = self.env.now,
             }

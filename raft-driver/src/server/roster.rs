@@ -6,8 +6,10 @@
 
 use std::collections::BTreeMap;
 
+use node_io::ClusterId;
+use node_io::peer::Predecessor;
 use quorum::NodeId;
-use raft_core::GroupId;
+use raft_core::{EntryId, GroupId};
 use serde::{Deserialize, Serialize};
 
 use super::Refusal;
@@ -50,6 +52,32 @@ pub(crate) struct Roster {
 }
 
 impl Roster {
+    /// The list for a backup. It has no floor and no revision, which a restored cluster must not
+    /// inherit.
+    pub(super) fn for_backup<'a>(
+        cluster: GroupId,
+        addresses: impl Iterator<Item = (u64, &'a String)>,
+    ) -> Self {
+        let listing = |(id, address): (u64, &String)| {
+            let (address, is_voter) = (address.clone(), true);
+            (id, Listing { address, is_voter })
+        };
+        Roster {
+            group: Some(cluster.value()),
+            members: addresses.map(listing).collect(),
+            ..Roster::default()
+        }
+    }
+
+    /// The cluster of this list, for a successor whose log ends at `last`.
+    pub(super) fn predecessor(&self, last: EntryId) -> Option<Predecessor> {
+        Some(Predecessor {
+            cluster: ClusterId::new(self.group?),
+            addresses: self.members.values().map(|it| it.address.clone()).collect(),
+            last: (last.term.value().into(), last.index.value()),
+        })
+    }
+
     pub(super) fn raise_floor(&mut self, version: u8) {
         self.floor = self.floor.max(version);
     }

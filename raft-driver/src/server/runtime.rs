@@ -90,7 +90,7 @@ pub(crate) fn start(
     mut data: Data,
     found: Found,
     parts: Parts,
-    setup: Setup,
+    mut setup: Setup,
 ) -> io::Result<Running> {
     let tick = parts.settings.heartbeat_interval / 8;
     let (storage, seed) = (Storage::new(data.folder.clone()), node_io::random()?);
@@ -106,7 +106,8 @@ pub(crate) fn start(
         Protocol::Custom(_) => |_: &str| true,
     };
     replica.shared().set_security(setup.security.clone());
-    let (network, shared) = (Network::open(setup, &data)?, replica.shared());
+    setup.succession.backup = replica.restoring();
+    let (network, shared) = (open_network(setup, &mut data)?, replica.shared());
     let wake = network.waker();
     shared.set_waker(Arc::clone(&wake));
     let event_loop = Loop {
@@ -131,6 +132,15 @@ pub(crate) fn start(
         thread,
         host: None,
     })
+}
+
+/// Fails if the node's cluster was replaced, before the node can serve anything.
+pub(super) fn open_network(setup: Setup, data: &mut Data) -> io::Result<Network> {
+    let network = Network::open(setup, data)?;
+    match network.stop() {
+        Some(stop @ node_io::peer::Stop::Replaced { .. }) => Err(data.note_stop(stop)),
+        Some(_) | None => Ok(network),
+    }
 }
 
 /// The thread for one kind of job, once it has been needed.
@@ -220,7 +230,7 @@ impl Loop {
         const STEP: Duration = Duration::from_millis(20);
         let was_displaced = self.data.was_displaced().map_err(Stop::storage)?;
         let mut left = self.network.dial_time_max();
-        let is_restoring = self.replica.is_listening() && !left.is_zero();
+        let is_restoring = self.replica.restoring().is_some() && !left.is_zero();
         while (was_displaced || is_restoring || self.network.may_bootstrap()) && !left.is_zero() {
             if self.shared.is_closed() {
                 return Err(Stop::Shutdown);
@@ -236,7 +246,7 @@ impl Loop {
             left = left.saturating_sub(began.elapsed().min(STEP));
             self.check_peers()?;
         }
-        if is_restoring {
+        if is_restoring && self.replica.is_listening() {
             for (from, frame) in self.inbound.iter() {
                 (self.replica).handle_frame(self.now, from, frame, &mut self.network)?;
             }

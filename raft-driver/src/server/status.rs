@@ -37,6 +37,8 @@ pub struct Status {
     pub members: Vec<MemberStatus>,
     /// The index of the last entry in its log.
     pub last_index: u64,
+    /// The term of that entry.
+    pub last_term: u64,
     /// The index up to which it knows the log to be committed.
     pub commit_index: u64,
     /// The index up to which its state contains the log.
@@ -274,6 +276,7 @@ impl Status {
             verification: None,
             members: Vec::new(),
             last_index: 0,
+            last_term: 0,
             commit_index: 0,
             applied_index: 0,
             snapshot_index: 0,

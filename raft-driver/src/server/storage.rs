@@ -1,5 +1,6 @@
 //! The jobs that read and write the data directory. None of them knows the protocol.
 
+pub(crate) mod backup;
 pub(super) mod fetcher;
 pub(super) mod index;
 pub(super) mod log;

@@ -19,7 +19,9 @@ use super::keys::{Keys, read_array, read_section, write_section};
 use super::prelude::*;
 use super::roster::Roster;
 use super::run::Run;
+use super::storage::backup;
 use super::{Frozen, SnapshotReader, StateMachine, Stop, digest};
+use crate::data::REJOIN;
 use crate::disk::low_half;
 
 const FORMAT: u8 = 1;
@@ -220,7 +222,13 @@ fn load<S: StateMachine>(
     extent: Extent,
 ) -> io::Result<Loaded> {
     let unsupported = |why: String| Err(io::Error::new(ErrorKind::Unsupported, why));
-    let [format, version] = read_array(&mut reader)?;
+    let [mut format] = read_array(&mut reader)?;
+    let mut tail = Vec::new();
+    if format == backup::FORMAT_WITH_TAIL {
+        tail = backup::read_tail(&mut reader)?;
+        [format] = read_array(&mut reader)?;
+    }
+    let [version] = read_array(&mut reader)?;
     if format != FORMAT {
         return unsupported(format!(
             "it has the unknown format {format}; upgrade this node"
@@ -248,8 +256,7 @@ fn load<S: StateMachine>(
         (Extent::State { applied }, _) if !header.has_state => {
             return unsupported(format!(
                 "the log was dropped for a state on disk with the commands up to index {}, and the \
-                 state has those up to {}; put the right state back, or remove the state and this \
-                 directory, and let the node join again",
+                 state has those up to {}; put the right state back, or {REJOIN}",
                 header.applied.unwrap_or(0),
                 applied.unwrap_or(0)
             ));
@@ -261,6 +268,7 @@ fn load<S: StateMachine>(
     Ok(Loaded {
         last: EntryId::new(LogIndex::new(clock.index), Term::new(clock.term)),
         roster: header.roster,
+        tail,
         content: match header.has_state {
             true => Content::Full,
             false => Content::Checkpoint,

@@ -75,3 +75,31 @@ fn the_stored_host_opens_and_understands_the_stored_messages() {
             .eq(["asked", "moved"])
     );
 }
+
+/// The group "a" of host 1, which has restarted alone. The number 5 is in the end of its log.
+#[test]
+#[ignore = "it writes the fixtures"]
+fn salvage_fixture_is_written() {
+    let root = PathBuf::from(env::var("SPECIMENS").unwrap()).join("host/salvage");
+    fs::create_dir_all(&root).unwrap();
+    super::repairs::salvage_after_a_restart(&root);
+}
+
+#[test]
+fn the_stored_salvage_is_restored_with_the_end_of_its_log() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/specimens/host/salvage");
+    let mut world = World::new(1);
+    let restored = world.host(1).restore(root, &Placement::any(1));
+    world.block_on(restored).unwrap();
+    world.assert_holds(1, "a", 1..=5);
+}
+
+/// The stored messages have heartbeats of commit 639d299d, which end with the list of stopped groups.
+#[test]
+fn a_heartbeat_ends_with_the_byte_that_announces_plans() {
+    let mut world = World::new(2);
+    world.fall_asleep();
+    world.run_until(|hosts| hosts.frames().next().is_some());
+    let (.., heartbeat) = world.frames().next().unwrap();
+    assert!(heartbeat.ends_with(&[0, 0, 0, 1]), "{heartbeat:?}");
+}

@@ -266,3 +266,54 @@ fn a_member_stayed_ready_although_its_leader_had_lost_committed_entries() {
     let stop = group.status().stop.unwrap().to_string();
     assert!(stop.contains("has lost committed commands"), "{stop}");
 }
+
+/// The survivor has stored the numbers 1 to 5, and does not know that the last is committed.
+pub(super) fn salvage_after_a_restart(directory: &std::path::Path) -> World {
+    let mut world = with_group(5, &[1, 4, 5]);
+    world.kill(4);
+    world.push(1, "a", 4..=5, 0);
+    world.kill(5);
+    world.restart(1);
+    world.run_for(3 * SECOND);
+    let salvaged = world.host(1).salvage(directory);
+    world.block_on(salvaged).unwrap();
+    world
+}
+
+#[test]
+fn a_salvage_has_the_last_command_that_a_restarted_survivor_has_stored() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut world = salvage_after_a_restart(directory.path());
+    let host = world.host(1);
+    succeed(&mut world, host.destroy("a"));
+    world
+        .block_on(host.restore(&directory, &Placement::any(3)))
+        .unwrap();
+    world.assert_holds(1, "a", 1..=5);
+}
+
+#[test]
+fn a_member_whose_state_on_disk_is_lost_is_told_to_move_and_not_to_empty_its_host() {
+    let mut world = World::new(3);
+    let host = world.host(1);
+    succeed(
+        &mut world,
+        host.create::<Ledger<true>>("a", Placement::any(3)),
+    );
+    world.settle();
+    let group = world.host(2).group::<Ledger<true>>("a").unwrap();
+    world.block_on(group.execute(&push(1, 0))).unwrap();
+    world.block_on(group.snapshot()).unwrap();
+    let number = world.number(2, "a");
+    world.kill(2);
+    world.outside.lock().unwrap().disks.remove(&number);
+    world.restart(2);
+    let stop = |world: &World| world.host(2).groups().pop()?.status?.stop;
+    world.wait(|world| stop(world).is_some());
+    let advice = stop(&world).unwrap().to_string();
+    assert!(
+        advice.contains("move_member") && !advice.contains("directory"),
+        "{advice}"
+    );
+    succeed(&mut world, host.move_member("a", 2, 2));
+}

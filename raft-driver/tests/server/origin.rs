@@ -189,7 +189,7 @@ fn a_restored_node_that_lost_its_disk_founded_a_second_cluster() {
             let builder = cluster.site.builder(1);
             builder.join(&cluster.site.all[1..3], Ledger::default())
         };
-        assert_says(join(&cluster).unwrap_err(), "empty its directory");
+        assert_says(join(&cluster).unwrap_err(), "an empty directory");
         cluster.wipe(1);
         cluster.adopt(join(&cluster).unwrap());
         cluster.assert_holds([1, 3]);

@@ -166,6 +166,8 @@ pub(super) enum Origin {
     Bootstrap,
     Join,
     Restore(PathBuf),
+    /// A restore with the list of initial members.
+    BootstrapFrom(PathBuf),
     Recover(GroupId),
 }
 
@@ -182,7 +184,9 @@ impl Arguments {
         world.trace(format_args!("node {id} starts with {self:?}"));
         let from = match &self.origin {
             Origin::Bootstrap | Origin::Join => (None, None),
-            Origin::Restore(backup) => (Some(backup.as_path()), None),
+            Origin::Restore(backup) | Origin::BootstrapFrom(backup) => {
+                (Some(backup.as_path()), None)
+            }
             Origin::Recover(lost) => (None, Some(*lost)),
         };
         let (settings, members) = (&self.limits.settings(), &self.members);
@@ -265,7 +269,7 @@ impl Starts {
             world.trace(format_args!("node {id} does not start: {why}"));
             let is_misplaced = match given.origin {
                 Origin::Bootstrap | Origin::Join => false,
-                Origin::Restore(_) => why.contains("backup"),
+                Origin::Restore(_) | Origin::BootstrapFrom(_) => why.contains("backup"),
                 Origin::Recover(_) => why.contains("cluster") || why.contains("recovered from"),
             };
             if self.is_outdated(id, &why) {
@@ -287,7 +291,7 @@ impl Starts {
         let origin = self.origin(id).clone();
         let is_listed = |it: &u64| match origin {
             Origin::Bootstrap if id == 1 && world.flaw == Some(Flaw::LoneFounder) => *it == id,
-            Origin::Bootstrap => *it <= world.plan.nodes,
+            Origin::Bootstrap | Origin::BootstrapFrom(_) => *it <= world.plan.nodes,
             Origin::Join => *it != id,
             Origin::Restore(_) | Origin::Recover(_) => *it == id,
         };
@@ -333,7 +337,9 @@ impl Starts {
         let seed = if id == 1 { 2 } else { 1 };
         let mut members: Vec<u64> = (1..=NODES_MAX).collect();
         members.retain(|it| match origin {
-            Origin::Bootstrap => *it == id || *it == 1 || self.random.chance(500),
+            Origin::Bootstrap | Origin::BootstrapFrom(_) => {
+                *it == id || *it == 1 || self.random.chance(500)
+            }
             Origin::Join => *it != id && (*it == seed || self.random.chance(500)),
             Origin::Restore(_) | Origin::Recover(_) => *it == id,
         });

@@ -27,6 +27,8 @@ pub(super) struct Watch {
     pub(super) is_quick: bool,
     /// There are several initial members, and none has had a cause to lose its vote.
     pub(super) needs_two_voters: bool,
+    /// The commands that the initial members have from a backup.
+    pub(super) restored_count: u64,
     /// What was observed of each node's latest start.
     seen: BTreeMap<u64, Seen>,
     /// The nodes whose directory is known to hold a log.
@@ -40,6 +42,7 @@ impl Watch {
         Watch {
             is_connected: true,
             needs_two_voters: nodes > 1,
+            restored_count: 0,
             ..Watch::default()
         }
     }
@@ -101,7 +104,9 @@ impl World {
 
     fn check_formed(&self, id: u64, state: State) {
         let raft = self.cluster.raft(id);
-        let Some(leader) = raft.filter(|it| it.is_leader() && state.tally.count > 0) else {
+        let Some(leader) =
+            raft.filter(|it| it.is_leader() && state.tally.count > self.watch.restored_count)
+        else {
             return;
         };
         let voters = leader.members().filter(|it| it.standing.is_in_incoming());

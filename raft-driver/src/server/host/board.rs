@@ -5,6 +5,8 @@ use std::mem;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use node_io::peer::Predecessor;
+
 use super::super::call::Reply;
 use super::super::shared::Shared;
 use super::super::sync::{Mutex, lock};
@@ -20,6 +22,8 @@ pub(super) struct Mail {
     pub(super) woken: Vec<u32>,
     pub(super) done: Vec<Task>,
     pub(super) calls: Vec<(Command, Reply, Duration)>,
+    /// The cluster whose backups are being restored.
+    pub(super) predecessor: Option<Predecessor>,
 }
 
 #[derive(Default)]
@@ -97,6 +101,10 @@ impl Board {
         self.post(|mail| mail.calls.push((command, reply, timeout)));
         // The loop has set the reason before it looked for the last time.
         self.fail_calls();
+    }
+
+    pub(super) fn post_predecessor(&self, predecessor: Predecessor) {
+        self.post(|mail| mail.predecessor = Some(predecessor));
     }
 
     /// Fails the calls in the mailbox if the host has stopped.

@@ -2,21 +2,37 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 use std::{fmt, io};
 
 use quorum::NodeId;
+use raft_core::GroupId;
 
 use super::catalog::HOSTS_MAX;
 use super::setup::{Kind, Setup, check_name};
-use super::{Host, Replica, runtime};
+use super::{Group, Host, Replica, runtime};
 use crate::data::Data;
+use crate::files::JOURNAL;
 use crate::network::unlisted;
 use crate::server::builder::wrong;
 use crate::server::prelude::*;
-use crate::server::{self, Settings, StateMachine};
+use crate::server::{self, Inbox, Settings, StateMachine, Transport};
 
 const LOG_BYTES_MIN: u64 = 256 << 10;
 const THREADS_MAX: usize = 256;
+/// A group's backup waits for its replica to open, behind those of all other groups.
+const SALVAGE_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+
+/// The transport of a host that is only salvaged.
+struct Unplugged;
+
+impl Transport for Unplugged {
+    fn start(&mut self, _: Inbox) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn send(&mut self, _: NodeId, _: Option<&str>, _: &[u8]) {}
+}
 
 /// Describes a host, and starts it. With a directory that has data, both [`bootstrap`](Self::bootstrap)
 /// and [`join`](Self::join) are a restart, so a host keeps its command line.
@@ -74,6 +90,12 @@ impl Builder {
     /// See [`server::Builder::insecure`].
     pub fn insecure(self) -> Self {
         self.map(server::Builder::insecure)
+    }
+
+    /// See [`server::Builder::replacing`]. It takes effect when [`Host::restore`] is called with
+    /// backups of that cluster.
+    pub fn replacing(self, predecessor: GroupId) -> Self {
+        self.map(|node| node.replacing(predecessor))
     }
 
     /// Sets the timeouts and limits of each group. [`queue_bytes_max`](Settings::queue_bytes_max) is
@@ -156,6 +178,31 @@ impl Builder {
         }
     }
 
+    /// [Salvages](Host::salvage) the groups of a stopped host into an existing `directory`, without
+    /// a network. That also works if its cluster was replaced, or a member has diverged. Returns the
+    /// groups, whose statuses show how much this host has of each.
+    ///
+    /// # Errors
+    ///
+    /// The host's directory is in use or damaged, or some group was not written. The others were.
+    pub fn salvage(mut self, directory: impl AsRef<Path>) -> io::Result<Vec<Group>> {
+        self.node = self.node.insecure().transport(Unplugged);
+        let (program, own) = (self.node.program_of("hosts")?, self.node.directory.clone());
+        if !own.join(JOURNAL).exists() {
+            return Err(wrong(format!("{own:?} is not the directory of a host")));
+        }
+        let network = self
+            .node
+            .network(&BTreeMap::new(), &program, String::new())?;
+        let mut setup = self.into_setup(BTreeMap::new())?;
+        let data = Data::open(&own, &program, setup.id)?;
+        setup.directory = Some(own);
+        setup.is_offline = true;
+        let host = runtime::start(setup, data, network, 2)?.with_timeout(SALVAGE_TIMEOUT);
+        host.salvage(directory).wait().map_err(io::Error::other)?;
+        Ok(host.groups())
+    }
+
     fn start(mut self, listed: BTreeMap<NodeId, String>) -> io::Result<Host> {
         let (program, announce) = (self.node.program_of("hosts")?, self.node.announced()?);
         let (directory, threads) = (self.node.directory.clone(), self.threads);
@@ -167,8 +214,8 @@ impl Builder {
         // It would serve a second cluster until the first one dials it again.
         if data.was_displaced()? {
             return Err(data.within(wrong(
-                "another cluster knows this host at this address; to return to that cluster, empty \
-                 the directory, or else stop its hosts and remove the file `displaced`"
+                "another cluster knows this host at this address; to return to that cluster, start \
+                 with an empty directory, or else stop its hosts and remove the file `displaced`"
                     .into(),
             )));
         }
@@ -207,6 +254,8 @@ impl Builder {
                 memory_bytes_max: self.memory_bytes_max,
                 log_bytes_max: self.log_bytes_max,
                 kinds: self.kinds,
+                succession: self.node.succession,
+                is_offline: false,
             });
         };
         Err(wrong(format!("the settings are wrong: {rule}")))

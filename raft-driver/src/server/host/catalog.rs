@@ -2,7 +2,8 @@
 //!
 //! It is the state of a group of its own, with up to five members. Every host has a
 //! [copy](super::view) and runs exactly the replicas that its copy gives it. Commands are applied to
-//! both, so they must be deterministic, and their effect is part of the stored format.
+//! both, so they must be deterministic, and their effect is part of the stored format. So a host
+//! [chooses](plan) a placement before it proposes it.
 //!
 //! A *seat* is one incarnation of one member: its number names the replica's stream and files. Ids
 //! and seats come from one counter and are never used again, so nothing that is late can reach a
@@ -14,7 +15,11 @@
 //! id of the group, in case a founder whose directory was rolled back founds a second one.
 
 mod placing;
+mod plan;
+mod released;
 mod seats;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 
@@ -154,6 +159,8 @@ pub(super) enum Command {
     Rebalance,
     /// The replica in this seat is no member: it got the seat back too late, or is of a second group.
     Rejoin(u32, u32),
+    /// In place of `Drain` and `Rebalance`, once all hosts read it.
+    Apply(plan::Plan),
 }
 
 /// The address and the directory of each initial host.
@@ -256,6 +263,12 @@ impl Catalog {
                 .filter_map(|(id, epoch, progress)| self.report(*id, *epoch, *progress))
                 .collect(),
             Command::Rebalance => self.rebalance(),
+            Command::Apply(plan) => {
+                let mut changed = self.clone();
+                let ids = changed.apply_plan(plan)?;
+                *self = changed;
+                ids
+            }
             Command::Rejoin(id, number) => match self.may_rejoin(*id, *number) {
                 Some(host) => self.renew(*id, host).into(),
                 None => Vec::new(),

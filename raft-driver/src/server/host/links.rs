@@ -22,6 +22,8 @@ use crate::server::prelude::*;
 
 const FRAME: u8 = 32;
 const MESSAGE: u8 = 33;
+/// A bit of the byte after a heartbeat.
+const READS_PLANS: u8 = 1;
 /// What precedes a replica's frame.
 pub(super) const HEADER_BYTES: usize = 13;
 const SHORT_BYTES_MAX: usize = 4 << 10;
@@ -57,7 +59,13 @@ impl<'a> Packet<'a> {
                 let (group, frame) = rest.split_first_chunk()?;
                 Packet::Frame(u32::from_le_bytes(*group), frame)
             }
-            MESSAGE => Packet::Message(postcard::from_bytes(rest).ok()?),
+            MESSAGE => {
+                let (mut message, rest) = postcard::take_from_bytes(rest).ok()?;
+                if let Message::Heartbeat(heartbeat) = &mut message {
+                    heartbeat.reads_plans = rest.first().is_some_and(|it| it & READS_PLANS != 0);
+                }
+                Packet::Message(message)
+            }
             _ => return None,
         };
         Some((
@@ -104,6 +112,9 @@ impl Links {
         // A message has no part that postcard cannot write.
         let buffer = std::mem::take(&mut self.buffer);
         self.buffer = postcard::to_extend(message, buffer).unwrap_or_default();
+        if matches!(message, Message::Heartbeat(heartbeat) if heartbeat.reads_plans) {
+            self.buffer.push(READS_PLANS);
+        }
         match self.buffer.len() <= SHORT_BYTES_MAX {
             true => link.send_urgent(to, &self.buffer),
             false => drop(self.enqueue(link, to)),

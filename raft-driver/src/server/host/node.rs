@@ -15,6 +15,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::SystemTime;
 
 use clocks::{Duration, Instant};
+use node_io::peer::Predecessor;
 use quorum::NodeId;
 use raft_core::GroupId;
 
@@ -90,6 +91,8 @@ pub(crate) struct Node {
     has_new_hosts: bool,
     /// The real time at which a graceful shutdown ends at the latest.
     closing: Option<Instant>,
+    /// The cluster whose backups were restored, until the runtime has taken it.
+    pub(super) predecessor: Option<Predecessor>,
     mail: Mail,
     replica_mail: Vec<shared::Mail>,
 }
@@ -139,6 +142,7 @@ impl Node {
             timers: Timers::default(),
             has_new_hosts: true,
             closing: None,
+            predecessor: None,
             mail: Mail::default(),
             replica_mail: Vec::new(),
             random,
@@ -271,6 +275,7 @@ impl Node {
         for seat in self.mail.woken.drain(..) {
             (self.table.schedule(seat).into_iter()).for_each(|entry| entry.has_mail = true);
         }
+        self.predecessor = self.predecessor.take().or(self.mail.predecessor.take());
         for (command, reply, timeout) in mem::take(&mut self.mail.calls) {
             self.request(command, reply, timeout.into());
         }

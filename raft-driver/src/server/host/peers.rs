@@ -30,6 +30,10 @@ pub(super) struct Heartbeat {
     /// How many replicas have stopped since its start, and the groups of the recent ones.
     pub(super) stops: u64,
     pub(super) stopped: Vec<u32>,
+    /// Whether the sender reads the catalog's plans. It is a byte after the message, which commit
+    /// 639d299d neither sends nor reads.
+    #[serde(skip)]
+    pub(super) reads_plans: bool,
 }
 
 #[derive(Default)]
@@ -39,6 +43,7 @@ struct Peer {
     is_unfit: bool,
     start: u64,
     stops: u64,
+    reads_plans: bool,
     /// Its directory, if it has had no cluster at some time since this host's start.
     blank_disk: Option<u64>,
 }
@@ -80,6 +85,11 @@ impl Peers {
         up.map(|(host, _)| *host)
     }
 
+    /// By its last heartbeat, however old that is.
+    pub(super) fn reads_plans(&self, host: NodeId) -> bool {
+        self.peers.get(&host).is_some_and(|it| it.reads_plans)
+    }
+
     pub(super) fn blank_disk(&self, host: NodeId) -> Option<u64> {
         self.peers.get(&host).filter(|it| it.is_up)?.blank_disk
     }
@@ -114,6 +124,7 @@ impl Peers {
         let has_restarted = mem::replace(&mut peer.start, it.start) != it.start;
         let missed = it.stops.saturating_sub(peer.stops);
         (peer.stops, peer.is_unfit) = (it.stops, it.is_unfit);
+        peer.reads_plans = it.reads_plans;
         if has_restarted || missed > it.stopped.len() as u64 {
             self.changed.push(host);
         }
@@ -149,6 +160,7 @@ impl Peers {
             is_unfit: false,
             stops: self.stops,
             stopped: self.stopped.iter().map(|(group, _)| *group).collect(),
+            reads_plans: true,
         }
     }
 }

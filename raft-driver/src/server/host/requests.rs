@@ -8,16 +8,21 @@ use std::collections::{BTreeMap, VecDeque};
 use clocks::{Duration, Instant};
 use quorum::NodeId;
 
-use super::catalog::{Catalog, Command, Duty, Group};
+use super::catalog::{CATALOG, Catalog, Command, Duty, Group};
 use super::view::{Answer, State};
 use crate::server::call::{Phase, Reply, answer};
 use crate::server::prelude::*;
 use crate::server::{Call, Error, Handle, Stop, Waiting};
 
 const SENT_MAX: usize = 512;
+/// A call is planned this often. Then the catalog gets the call itself, and decides.
+const PLANS_MAX: u8 = 4;
 
 struct Request {
     command: Command,
+    /// What is sent in its place, with the hosts chosen.
+    planned: Option<Command>,
+    refused_plans: u8,
     reply: Reply,
     deadline: Instant,
 }
@@ -27,6 +32,8 @@ pub(super) struct Requests {
     unsent: VecDeque<Request>,
     /// By number, each with the time at which it is sent again.
     sent: BTreeMap<u64, (Request, Instant)>,
+    /// Their plans were outdated. They wait for this host's copy of the catalog to catch up.
+    refused: Vec<Request>,
     /// Each with the version of the catalog that has it.
     recorded: Vec<(Request, u64)>,
     next: u64,
@@ -59,7 +66,8 @@ fn is_done(command: &Command, catalog: &Catalog) -> Result<bool, Error> {
         Command::Destroy(_)
         | Command::Register { .. }
         | Command::Report(_)
-        | Command::Rejoin(..) => true,
+        | Command::Rejoin(..)
+        | Command::Apply(_) => true,
     })
 }
 
@@ -67,6 +75,8 @@ impl Requests {
     pub(super) fn push(&mut self, command: Command, reply: Reply, deadline: Instant) {
         let request = Request {
             command,
+            planned: None,
+            refused_plans: 0,
             reply,
             deadline,
         };
@@ -80,20 +90,38 @@ impl Requests {
     /// The next request to send for the first time. Only the host's own go to an unformed catalog.
     pub(super) fn poll_unsent(
         &mut self,
-        is_formed: bool,
+        catalog: &Catalog,
+        reads_plans: impl Fn(u64) -> bool,
         again: Instant,
     ) -> Option<(u64, Command)> {
+        let is_formed = catalog.groups.get(&CATALOG).is_some_and(Group::is_formed);
         let has_room = is_formed && self.sent.len() < SENT_MAX;
-        let request = (self.unsent).pop_front_if(|it| has_room || it.is_internal())?;
-        let command = request.command.clone();
+        let mut request = (self.unsent).pop_front_if(|it| has_room || it.is_internal())?;
+        if request.refused_plans < PLANS_MAX {
+            request.planned = catalog.plan_creation(&request.command, self.in_flight(catalog));
+            if request.planned.is_none() && catalog.hosts.keys().copied().all(reads_plans) {
+                request.planned = catalog.plan_moves(&request.command);
+            }
+        }
+        let command = request.proposal().clone();
         request.reply.enter(Phase::Sent);
         self.next += 1;
         self.sent.insert(self.next, (request, again));
         Some((self.next, command))
     }
 
+    /// The commands that the catalog may have accepted, and that this copy of it may lack.
+    fn in_flight(&self, catalog: &Catalog) -> impl Iterator<Item = &Command> {
+        let (recorded, known) = (self.recorded.iter().rev(), catalog.version);
+        let newer = recorded.take_while(move |(_, version)| *version > known);
+        let sent = self.sent.values().map(|(request, _)| request);
+        let requests = sent.chain(newer.map(|(request, _)| request));
+        requests.map(Request::proposal)
+    }
+
     /// Ends the calls whose deadline has passed, and returns the requests to repeat.
     pub(super) fn handle_timeout(&mut self, now: Instant, pause: Duration) -> Vec<(u64, Command)> {
+        self.unsent.extend(self.refused.drain(..));
         self.retain(|request| {
             if now >= request.deadline {
                 (request.reply).give_up(Error::Unavailable(Waiting::Leader));
@@ -102,7 +130,7 @@ impl Requests {
         let due = self.sent.iter_mut().filter(|(_, (_, at))| *at <= now);
         due.map(|(number, (request, at))| {
             *at = now.saturating_add(pause);
-            (*number, request.command.clone())
+            (*number, request.proposal().clone())
         })
         .collect()
     }
@@ -113,6 +141,7 @@ impl Requests {
             !request.reply.is_done()
         };
         self.unsent.retain(is_open);
+        self.refused.retain(is_open);
         self.sent.retain(|_, (request, _)| is_open(request));
         self.recorded.retain(|(request, _)| is_open(request));
     }
@@ -124,6 +153,11 @@ impl Requests {
                 if request.is_open(version, catalog) {
                     self.recorded.push((request, version));
                 }
+            }
+            (Some((mut request, _)), Err(_)) if request.planned.is_some() => {
+                request.planned = None;
+                request.refused_plans += 1;
+                self.refused.push(request);
             }
             (Some((request, _)), Err(why)) => request.reply.fail(Error::Invalid(why)),
             (None, _) => {}
@@ -172,6 +206,10 @@ impl Requests {
 }
 
 impl Request {
+    fn proposal(&self) -> &Command {
+        self.planned.as_ref().unwrap_or(&self.command)
+    }
+
     const fn is_internal(&self) -> bool {
         matches!(
             self.command,

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::time::{self, Duration, SystemTime};
 
 use clocks::Instant;
+use node_io::ClusterId;
+use node_io::peer::Lineage;
 
 use super::Host;
 use super::node::Node;
@@ -17,7 +19,7 @@ use crate::data::Data;
 use crate::network::{self, Inbound, Network};
 use crate::server::Stop;
 use crate::server::prelude::*;
-use crate::server::runtime::spawn;
+use crate::server::runtime::{open_network, spawn};
 use crate::server::storage::Storage;
 
 /// How many threads replace those that hang in a state's code, and those that write or read files.
@@ -35,7 +37,8 @@ pub(super) fn start(
     let node = Node::open(Arc::clone(&setup), storage, node_io::random()?);
     let node = node.map_err(|error| data.within(error))?;
     data.note_group(node.cluster())?;
-    let (network, board) = (Network::open(network, &data)?, Arc::clone(node.board()));
+    let is_replacing = network.succession.replaces.is_some();
+    let (network, board) = (open_network(network, &mut data)?, Arc::clone(node.board()));
     board.set_waker(network.waker());
     let event_loop = Loop {
         pools: [
@@ -49,6 +52,7 @@ pub(super) fn start(
         data,
         began: time::Instant::now(),
         inbound: Inbound::default(),
+        is_replacing,
     };
     let thread = spawn("host", move || event_loop.run())?;
     Ok(Host::new(setup, board, Some(thread)))
@@ -61,6 +65,8 @@ struct Loop {
     pools: [Pool; 4],
     began: time::Instant,
     inbound: Inbound,
+    /// The operator has named the cluster that a restore replaces.
+    is_replacing: bool,
 }
 
 fn network_error(error: io::Error) -> Stop {
@@ -79,6 +85,7 @@ impl Loop {
             self.data.note_group(Some(cluster)).map_err(Stop::storage)?;
             self.network.follow_hosts(cluster, &hosts);
         }
+        self.follow_restore();
         self.network.flush();
         let [journal, apply, save, transfer] = &mut self.pools;
         while let Some(task) = self.node.poll_task() {
@@ -115,6 +122,20 @@ impl Loop {
         }
         self.inbound.clear();
         Ok(())
+    }
+
+    /// A cluster that restores another one's groups becomes its successor.
+    fn follow_restore(&mut self) {
+        if let Some(cluster) = self.node.cluster().map(|it| ClusterId::new(it.value()))
+            && let Some(predecessor) = self.node.predecessor.take()
+            && predecessor.cluster != cluster
+        {
+            let mut lineage = Lineage::new(cluster, None, Some(predecessor));
+            if self.is_replacing {
+                lineage.replace_explicitly();
+            }
+            self.network.set_lineage(lineage);
+        }
     }
 
     fn run(mut self) {

@@ -8,6 +8,7 @@ use std::{fs, io};
 
 use quorum::NodeId;
 
+use crate::network::Succession;
 use crate::server::applier::{App, Format};
 use crate::server::prelude::*;
 use crate::server::typed::Typed;
@@ -92,6 +93,9 @@ pub(crate) struct Setup {
     pub(super) memory_bytes_max: usize,
     pub(super) log_bytes_max: u64,
     pub(super) kinds: Vec<Kind>,
+    pub(super) succession: Succession,
+    /// It was started only to salvage its groups.
+    pub(super) is_offline: bool,
 }
 
 /// Names appear in logs, metrics and the names of backups.

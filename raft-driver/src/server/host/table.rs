@@ -6,6 +6,7 @@
 use std::cell::Cell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::io::ErrorKind;
 use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use clocks::{Duration, Instant};
 
 use super::links::{Flight, GroupLink, Links};
 use super::pace::Pace;
+use crate::data::REJOIN;
 use crate::network::Link;
 use crate::server::prelude::*;
 use crate::server::replica::hosted::{Budget, Hosted, Turn};
@@ -221,9 +223,10 @@ impl Table {
         let Some(entry) = self.entries.get_mut(&seat).filter(|it| it.stop.is_none()) else {
             return;
         };
+        let stop = with_cure_for_one_member(stop);
         match entry.replica.take() {
             Some(mut replica) => {
-                // The text of `Removed` advises to empty the directory, which has other groups too.
+                // The text of `Removed` asks for an empty directory, and this one has other groups.
                 let shown = if stop == Stop::Removed {
                     &Stop::Gone
                 } else {
@@ -260,5 +263,30 @@ impl Entry {
         for ((count, old), new) in counts.iter_mut().zip(old).zip(new) {
             *count = *count + usize::from(new) - usize::from(old);
         }
+    }
+}
+
+/// The cure for a node of its own is an empty directory, which here would take all groups with it.
+fn with_cure_for_one_member(stop: Stop) -> Stop {
+    const CURE: &str = "replace only this member, with `move_member` from this host to itself";
+    /// How the cure of `node_io::Error::Damaged` begins.
+    const DAMAGED: &str = "remove this node from its cluster";
+    let with_cure = |why: &str| {
+        let start = why
+            .find(REJOIN)
+            .into_iter()
+            .chain(why.find(DAMAGED))
+            .min()?;
+        Some(format!("{}{CURE}", why.get(..start)?))
+    };
+    match stop {
+        Stop::State(why) => Stop::State(with_cure(&why).unwrap_or(why)),
+        Stop::Storage(kind @ ErrorKind::InvalidData, why) => {
+            Stop::Storage(kind, with_cure(&why).unwrap_or(format!("{why}; {CURE}")))
+        }
+        Stop::Storage(kind @ ErrorKind::Unsupported, why) => {
+            Stop::Storage(kind, with_cure(&why).unwrap_or(why))
+        }
+        stop => stop,
     }
 }

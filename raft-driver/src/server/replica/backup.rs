@@ -8,7 +8,7 @@ use raft_core::{EntryId, LogIndex, Snapshot, Term};
 
 use crate::disk::low_half;
 use crate::files::snapshots::{RECEIVED, file_of};
-use crate::server::applier::{Content, Extent, Format};
+use crate::server::applier::{Content, Extent, Format, Loaded};
 use crate::server::prelude::*;
 use crate::server::storage::{Storage, saver};
 
@@ -25,23 +25,29 @@ pub(super) fn within(path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), why)
 }
 
+/// The header of a backup.
+pub(crate) fn inspect(path: &Path, format: Format) -> io::Result<Loaded> {
+    let (folder, file) = saver::split(path)?;
+    if !path.exists() {
+        return Err(io::Error::new(ErrorKind::NotFound, "there is no such file"));
+    }
+    let (reader, _) = Storage::new(folder).open_snapshot(file)?;
+    (format.load)(reader, None, Extent::Header)
+}
+
 /// Gives all bytes of a backup to `each`, and returns its name as a snapshot.
 pub(super) fn read(
     path: &Path,
     format: Format,
     mut each: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> io::Result<Snapshot> {
-    let (folder, file) = saver::split(path)?;
-    if !path.exists() {
-        return Err(io::Error::new(ErrorKind::NotFound, "there is no such file"));
-    }
-    let source = Storage::new(folder);
-    let header = (format.load)(source.open_snapshot(file)?.0, None, Extent::Header)?;
+    let header = inspect(path, format)?;
     if header.content != Content::Full {
         let why = "it is a checkpoint, and holds no state";
         return Err(io::Error::new(ErrorKind::InvalidData, why));
     }
-    let (mut reader, size) = source.open_snapshot(file)?;
+    let (folder, file) = saver::split(path)?;
+    let (mut reader, size) = Storage::new(folder).open_snapshot(file)?;
     let (mut checksum, mut block) = (None, vec![0; 1 << 20]);
     while let len @ 1.. = reader.read(&mut block)? {
         let bytes = block.get(..len).unwrap_or_default();

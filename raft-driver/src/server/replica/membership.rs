@@ -102,6 +102,13 @@ impl Membership {
         Some(&self.roster).filter(|roster| roster.is_of(raft.group()))
     }
 
+    /// The list that a backup of this cluster is to have.
+    pub(super) fn for_backup(&self, raft: &Machine) -> Roster {
+        let members = self.list(raft).into_iter().flat_map(Roster::iter);
+        let addresses = members.map(|(node, listing)| (node.value(), &listing.address));
+        Roster::for_backup(raft.group(), addresses)
+    }
+
     /// Whether the initial members are not all voters yet. The list comes only after that.
     pub(super) fn is_bootstrapping(
         &self,

@@ -1,21 +1,22 @@
-//! Builds a replica from its directory: reads the journal, loads the snapshot, and applies the log
-//! that no longer fits the window. It also begins a cluster from a backup or from one survivor.
+//! Builds a replica from its directory: reads the journal, [rebuilds](super::rebuilt) the state, and
+//! restarts the protocol. It also begins a cluster from a backup or from one survivor.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, ErrorKind};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use clocks::Instant;
+use node_io::Journal;
 use node_io::journal::Options;
-use node_io::{Directory as _, Journal};
 use quorum::NodeId;
 use raft_core::error::RestoreError;
-use raft_core::{Config, Entries, Entry, EntryId, EntryKind, GroupId, LogIndex, Snapshot};
+use raft_core::{GroupId, LogIndex};
 
 use super::applying::Applying;
 use super::deadlines::Deadlines;
+use super::divergence::Divergence;
 use super::env::Env;
 use super::incoming::Incoming;
 use super::membership::Membership;
@@ -23,16 +24,17 @@ use super::origin::{self, Origin};
 use super::outgoing::Outgoing;
 use super::proposals::Proposals;
 use super::quota::Quota;
+use super::rebuilt::Rebuilt;
 use super::report::Report;
-use super::store::{Kept, Store};
+use super::store::Store;
 use super::verify::Verifier;
 use super::{Pacing, Replica, backup};
 use crate::admission::{Admission, Machine};
+use crate::data::REJOIN;
 use crate::files::prepare_journal;
-use crate::files::snapshots::{file_of, name_of, remove_leftovers};
-use crate::protocol::{CUT_SIZE, Engine, Hosted, Replay, Stored};
-use crate::server::applier::{App, Batch, Content, Extent, Format};
-use crate::server::envelope::{Body, Envelope, Note};
+use crate::files::snapshots::remove_leftovers;
+use crate::protocol::{Engine, Replay, Stored};
+use crate::server::applier::{App, Format};
 use crate::server::prelude::*;
 use crate::server::roster::Roster;
 use crate::server::shared::{Mail, Shared};
@@ -45,16 +47,16 @@ use crate::server::storage::saver::Saver;
 use crate::server::storage::stream::{Place, Records};
 use crate::server::{Settings, Stop};
 
-const REJOIN: &str = "start the node with an empty directory, and it joins again";
-
 /// What a start does besides resuming from the directory.
 pub(crate) enum Begin {
     /// With an empty directory it bootstraps or joins, by its seeds.
     Seeds,
-    /// With an empty directory it creates a cluster from this backup.
+    /// With an empty directory it creates a cluster from this backup, with all of its seeds.
     Restore(PathBuf),
     /// If the directory belongs to this cluster, it leaves it and creates one of its own.
     Recover(GroupId),
+    /// It has no network and only writes backups, so it may have diverged.
+    Salvage,
 }
 
 /// The inputs for building a replica.
@@ -79,7 +81,7 @@ pub(crate) struct Found {
     pub(super) shared: Option<Arc<Shared>>,
 }
 
-fn invalid(why: String) -> io::Error {
+pub(super) fn invalid(why: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why)
 }
 
@@ -155,138 +157,6 @@ impl Found {
     }
 }
 
-/// The state as it is rebuilt.
-struct Rebuilt {
-    app: Box<dyn App>,
-    format: Format,
-    storage: Storage,
-    roster: Roster,
-    snapshot: Option<Kept>,
-}
-
-impl Rebuilt {
-    /// Restores the newest snapshot, and returns the index that the state then has.
-    fn load(&mut self, index: &Index) -> io::Result<LogIndex> {
-        let files: Vec<_> = self
-            .storage
-            .names()?
-            .iter()
-            .filter_map(|it| name_of(it))
-            .collect();
-        for name in index.cuts().rev().map(|cut| cut.name) {
-            let file = files.iter().find(|(last, _)| *last == name.last);
-            match file {
-                // A snapshot without bytes is the initial state.
-                None if name.size == 0 => return Ok(name.last.index),
-                None => {}
-                Some(&(last, checksum)) => {
-                    let file = file_of(&Snapshot { checksum, ..name });
-                    self.restore(last, checksum, self.app.applied_index())
-                        .map_err(|error| {
-                            let cure = match error.kind() {
-                                ErrorKind::Unsupported => String::new(),
-                                _ => format!("; if the program is the one that wrote it, {REJOIN}"),
-                            };
-                            io::Error::new(
-                                error.kind(),
-                                format!("the snapshot {file} cannot be used: {error}{cure}"),
-                            )
-                        })?;
-                    return Ok(last.index);
-                }
-            }
-        }
-        let index = index.start().index;
-        Err(invalid(format!(
-            "the snapshot for the log after index {index} is missing; {REJOIN}"
-        )))
-    }
-
-    fn restore(&mut self, last: EntryId, checksum: u32, applied: Option<u64>) -> io::Result<()> {
-        let mut name = Snapshot {
-            last,
-            size: CUT_SIZE,
-            checksum,
-        };
-        let (reader, size) = self.storage.open_snapshot(&file_of(&name))?;
-        let loaded = (self.format.load)(reader, Some(checksum), Extent::State { applied })?;
-        if loaded.content == Content::Checkpoint && applied.is_none() {
-            let why = "it is for a state on disk, and this state has no `applied_index`";
-            return Err(invalid(why.into()));
-        }
-        self.app.restore(loaded.value)?;
-        name.size = size;
-        let is_sendable = loaded.content == Content::Full;
-        (self.roster, self.snapshot) = (loaded.roster, Some(Kept { name, is_sendable }));
-        Ok(())
-    }
-
-    /// Applies the entries after `applied` that are not in the window.
-    fn replay(&mut self, found: &Found, mut applied: LogIndex) -> io::Result<()> {
-        let (base, mut fetcher) = (
-            found.records().snapshot().last.index,
-            Fetcher::new(found.journal.clone(), found.engine),
-        );
-        while applied < base {
-            fetcher.read_entries(&found.index.plan(applied, base, 4 << 20))?;
-            let entries = Entries::from_bytes(&fetcher.bytes).iter(applied.next());
-            self.apply(entries.inspect(|entry| applied = entry.id.index))?;
-        }
-        Ok(())
-    }
-
-    fn apply<'a>(&mut self, entries: impl Iterator<Item = Entry<'a>>) -> io::Result<()> {
-        let mut batch = Batch::default();
-        for entry in entries.filter(|entry| entry.kind == EntryKind::Command) {
-            let envelope = Envelope::read(entry.payload).filter(|_| self.format.has_envelopes);
-            match envelope.map(|it| it.body) {
-                Some(Body::Change {
-                    group,
-                    is_refused,
-                    change,
-                }) => drop(self.roster.apply(group, is_refused, &change)),
-                Some(Body::Note(Note::Floor(version))) => self.roster.raise_floor(version),
-                Some(Body::Command { .. } | Body::Note(Note::Verify)) | None => {}
-            }
-            batch.push_command(&entry, None);
-        }
-        Ok(batch.replay(&mut *self.app)?)
-    }
-
-    /// Restarts the protocol after the commands that a state on disk contains. They are committed, though
-    /// the journal may not say so. A leader that waited for a majority to confirm them could not
-    /// freeze its state for the member that it needs for that majority.
-    fn resume(
-        &mut self,
-        config: Config,
-        recovered: Box<dyn Stored>,
-        seed: u64,
-    ) -> io::Result<Box<dyn Hosted>> {
-        let base = recovered.records().snapshot().last.index;
-        // `build` refuses a state that is ahead of the log.
-        let last = recovered
-            .records()
-            .survivor()
-            .map_or(base, |it| it.last.index);
-        let contained = LogIndex::new(self.app.applied_index().unwrap_or(0));
-        let applied = contained.min(last).max(base);
-        let raft = recovered.restore(config, applied, seed).map_err(unusable)?;
-        let indexes = (base.value()..applied.value()).map(|it| LogIndex::new(it).next());
-        self.apply(indexes.filter_map(|index| raft.entry(index)))?;
-        Ok(raft)
-    }
-
-    /// Copies a backup into the directory, and restores the state from the copy.
-    fn import(&mut self, path: &Path) -> io::Result<Snapshot> {
-        let name = backup::copy(path, self.format, &mut self.storage)?;
-        if let Err(error) = self.restore(name.last, name.checksum, None) {
-            let _ = self.storage.remove(&file_of(&name));
-            return Err(error);
-        }
-        Ok(name)
-    }
-}
-
 impl Replica {
     /// `seed` differs at every start. The replica's clock begins at zero. A new cluster's first
     /// record is durable when this returns.
@@ -322,11 +192,14 @@ impl Replica {
             roster: Roster::default(),
             snapshot: None,
         };
-        let mut verifier = Verifier::open(state.storage.clone())?;
         let seeds: Vec<NodeId> = parts.listed.keys().copied().collect();
         let is_new = found.is_new_cluster(&parts.begin, storage)?;
         let own_files = (!is_hosted).then(|| storage.clone());
         let mut origin = Origin::load(own_files, found.stored(), parts.listed)?;
+        let mut divergence = Divergence::new(state.storage.clone());
+        if !(is_new || origin.is_recovering() || matches!(parts.begin, Begin::Salvage)) {
+            divergence.check_start()?;
+        }
         origin.check_owner(&*state.app)?;
         if let (Begin::Restore(path), false) = (&parts.begin, is_new) {
             origin.check_backup(path, format)?;
@@ -339,33 +212,53 @@ impl Replica {
         let (is_blank, base) = (found.is_blank(), found.records().snapshot().last.index);
         let recovered = found.recovered;
         let machine = match &parts.begin {
+            // The first member sends the others the state, as it would to any newcomer.
+            Begin::Restore(path) if is_new && seeds.first() != Some(&parts.id) => {
+                let file = backup::read(path, format, |_| Ok(()));
+                origin.note_backup(Some(file.map_err(|error| backup::within(path, &error))?))?;
+                Machine::blank(config, recovered.vacant())
+            }
             Begin::Restore(path) if is_new => {
-                let name = state.import(path);
-                let name = name.map_err(|error| backup::within(path, &error))?;
-                let raft = recovered.found_after(config, name, seed);
+                let names = state.import(path);
+                let (file, first) = names.map_err(|error| backup::within(path, &error))?;
+                let raft = recovered.found_after(config.clone(), first, seed);
                 let raft = raft.map_err(unusable)?;
-                origin.note_restore(&*raft, name)?;
-                state.app.bind(raft.group())?;
-                Machine::Member(raft)
+                origin.note_backup(Some(file))?;
+                origin.note_lineage(&*raft, state.roster.predecessor(first.last))?;
+                if seeds.len() == 1 {
+                    origin.note_restore(&*raft, file)?;
+                    state.app.bind(raft.group())?;
+                    Machine::Member(raft)
+                } else {
+                    // It may only have lost its disk. So it stays blank, as in a bootstrap, and
+                    // the snapshot counts once a record names it.
+                    state.snapshot = None;
+                    origin.prepared = Some(raft);
+                    let spare = (found.engine.open)(vec![0; settings.window()]);
+                    Machine::blank(config, spare.map_err(unusable)?.vacant())
+                }
             }
             Begin::Recover(lost) if is_new => {
+                let survivor = recovered.records().survivor().map_err(io::Error::other)?;
                 let raft = recovered.recover(config, base, seed);
                 let raft = raft.map_err(io::Error::other)?;
-                origin.note_recovery(&*raft, *lost)?;
+                origin.note_recovery(&*raft, *lost, &state.final_roster(&*raft), survivor.last)?;
                 Machine::Member(raft)
             }
-            _ if is_blank => Machine::blank(config, recovered.vacant()),
+            _ if is_blank => {
+                origin.note_backup(None)?;
+                Machine::blank(config, recovered.vacant())
+            }
             _ => Machine::Member(state.resume(config, recovered, seed)?),
         };
         let contained = state.app.applied_index().map(LogIndex::new);
         let (applied, last) = machine
             .raft()
             .map_or_else(Default::default, |it| (it.delivered(), it.last().index));
-        if let Some(contained) = contained.filter(|contained| *contained > last) {
+        if let Some(contained) = contained.filter(|it| *it > last && origin.prepared.is_none()) {
             return Err(invalid(format!(
                 "the state has applied index {contained}, and the log ends at {last}, so they do not \
-                 belong together; put the right directory back, or remove both, and let the node \
-                 join again"
+                 belong together; put the right directory back, or {REJOIN}"
             )));
         }
         let mut admission = Admission::new(parts.id, seed, crate::Origin::Seeds(&seeds), &machine)
@@ -376,7 +269,9 @@ impl Replica {
             origin.check_owner(&*state.app)?;
         }
         let (files, quota) = (&state.storage, Quota::new(&settings, &*state.app)?);
-        (verifier.replayed, verifier.contained) = (last, contained);
+        divergence.contained = contained;
+        let mut verifier = Verifier::new(divergence);
+        verifier.replayed = last;
         let own_shared = || Arc::new(Shared::new(parts.id, settings.queue_bytes_max));
         let mut replica = Replica {
             admission,

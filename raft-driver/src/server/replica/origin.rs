@@ -5,32 +5,40 @@
 //!
 //! A node that restores a backup may only have lost its disk, while its cluster still runs. The
 //! backup does not tell: the file may have been written by that cluster since. So the node listens
-//! before it serves, and stops if any running cluster knows it.
+//! before it serves, and stops if any running cluster knows it. With a list of members it need not
+//! stop: it creates the cluster only if all of them are empty, and otherwise rejoins.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use clocks::{Duration, Instant};
-use node_io::{ClusterId, file};
+use node_io::peer::{History, Lineage, Predecessor};
+use node_io::{ClusterId, Directory as _, file};
 use quorum::NodeId;
-use raft_core::{GroupId, Snapshot};
+use raft_core::{EntryId, GroupId, LogIndex, Snapshot};
 use serde::{Deserialize, Serialize};
 
 use super::open::Begin;
 use super::{Replica, backup};
 use crate::admission::{self, Admission};
+use crate::data::REJOIN;
+use crate::disk::low_half;
 use crate::member::MEMBERS_MAX;
 use crate::message::DriverMessage;
 use crate::protocol::Replay;
 use crate::server::applier::{App, Format, Item};
 use crate::server::prelude::*;
+use crate::server::roster::Roster;
 use crate::server::storage::Storage;
 use crate::server::{Machine, Stop};
+use crate::state::fnv1a;
 
 const FILE: &str = "origin";
 /// Holds the id of the cluster that this directory was recovered from.
 const RECOVERED: &str = "recovered";
+/// Identifies the backup that the node was first started with.
+const RESTORED: &str = "restored";
 /// How long a restored node listens, in multiples of the longest election timeout. In that time the
 /// members elect a leader, which finds this node silent and invites it.
 const LISTENING_TIMEOUTS: u32 = 4;
@@ -73,6 +81,13 @@ pub(super) struct Origin {
     pub(super) addresses: BTreeMap<NodeId, String>,
     /// The restored cluster, while the node listens.
     held: Option<Box<Machine>>,
+    /// The restored cluster, until all listed members have said that they are empty.
+    pub(super) prepared: Option<Box<Machine>>,
+    /// The state has the backup, but the node has joined a running cluster. No handshake has compared
+    /// their backups if the transport is custom, and a whole log must not be applied to this state.
+    needs_snapshot: bool,
+    /// The backup that the node was first started with.
+    backup: Option<Backup>,
 }
 
 fn wrong(why: String) -> io::Error {
@@ -83,6 +98,12 @@ fn identify(name: Snapshot) -> Backup {
     (name.last.index.value(), name.size, name.checksum)
 }
 
+/// The same in one number, which nodes compare.
+fn fingerprint((index, size, checksum): Backup) -> u64 {
+    let words = [index, size, checksum.into()].map(u64::to_le_bytes);
+    fnv1a(None, words.as_flattened())
+}
+
 fn describe(cluster: u64) -> String {
     format!("{cluster} ({})", ClusterId::new(cluster))
 }
@@ -90,8 +111,8 @@ fn describe(cluster: u64) -> String {
 fn superseded(cluster: u64) -> String {
     format!(
         "the running cluster {} knows this node, which must not create a second cluster from a \
-         backup; empty its directory and its state, and start it with `join`, or to go back to the \
-         backup, stop all members first",
+         backup; start it with `join`, an empty directory and an empty state, or to go back to \
+         the backup, stop all members first",
         describe(cluster)
     )
 }
@@ -104,7 +125,7 @@ pub(super) fn is_new_cluster(
     storage: &mut Storage,
 ) -> io::Result<bool> {
     let lost = match begin {
-        Begin::Seeds => return Ok(false),
+        Begin::Seeds | Begin::Salvage => return Ok(false),
         Begin::Restore(_) => return Ok(records.is_none()),
         Begin::Recover(lost) => lost.value(),
     };
@@ -138,14 +159,24 @@ impl Origin {
             facts: facts.map_err(unknown)?,
             addresses,
             held: None,
+            prepared: None,
+            needs_snapshot: false,
+            backup: None,
         };
         if let Some(survivor) = records.and_then(|it| it.survivor().ok()) {
             origin.select(survivor.group);
         }
-        match origin.began() {
-            Some(Began::Superseded(cluster)) => Err(wrong(superseded(*cluster))),
-            _ => Ok(origin),
-        }
+        origin.backup = match origin.began() {
+            Some(Began::Superseded(cluster)) => return Err(wrong(superseded(*cluster))),
+            Some(Began::Restoring(backup) | Began::Restored(backup)) => Some(*backup),
+            Some(Began::Joined | Began::Founding(_) | Began::Formed) => {
+                let storage = origin.storage.as_mut();
+                let bytes = storage.map_or(Ok(None), |it| file::load(it, RESTORED))?;
+                bytes.and_then(|bytes| postcard::from_bytes(&bytes).ok())
+            }
+            None | Some(Began::Unknown | Began::Recovered) => None,
+        };
+        Ok(origin)
     }
 
     /// Forgets what is not about the cluster that the journal names.
@@ -166,6 +197,22 @@ impl Origin {
 
     pub(super) const fn is_listening(&self) -> bool {
         self.held.is_some()
+    }
+
+    /// Whether the journal names a recovered cluster, and the start that created it has not ended.
+    pub(super) const fn is_recovering(&self) -> bool {
+        self.facts.len() > 1
+    }
+
+    /// Mixes the backup into the answer "I am empty too", and out of it again. So the first member
+    /// counts no node with another backup, even on a transport without a handshake.
+    pub(super) fn salt<'a>(&self, message: DriverMessage<'a>) -> DriverMessage<'a> {
+        match (message, self.backup) {
+            (DriverMessage::BlankToo { stamp }, Some(backup)) => DriverMessage::BlankToo {
+                stamp: stamp ^ low_half(fingerprint(backup)),
+            },
+            _ => message,
+        }
     }
 
     fn store(&mut self) -> io::Result<()> {
@@ -191,8 +238,7 @@ impl Origin {
             Some((owner, own)) if self.facts.iter().all(|it| it.cluster != owner) => {
                 let why = format!(
                     "the state belongs to cluster {}, and this directory to cluster {}; put the \
-                     right state back, or remove the state and this directory, and let the node \
-                     join again",
+                     right state back, or {REJOIN}",
                     describe(owner),
                     describe(own.cluster)
                 );
@@ -204,18 +250,17 @@ impl Origin {
 
     /// A directory with data may be started with `restore` only if it came from that backup.
     pub(super) fn check_backup(&self, path: &Path, format: Format) -> io::Result<()> {
-        const GO_BACK: &str = "to go back to it, stop all members and empty their directories";
-        let stored = match self.began() {
-            None | Some(Began::Unknown) => {
-                tracing::warn!(
-                    "the backup {path:?} is not used, because the directory has data; {GO_BACK}"
-                );
-                return Ok(());
-            }
-            Some(Began::Restoring(stored) | Began::Restored(stored)) => Some(*stored),
-            Some(_) => None,
-        };
-        let is_same = match stored.map(|it| (it, backup::read(path, format, |_| Ok(())))) {
+        const GO_BACK: &str = "to go back to it, stop all members and move their directories aside";
+        if let None | Some(Began::Unknown) = self.began() {
+            tracing::warn!(
+                "the backup {path:?} is not used, because the directory has data; {GO_BACK}"
+            );
+            return Ok(());
+        }
+        let is_same = match self
+            .backup
+            .map(|it| (it, backup::read(path, format, |_| Ok(()))))
+        {
             Some((stored, Ok(name))) => identify(name) == stored,
             Some((_, Err(error))) if error.kind() == ErrorKind::NotFound => {
                 tracing::warn!("there is no backup {path:?}; going on with the directory's data");
@@ -231,13 +276,63 @@ impl Origin {
         (is_same.then_some(())).ok_or_else(|| backup::within(path, &wrong(why)))
     }
 
-    /// Call it before the first record of a restored cluster.
+    /// Call it at each start with an empty directory.
+    pub(super) fn note_backup(&mut self, name: Option<Snapshot>) -> io::Result<()> {
+        let Some(storage) = &mut self.storage else {
+            return Ok(());
+        };
+        self.backup = name.map(identify);
+        if let Some(backup) = &self.backup {
+            let bytes = postcard::to_stdvec(backup).map_err(io::Error::other)?;
+            file::store(storage, RESTORED, &bytes)?;
+        } else if storage.len(RESTORED)?.is_some() {
+            storage.remove(RESTORED)?;
+        }
+        Ok(())
+    }
+
+    /// Call it before the first record of a restored or recovered cluster.
+    pub(super) fn note_lineage(
+        &mut self,
+        raft: &Machine,
+        predecessor: Option<Predecessor>,
+    ) -> io::Result<()> {
+        let Some(storage) = &mut self.storage else {
+            return Ok(());
+        };
+        if let Some(Predecessor { cluster, .. }) = &predecessor {
+            tracing::info!("this node begins with the data of cluster {cluster}");
+        }
+        let cluster = ClusterId::new(raft.group().value());
+        let lineage = Lineage::new(cluster, self.backup.map(fingerprint), predecessor);
+        Ok(lineage.store(storage)?)
+    }
+
+    /// Call it before the first record of a cluster that is restored with one member.
     pub(super) fn note_restore(&mut self, raft: &Machine, name: Snapshot) -> io::Result<()> {
         self.replace(raft.group(), Began::Restoring(identify(name)))
     }
 
-    /// Call it before the first record of a recovered cluster.
-    pub(super) fn note_recovery(&mut self, raft: &Machine, lost: GroupId) -> io::Result<()> {
+    /// Call it before the first record of a recovered cluster. The survivor's log ends at `last`.
+    pub(super) fn note_recovery(
+        &mut self,
+        raft: &Machine,
+        lost: GroupId,
+        roster: &Roster,
+        last: EntryId,
+    ) -> io::Result<()> {
+        let members = roster.iter().filter(|_| roster.is_of(lost));
+        let mut addresses: Vec<_> = members.map(|(_, it)| it.address.clone()).collect();
+        // The survivor may have moved since it was added.
+        let history = self.storage.as_mut().and_then(|it| History::load(it).ok()?);
+        addresses.extend(history.and_then(|it| it.own_address().map(String::from)));
+        let predecessor = Predecessor {
+            cluster: ClusterId::new(lost.value()),
+            addresses,
+            last: (last.term.value().into(), last.index.value()),
+        };
+        self.backup = None;
+        self.note_lineage(raft, Some(predecessor))?;
         self.store_file(RECOVERED, &lost.value().to_le_bytes())?;
         let (cluster, began) = (raft.group().value(), Began::Recovered);
         self.facts.push(Fact { cluster, began });
@@ -285,6 +380,20 @@ impl Replica {
     /// Stores what admission has decided, before the journal gets a record that depends on it. That
     /// happens only twice for a directory, so the event loop may block on it.
     pub(super) fn review_origin(&mut self) -> Result<(), Stop> {
+        let has_begun = self.raft().is_some();
+        if let Some(restored) = self.origin.prepared.take_if(|_| has_begun) {
+            self.origin.needs_snapshot = !self.admission.is_founding();
+            if self.admission.is_founding() {
+                // Admission has just created an empty cluster, of which nothing is stored or sent.
+                self.machine = admission::Machine::Member(restored);
+            }
+        }
+        let has_first_entry = |raft: &Machine| raft.entry(LogIndex::new(1)).is_some();
+        if self.origin.needs_snapshot && self.raft().is_some_and(has_first_entry) {
+            let why = "the running cluster has not begun with this node's backup; to join it, start \
+                       with an empty state and without the backup";
+            return Err(Stop::State(why.into()));
+        }
         let (origin, Some(raft)) = (&mut self.origin, self.machine.raft()) else {
             return match self.env.now >= self.listening_end() {
                 true => self.end_listening(),
@@ -310,7 +419,8 @@ impl Replica {
             return Ok(());
         };
         self.applying.bind(raft.group())?;
-        if origin.facts.len() > 1 {
+        if origin.is_recovering() {
+            self.verifier.divergence.forget()?;
             origin.facts.drain(..origin.facts.len() - 1);
             origin.store()?;
         }
@@ -330,6 +440,12 @@ impl Replica {
 
     pub(crate) const fn is_listening(&self) -> bool {
         self.origin.is_listening()
+    }
+
+    /// The backup from which this node, which is in no cluster yet, is to restore one.
+    pub(crate) fn restoring(&self) -> Option<u64> {
+        let backup = self.origin.backup.filter(|_| self.raft().is_none());
+        backup.map(fingerprint)
     }
 
     /// Takes a message that arrives while the node listens.

@@ -89,13 +89,16 @@ impl Reads {
             for round in ended {
                 match outcome {
                     // The node uses no leases, so no clock check is needed.
-                    ReadOutcome::Ready { .. } => {
+                    ReadOutcome::Ready { .. } if raft.has_matched_leader() => {
                         self.confirmed = self.confirmed.max(Some(round.began));
                         for (look, reply) in round.reads {
                             batch.push(Item::Look(look, reply));
                         }
                     }
-                    ReadOutcome::Failed { .. } => self.waiting.extend(round.reads),
+                    // A log that the leader contradicts can be long enough for its read index.
+                    ReadOutcome::Ready { .. } | ReadOutcome::Failed { .. } => {
+                        self.waiting.extend(round.reads);
+                    }
                 }
             }
         }

@@ -244,6 +244,7 @@ impl Replica {
             (status.term, status.leader) = (raft.term().value().into(), self.env.live_leader(raft));
             status.members = self.members(raft);
             status.last_index = raft.last().index.value();
+            status.last_term = raft.last().term.value().into();
             status.commit_index = raft.commit().value();
         }
         status.common_version = self.membership.roster.floor;

@@ -290,8 +290,8 @@ impl Store {
                 self.tasks.push_back(Task::Snapshot(export, roster, last));
                 self.saving = Saving::Writing(content);
             }
-            (Output::Backup(export, path, reply), saving) => {
-                self.tasks.push_back(Task::Backup(export, path, reply));
+            (Output::Backup(export, backup, reply), saving) => {
+                self.tasks.push_back(Task::Backup(export, backup, reply));
                 self.saving = saving;
             }
             (Output::Digest(hash, index), saving) => {

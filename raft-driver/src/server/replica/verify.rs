@@ -5,18 +5,17 @@
 //! itself, and digests take no room in the log. A later entry supersedes an unfinished earlier one.
 //!
 //! A member stops only if the state defines the digest, and a majority of all voters has another
-//! one for the same index and version. It leaves a file, because a restart would cure nothing.
+//! one for the same index and version.
 
-use std::io::{self, ErrorKind};
-use std::mem;
+use std::{io, mem};
 
 use clocks::Instant;
-use node_io::{Directory as _, file};
 use quorum::NodeId;
-use raft_core::{DropReason, LogIndex};
+use raft_core::LogIndex;
 use serde::{Deserialize, Serialize};
 
 use super::deadlines::Deadlines;
+use super::divergence::Divergence;
 use super::env::Env;
 use super::membership::voters;
 use super::peers::others;
@@ -25,10 +24,7 @@ use crate::server::applier::{Batch, Item};
 use crate::server::call::{Reply, Slot, answer};
 use crate::server::envelope::{self, Note, Readers};
 use crate::server::prelude::*;
-use crate::server::storage::Storage;
 use crate::server::{Error, Machine, Stop, Verification};
-
-const DIVERGED: &str = "diverged";
 
 /// A member's digest of its state at an index. Index zero stands for none.
 #[derive(Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
@@ -41,11 +37,9 @@ pub(super) struct Digested {
 }
 
 pub(super) struct Verifier {
-    storage: Storage,
+    pub(super) divergence: Divergence,
     /// Entries up to here were in the log at the start. They are not acted on again.
     pub(super) replayed: LogIndex,
-    /// What a state on disk had applied at the start, perhaps in a term that was not stored.
-    pub(super) contained: Option<LogIndex>,
     /// The entry whose digest was begun last, and when.
     pub(super) begun: (LogIndex, Instant),
     pub(super) digested: Digested,
@@ -58,31 +52,18 @@ pub(super) struct Verifier {
     pub(super) latest: Option<Verification>,
 }
 
-fn diverged() -> String {
-    format!(
-        "this node's state differs from that of a majority (the file `{DIVERGED}` says so); keep a \
-         copy to find the cause, then start the node with an empty directory and an empty state, \
-         and it joins again"
-    )
-}
-
 impl Verifier {
-    /// Refuses a directory whose state was found to differ.
-    pub(super) fn open(mut storage: Storage) -> io::Result<Self> {
-        if storage.len(DIVERGED)?.is_some() {
-            return Err(io::Error::new(ErrorKind::InvalidData, diverged()));
-        }
-        Ok(Verifier {
-            storage,
+    pub(super) fn new(divergence: Divergence) -> Self {
+        Verifier {
+            divergence,
             replayed: LogIndex::ZERO,
-            contained: None,
             begun: Default::default(),
             digested: Digested::default(),
             unsent: Vec::new(),
             callers: Vec::new(),
             periodic: None,
             latest: None,
-        })
+        }
     }
 
     pub(super) const fn is_digesting(&self) -> bool {
@@ -183,33 +164,7 @@ impl Verifier {
         if !(is_outvoted && self.digested.is_exact) {
             return Ok(());
         }
-        Err(self.mark_diverged(format_args!("at index {index}")))
-    }
-
-    /// A leader contradicts a committed entry only if a member has started from an older copy of its
-    /// directory. This node may then have the only copy of some commands, and its reads are wrong.
-    pub(super) fn handle_dropped(
-        &mut self,
-        from: NodeId,
-        reason: DropReason,
-        commit: LogIndex,
-    ) -> Result<(), Stop> {
-        tracing::debug!("dropped a message of node {from}: {reason:?}");
-        // A node that has forgotten the term of a commit may listen to a leader from before it.
-        match reason == DropReason::ConflictBelowCommit && Some(commit) > self.contained {
-            true => Err(self.mark_diverged(format_args!(
-                "since the leader, node {from}, has lost committed commands that this node has applied"
-            ))),
-            false => Ok(()),
-        }
-    }
-
-    /// Makes later starts fail too, and returns the reason to stop.
-    fn mark_diverged(&mut self, cause: impl std::fmt::Display) -> Stop {
-        if let Err(error) = file::store(&mut self.storage, DIVERGED, b"") {
-            tracing::error!("do not restart this node from its directory: {error}");
-        }
-        Stop::State(format!("{cause}, {}", diverged()))
+        Err(self.divergence.stop_outvoted(index))
     }
 
     /// Ends the calls once no running member is still expected to send its digest.

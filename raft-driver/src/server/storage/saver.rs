@@ -1,13 +1,14 @@
 //! The job that writes snapshots and backups, reads them back, and removes old snapshots.
 
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use node_io::snapshot::Writer;
 use node_io::{Directory as _, Folder, Identity, file};
 use raft_core::{EntryId, LogIndex, Snapshot};
 
 use super::Storage;
+use super::backup::Backup;
 use crate::files::JOURNAL;
 use crate::files::snapshots::{CHECKED, SAVED, file_of, name_of};
 use crate::server::Error;
@@ -21,7 +22,7 @@ const CHECKED_BYTES_MAX: u64 = 64 << 20;
 
 pub(crate) enum Task {
     Snapshot(Export, Roster, EntryId),
-    Backup(Export, PathBuf, Reply),
+    Backup(Export, Box<Backup>, Reply),
     Digest(Hasher, LogIndex),
     /// Removes the snapshots up to an index, except these.
     Prune(LogIndex, Vec<Snapshot>),
@@ -57,9 +58,9 @@ impl Saver {
                 // What cannot be removed now is overwritten next time.
                 let _ = (self.storage.remove(SAVED), self.storage.remove(CHECKED));
             }
-            Some(Task::Backup(export, path, reply)) => match self.back_up(export, &path) {
+            Some(Task::Backup(export, backup, reply)) => match self.back_up(export, &backup) {
                 Ok(()) => answer(&reply, ()),
-                Err(error) => reply.fail(Error::Backup(format!("{path:?}: {error}"))),
+                Err(error) => reply.fail(Error::Backup(format!("{:?}: {error}", backup.path))),
             },
             Some(Task::Digest(hash, index)) => self.digested = Some((index, hash(&self.storage))),
             Some(Task::Prune(last, kept)) => {
@@ -78,7 +79,12 @@ impl Saver {
     }
 
     /// A start uses the newest file with a snapshot's name, so it gets that name only when it is checked.
-    fn save(&mut self, export: Export, roster: &Roster, last: EntryId) -> io::Result<Snapshot> {
+    pub(crate) fn save(
+        &mut self,
+        export: Export,
+        roster: &Roster,
+        last: EntryId,
+    ) -> io::Result<Snapshot> {
         let mut writer = Writer::new(SAVED);
         let checksum = export(last, roster, &mut writer.stream(&mut self.storage))?;
         let size = writer.size();
@@ -110,8 +116,8 @@ impl Saver {
         })
     }
 
-    fn back_up(&self, export: Export, path: &Path) -> io::Result<()> {
-        let (mut folder, file) = split(path)?;
+    fn back_up(&self, export: Export, backup: &Backup) -> io::Result<()> {
+        let (mut folder, file) = split(&backup.path)?;
         if folder.len(JOURNAL)?.is_some() && Identity::load(&mut folder)?.is_some() {
             let why = "it is in the directory of a node; give a path outside of it";
             return Err(io::Error::new(ErrorKind::InvalidInput, why));
@@ -121,11 +127,9 @@ impl Saver {
         let unchecked = format!("{temporary}.check");
         let write = || {
             let mut writer = Writer::new(&temporary);
-            let checksum = export(
-                EntryId::ZERO,
-                &Roster::default(),
-                &mut writer.stream(&mut storage),
-            )?;
+            backup.write_tail(&mut writer.stream(&mut storage))?;
+            let roster = backup.roster.clone().unwrap_or_default();
+            let checksum = export(EntryId::ZERO, &roster, &mut writer.stream(&mut storage))?;
             writer.finish(&mut storage, &unchecked)?;
             self.read_back(&storage, &unchecked, checksum)?;
             Ok(file::publish(&mut storage, &unchecked, file)?)

@@ -64,7 +64,8 @@ impl Operator {
             return false;
         };
         let origin = match self.backups.latest() {
-            Some(backup) if self.random.chance(700) => Origin::Restore(backup.to_owned()),
+            Some(backup) if self.random.chance(400) => Origin::Restore(backup.to_owned()),
+            Some(backup) if self.random.chance(500) => Origin::BootstrapFrom(backup.to_owned()),
             _ => Origin::Recover(lost),
         };
         world.trace(format_args!(
@@ -76,8 +77,11 @@ impl Operator {
         // No connection outlives its process.
         world.cluster.run_for(FRAME_DELAY_MAX);
         clients.collect(world);
-        let is_restored = matches!(origin, Origin::Restore(_));
+        let is_restored = !matches!(origin, Origin::Recover(_));
         let survived = world.oracle.history().states[&id].tally.count;
+        if !is_restored && self.random.chance(500) {
+            self.restart_alone(world, id);
+        }
         for node in self.nodes.keys().copied().collect::<Vec<_>>() {
             if node != id || is_restored {
                 self.wipe(world, node);
@@ -87,10 +91,14 @@ impl Operator {
         }
         world.cluster.directory(id).set_capacity(None);
         (1..=NODES_MAX).for_each(|node| self.starts.set_origin(node, Origin::Join));
-        self.starts.set_origin(id, origin);
         (self.starts.lost, self.lost) = (Some(lost), None);
         self.changes.clear();
         self.leaving.clear();
+        if let Origin::BootstrapFrom(_) = origin {
+            self.restore_everywhere(world, clients, &origin);
+            return true;
+        }
+        self.starts.set_origin(id, origin);
         // Forget the data, so that this start is not given a random origin.
         world.watch.forget_data(id);
         if !is_restored {
@@ -113,6 +121,35 @@ impl Operator {
         }
         self.quiet_at = world.cluster.elapsed() + ADD_TIMEOUT + FRAME_DELAY_MAX;
         true
+    }
+
+    /// Without a majority the survivor does not learn again which of its entries are committed.
+    fn restart_alone(&mut self, world: &mut World, id: u64) {
+        self.start(world, id);
+        world.cluster.run_for(FRAME_DELAY_MAX);
+        if self.node(id).process.is_some() {
+            self.kill(world, id);
+            world.cluster.run_for(FRAME_DELAY_MAX);
+            world.coverage.add("restarted survivor", 1);
+        }
+    }
+
+    /// Starts all initial members with one backup and one list, until the first has loaded it.
+    fn restore_everywhere(&mut self, world: &mut World, clients: &mut Clients, origin: &Origin) {
+        world.heal();
+        self.end_hang(world);
+        for node in 1..=world.plan.nodes {
+            world.cluster.directory(node).set_capacity(None);
+            self.starts.set_origin(node, origin.clone());
+            self.start(world, node);
+        }
+        world.watch.needs_two_voters = world.plan.nodes > 1;
+        world.cluster.run_until(|it| it.raft(1).is_some());
+        let count = world.oracle.history().states[&1].tally.count;
+        world.watch.restored_count = count;
+        clients.fork(world, count);
+        world.oracle.history().fork(count);
+        world.coverage.add("restored with a list", 1);
     }
 
     /// The node that has restored the backup loses its disk, and keeps its command line. It has to

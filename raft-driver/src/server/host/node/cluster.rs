@@ -283,15 +283,19 @@ impl Node {
             let reply = self.own_request.insert(Slot::<()>::new(None)).clone();
             self.request(command, reply, self.request_pause().saturating_mul(8));
         }
-        let group = self.view.catalog.as_ref();
-        let Some(is_formed) = group.and_then(|it| Some(it.groups.get(&CATALOG)?.is_formed()))
-        else {
-            return;
-        };
-        let again = self.table.pace.real().saturating_add(self.request_pause());
-        while let Some((number, command)) = self.requests.poll_unsent(is_formed, again) {
+        while let Some((number, command)) = self.poll_request() {
             self.send_request(number, command, link);
         }
+    }
+
+    fn poll_request(&mut self) -> Option<(u64, Command)> {
+        let again = self.table.pace.real().saturating_add(self.request_pause());
+        let reads_plans = |host| {
+            let host = NodeId::new(host);
+            host == self.setup.id || self.peers.reads_plans(host)
+        };
+        let catalog = self.view.catalog.as_ref()?;
+        self.requests.poll_unsent(catalog, reads_plans, again)
     }
 
     /// To this host's replica of the catalog if that has a leader, and else to any other member.

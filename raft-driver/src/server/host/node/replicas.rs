@@ -30,8 +30,6 @@ use crate::server::{Handle, Stop};
 const OWN_QUEUE_BYTES: usize = 16 << 10;
 const CATALOG_QUEUE_BYTES: usize = 4 << 20;
 
-const REBUILD: &str = "or replace only this member, with `move_member` from this host to itself";
-
 type MakeState = Box<dyn FnOnce() -> io::Result<(Box<dyn App>, Format)> + Send>;
 
 /// A replica knows its snapshots without the prefix that they have in the host's directory.
@@ -194,10 +192,16 @@ impl Node {
             self.requests.catalog = Some(Handle::new(running, &settings));
         }
         // A replica founds its group only if it is its own only seed.
-        let founds = group.founder == Some(seat) && stream.numbers().is_empty();
+        let is_founder = group.founder == Some(seat) && !self.setup.is_offline;
+        let founds = is_founder && stream.numbers().is_empty();
         let seeds = group.hosts().filter(|host| (*host == me) == founds);
         let listed = seeds.map(|host| (host, String::new())).collect();
         let backup = group.backup.as_deref().filter(|_| founds).map(path_of);
+        let begin = match backup {
+            _ if self.setup.is_offline => Begin::Salvage,
+            Some(backup) => Begin::Restore(backup),
+            None => Begin::Seeds,
+        };
         let (state, storage) = (self.state_of(id, seat, group), self.files.of(seat));
         let (frame_bytes, seed) = (Self::frame_bytes(&self.setup), self.random.next_u64());
         let is_real_time = self.setup.directory.is_some();
@@ -210,17 +214,16 @@ impl Node {
                     settings,
                     listed,
                     frame_bytes,
-                    begin: backup.map_or(Begin::Seeds, Begin::Restore),
+                    begin,
                     app,
                     format,
                 };
                 Hosted::open(parts, (stream.clone(), &storage), shared, (seat, seed))
             };
             let mut opened = open().map_err(|error| match error.kind() {
-                kind @ ErrorKind::InvalidData => {
-                    io::Error::new(kind, format!("{}; {REBUILD}", with_paths(&error, seat)))
+                kind @ (ErrorKind::InvalidData | ErrorKind::Unsupported) => {
+                    io::Error::new(kind, with_paths(&error, seat))
                 }
-                kind @ ErrorKind::Unsupported => io::Error::new(kind, with_paths(&error, seat)),
                 _ => error,
             });
             stream.table().cached = Default::default();

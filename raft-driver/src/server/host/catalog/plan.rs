@@ -1,0 +1,147 @@
+//! Chooses hosts once, at the host that takes a call, so that the log has the choice and not its
+//! inputs. Stored commands then keep their effect, whatever rule a later release has.
+//!
+//! A new group's hosts fit into the released `Create`. A drain or a rebalance becomes a [`Plan`],
+//! which hosts of commit 639d299d cannot read. The choices are those of the
+//! [released rule](super::released) today.
+
+use std::collections::BTreeMap;
+
+use quorum::NodeId;
+use serde::{Deserialize, Serialize};
+
+use super::placing::check_move;
+use super::{Applied, CATALOG, Catalog, Command, Duty, Group};
+use crate::server::host::placement::Choice;
+use crate::server::prelude::*;
+
+/// The outcome of a drain or a rebalance.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(in crate::server::host) struct Plan {
+    /// The host that is to keep no seat, and its new duty.
+    drained: Option<(u64, Duty)>,
+    /// The id and the epoch of each group that changes, and its hosts in the order in which they
+    /// are to lead. At most one host differs from those of that epoch.
+    groups: Vec<(u32, u64, Vec<u64>)>,
+}
+
+fn staying(group: &Group) -> Vec<u64> {
+    group.staying().map(NodeId::value).collect()
+}
+
+fn outdated() -> String {
+    "the catalog has changed since the plan was made".into()
+}
+
+impl Catalog {
+    /// A `Create` that names its hosts. `in_flight` has the planned commands that this copy of the
+    /// catalog may lack, so that many new groups do not all choose the same hosts.
+    pub(in crate::server::host) fn plan_creation<'a>(
+        &self,
+        command: &Command,
+        in_flight: impl Iterator<Item = &'a Command>,
+    ) -> Option<Command> {
+        let Command::Create {
+            name,
+            kind,
+            placement: Choice::Any(members),
+            backup,
+            down,
+        } = command
+        else {
+            return None;
+        };
+        if self.names.contains_key(name) {
+            return None;
+        }
+        let mut loads = Catalog::new(self.cluster, BTreeMap::new());
+        loads.hosts.clone_from(&self.hosts);
+        let mut groups = self.names.len();
+        for hosts in in_flight.filter_map(|command| self.hosts_of_new_group(command)) {
+            groups += 1;
+            for (position, id) in hosts.iter().enumerate() {
+                loads.hosts.entry(*id).and_modify(|host| {
+                    host.staying += 1;
+                    host.leading += u32::from(position == 0);
+                });
+            }
+        }
+        let founder = backup.as_ref().map(|(host, _)| *host);
+        let hosts = loads.choose_hosts(*members, founder, down, groups).ok()?;
+        Some(Command::Create {
+            name: name.clone(),
+            kind: kind.clone(),
+            placement: Choice::On(self.place(&Choice::On(hosts), founder, down).ok()?),
+            backup: backup.clone(),
+            down: Vec::new(),
+        })
+    }
+
+    fn hosts_of_new_group<'a>(&self, command: &'a Command) -> Option<&'a [u64]> {
+        match command {
+            Command::Create {
+                name,
+                placement: Choice::On(hosts),
+                ..
+            } if !self.names.contains_key(name) => Some(hosts),
+            _ => None,
+        }
+    }
+
+    /// The plan for a `Drain` or a `Rebalance`, unless this copy of the catalog would refuse it.
+    pub(in crate::server::host) fn plan_moves(&self, command: &Command) -> Option<Command> {
+        let (outcome, drained) = match command {
+            Command::Drain { host, duty, down } if self.hosts.contains_key(host) => {
+                let mut outcome = self.clone();
+                outcome.drain(*host, *duty, down).ok()?;
+                (outcome, Some((*host, *duty)))
+            }
+            Command::Rebalance => {
+                let mut outcome = self.clone();
+                outcome.rebalance();
+                (outcome, None)
+            }
+            _ => return None,
+        };
+        let change = |(id, group): (&u32, &Group)| {
+            // A group that is not formed gets a new id when it moves.
+            let moved = match *id {
+                CATALOG => outcome.groups.get(id)?,
+                _ => outcome.find(&group.name)?.1,
+            };
+            let hosts = staying(moved);
+            (hosts != staying(group)).then_some((*id, group.epoch, hosts))
+        };
+        let groups = self.groups.iter().filter_map(change).collect();
+        Some(Command::Apply(Plan { drained, groups }))
+    }
+
+    /// After an error the catalog has to be discarded.
+    pub(super) fn apply_plan(&mut self, plan: &Plan) -> Applied {
+        if let Some((host, duty)) = plan.drained {
+            self.hosts.get_mut(&host).ok_or_else(outdated)?.duty = duty;
+        }
+        let mut changed = Vec::new();
+        for (id, epoch, hosts) in &plan.groups {
+            let group = self.groups.get(id).filter(|group| group.epoch == *epoch);
+            let group = group.ok_or_else(outdated)?;
+            let from = staying(group).into_iter().find(|it| !hosts.contains(it));
+            let to = hosts.iter().copied().find(|host| !group.stays(*host));
+            if let Some((from, to)) = from.zip(to) {
+                self.check_serving(to)?;
+                check_move(group, from, to)?;
+            }
+            let [old_id, new_id] = from.map_or([*id; 2], |from| self.replace(*id, from, to));
+            let mut group = self.take(new_id).ok_or_else(outdated)?;
+            let rank = |host| hosts.iter().position(|it| *it == host);
+            (group.seats).sort_by_key(|seat| rank(seat.host).unwrap_or(usize::MAX));
+            self.put(new_id, group);
+            changed.extend([old_id, new_id]);
+        }
+        let has_seats = |(host, _)| self.groups.values().any(|group| group.stays(host));
+        if plan.drained.is_some_and(has_seats) {
+            return Err(outdated());
+        }
+        Ok(changed)
+    }
+}

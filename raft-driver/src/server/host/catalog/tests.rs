@@ -1,0 +1,154 @@
+//! Stored commands keep their effect. Small clusters and few names make ties and conflicts common.
+
+use std::collections::BTreeSet;
+
+use proof_kit::Random;
+use proof_kit::random::Stream;
+
+use super::*;
+
+const RUNS: u64 = 64;
+const COMMANDS: usize = 150;
+
+fn first_catalog(random: &mut Random) -> Catalog {
+    let hosts = 1..=random.between(1, 6);
+    Catalog::new(
+        7,
+        hosts.map(|id| (id, (format!("host-{id}"), id))).collect(),
+    )
+}
+
+/// Any command that commit 639d299d has, and its kind.
+fn draw(random: &mut Random, catalog: &Catalog) -> (u64, Command) {
+    let (host, other) = (random.between(1, 7), random.between(1, 7));
+    let name = format!("g{}", random.below(16));
+    let down: Vec<u64> = (1..=7).filter(|_| random.chance(60)).collect();
+    let kind = random.below(13);
+    let command = match kind {
+        0..3 => Command::Create {
+            name,
+            kind: "k".into(),
+            placement: match kind {
+                0 => Choice::On(
+                    [host, other]
+                        .into_iter()
+                        .collect::<BTreeSet<_>>()
+                        .into_iter()
+                        .collect(),
+                ),
+                _ => Choice::Any(1 + random.index(5)),
+            },
+            backup: random.chance(100).then(|| (host, "file".into())),
+            down,
+        },
+        3 => Command::Destroy(name),
+        4 => Command::Move {
+            name,
+            from: host,
+            to: other,
+            down,
+        },
+        5 => Command::AddHost(host, "address".into()),
+        6 => {
+            let duty = random.pick(&[Duty::Drained, Duty::Removed]);
+            Command::Drain { host, duty, down }
+        }
+        7 => Command::Register {
+            host,
+            disk: random.below(10),
+            previous: catalog.hosts.get(&host).and_then(|it| it.disk),
+        },
+        8 => Command::Rebalance,
+        9 => {
+            let ids: Vec<u32> = catalog.groups.keys().copied().collect();
+            let id = random.pick(&ids);
+            Command::Rejoin(id, catalog.groups[&id].seats[0].number)
+        }
+        _ => {
+            let report = |(id, group): (&u32, &Group)| {
+                let (raft_id, is_settled) = (u64::from(*id), random.chance(900));
+                (
+                    *id,
+                    group.epoch,
+                    Progress {
+                        group: raft_id,
+                        is_settled,
+                    },
+                )
+            };
+            Command::Report(catalog.groups.iter().map(report).collect())
+        }
+    };
+    (kind, command)
+}
+
+/// The fixture has a checksum for each run, of all its commands and of the catalog after each.
+#[test]
+fn released_commands_keep_their_bytes_and_their_effect() {
+    let (mut checksums, mut effective) = (String::new(), BTreeSet::new());
+    for run in 0..RUNS {
+        let mut random = Random::new(run, Stream::Network);
+        let (mut catalog, mut checksum) = (first_catalog(&mut random), crc32fast::Hasher::new());
+        for _ in 0..COMMANDS {
+            let (kind, command) = draw(&mut random, &catalog);
+            let before = (catalog.groups.clone(), catalog.hosts.clone());
+            let is_accepted = catalog.apply(&command).is_ok();
+            if (&catalog.groups, &catalog.hosts) != (&before.0, &before.1) {
+                effective.insert(kind);
+            }
+            checksum.update(&postcard::to_allocvec(&(&command, is_accepted, &catalog)).unwrap());
+        }
+        checksums += &format!("{:08x}\n", checksum.finalize());
+    }
+    assert_eq!(effective.len(), 13);
+    let fixture = include_str!("../../../../tests/specimens/host/catalog.checksums");
+    assert_eq!(checksums, fixture);
+}
+
+#[test]
+fn a_stored_choice_places_groups_as_the_released_rule_does() {
+    let placements = |catalog: &Catalog| {
+        let place = |group: &Group| (group.name.clone(), group.staying().collect::<Vec<_>>());
+        catalog
+            .groups
+            .values()
+            .map(place)
+            .collect::<BTreeMap<_, _>>()
+    };
+    let mut plans = 0;
+    for run in 0..RUNS {
+        let mut random = Random::new(run, Stream::Network);
+        let mut catalog = first_catalog(&mut random);
+        for _ in 0..COMMANDS {
+            let (_, command) = draw(&mut random, &catalog);
+            let creation = catalog.plan_creation(&command, [].into_iter());
+            let (plan, mut planned) = (creation.or(catalog.plan_moves(&command)), catalog.clone());
+            let is_accepted = catalog.apply(&command).is_ok();
+            if let Some(plan) = plan {
+                assert_eq!(
+                    planned.apply(&plan).is_ok(),
+                    is_accepted,
+                    "{command:?} {plan:?}"
+                );
+                assert_eq!(
+                    placements(&planned),
+                    placements(&catalog),
+                    "{command:?} {plan:?}"
+                );
+                plans += 1;
+            }
+        }
+    }
+    assert!(plans > 1000, "{plans}");
+}
+
+#[test]
+fn a_plan_keeps_its_bytes() {
+    let genesis = (1..=2).map(|id| (id, (String::new(), id)));
+    let (host, duty, down) = (2, Duty::Drained, Vec::new());
+    let plan = Catalog::new(7, genesis.collect()).plan_moves(&Command::Drain { host, duty, down });
+    assert_eq!(
+        postcard::to_allocvec(&plan.unwrap()).unwrap(),
+        [9, 1, 2, 1, 1, 0, 1, 1, 1]
+    );
+}

@@ -1,0 +1,54 @@
+//! What an operator does to the directory of a stopped node.
+
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use node_io::{Directory as _, Folder, Identity};
+use raft_core::Survivor;
+
+use super::Settings;
+use super::prelude::*;
+use super::replica::open::Found;
+use super::storage::Storage;
+use crate::protocol::Server;
+
+/// Locks the directory of a node or a host for `work`. It creates no directory.
+fn with_directory<T>(path: &Path, work: impl FnOnce(Folder) -> io::Result<T>) -> io::Result<T> {
+    let open = || {
+        let not_one = || io::Error::new(ErrorKind::NotFound, "it is not the directory of a node");
+        if Folder::unlocked(path).len("journal")?.is_none() {
+            return Err(not_one());
+        }
+        let mut folder = Folder::open(path)?;
+        Identity::load(&mut folder)?.ok_or_else(not_one)?;
+        work(folder)
+    };
+    open().map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+}
+
+/// `server::inspect` for the protocol `P`.
+///
+/// # Errors
+///
+/// The directory is in use or damaged, or holds no member's log.
+pub fn inspect<P: Server>(path: &Path) -> io::Result<Survivor> {
+    with_directory(path, |folder| {
+        // The largest window, whose pages cost nothing until they are used.
+        let settings = Settings::new().window_bytes(1 << 30);
+        let found = Found::read(P::engine(), &Storage::new(folder), &settings)?;
+        let survivor = found.records().survivor().map_err(io::Error::other);
+        found.close().and(survivor)
+    })
+}
+
+/// Lets a node or a host start again that has stopped because its cluster was replaced, and returns
+/// whether it had. Stop the successor first, or the node stops again when it reaches that cluster.
+///
+/// # Errors
+///
+/// The directory is in use, or is not that of a node.
+pub fn resume(directory: impl AsRef<Path>) -> io::Result<bool> {
+    with_directory(directory.as_ref(), |mut folder| {
+        Ok(node_io::peer::resume(&mut folder)?)
+    })
+}

@@ -1,0 +1,131 @@
+//! Stops a member whose state is not that of the others, and keeps it stopped with a file, because
+//! a restart would cure nothing.
+//!
+//! A leader contradicts a committed entry only if some member has started from an older copy of its
+//! directory. This node may then have the only copy of some commands, and its reads would be wrong.
+
+use std::io::{self, ErrorKind};
+
+use node_io::{Directory as _, file};
+use quorum::NodeId;
+use raft_core::{DropReason, LogIndex};
+
+use crate::data::REJOIN;
+use crate::server::prelude::*;
+use crate::server::storage::Storage;
+use crate::server::{Machine, Stop};
+
+/// It is empty after a comparison of states, and otherwise has the word `contradicted`.
+const FILE: &str = "diverged";
+const CONTRADICTED: &[u8] = b"contradicted";
+
+pub(super) struct Divergence {
+    storage: Storage,
+    /// What a state on disk had applied at the start, perhaps in a term that was not stored.
+    pub(super) contained: Option<LogIndex>,
+    /// A leader's log has differed from those entries. That leader may be from before that term.
+    is_in_doubt: bool,
+}
+
+fn outvoted() -> String {
+    format!(
+        "this node's state differs from that of a majority (the file `{FILE}` says so); keep a \
+         copy to find the cause, then {REJOIN}"
+    )
+}
+
+fn contradicted() -> String {
+    format!(
+        "this node may hold acknowledged commands that the others have lost, because another \
+         member has started from an older copy of its directory (the file `{FILE}` says so); keep \
+         this node's data, and to get the commands out, recover a copy of it at other addresses; \
+         then {REJOIN}"
+    )
+}
+
+impl Divergence {
+    pub(super) const fn new(storage: Storage) -> Self {
+        Divergence {
+            storage,
+            contained: None,
+            is_in_doubt: false,
+        }
+    }
+
+    /// Refuses a directory whose node has stopped for a divergence.
+    pub(super) fn check_start(&mut self) -> io::Result<()> {
+        if self.storage.len(FILE)?.is_none() {
+            return Ok(());
+        }
+        let why = match file::load(&mut self.storage, FILE) {
+            Ok(Some(cause)) if cause.is_empty() => outvoted(),
+            Ok(_) | Err(_) => contradicted(),
+        };
+        Err(io::Error::new(ErrorKind::InvalidData, why))
+    }
+
+    /// A recovered cluster has no other state to differ from.
+    pub(super) fn forget(&mut self) -> io::Result<()> {
+        if self.storage.len(FILE)?.is_some() {
+            self.storage.remove(FILE)?;
+            self.storage.sync_names()?;
+        }
+        Ok(())
+    }
+
+    fn stop(&mut self, cause: &[u8], why: String) -> Stop {
+        if let Err(error) = file::store(&mut self.storage, FILE, cause) {
+            tracing::error!("do not restart this node from its directory: {error}");
+        }
+        Stop::State(why)
+    }
+
+    pub(super) fn stop_outvoted(&mut self, index: u64) -> Stop {
+        self.stop(b"", format!("at index {index}, {}", outvoted()))
+    }
+
+    fn stop_contradicted(&mut self, by: NodeId) -> Stop {
+        let why = format!("node {by} has lost committed commands: {}", contradicted());
+        self.stop(CONTRADICTED, why)
+    }
+
+    pub(super) fn handle_dropped(
+        &mut self,
+        from: NodeId,
+        reason: DropReason,
+        commit: LogIndex,
+    ) -> Result<(), Stop> {
+        tracing::debug!("dropped a message of node {from}: {reason:?}");
+        if reason != DropReason::ConflictBelowCommit {
+            return Ok(());
+        }
+        if Some(commit) > self.contained {
+            return Err(self.stop_contradicted(from));
+        }
+        // A node that has forgotten the term of a commit may listen to a leader from before it.
+        self.is_in_doubt = true;
+        Ok(())
+    }
+
+    /// A deposed leader never commits its conflicting entry. One that does has contradicted this node.
+    pub(super) fn check_frame(
+        &mut self,
+        raft: &Machine,
+        from: NodeId,
+        frame: &[u8],
+    ) -> Result<(), Stop> {
+        self.is_in_doubt = self.is_in_doubt && Some(raft.commit()) <= self.contained;
+        if self.is_in_doubt && raft.contradicts(frame) {
+            return Err(self.stop_contradicted(from));
+        }
+        Ok(())
+    }
+
+    /// The reason to stop after the protocol has found that this node or `from` has lost entries.
+    pub(super) fn explain_amnesia(&mut self, raft: &Machine, from: NodeId) -> Stop {
+        if raft.is_contradicted() {
+            return self.stop_contradicted(from);
+        }
+        Stop::Amnesia
+    }
+}

@@ -1,0 +1,91 @@
+//! What a backup has besides the state: the members of its cluster, and perhaps the end of a log.
+//!
+//! A backup is a [snapshot](crate::server::typed). Its list of members names the cluster that a
+//! restore replaces; commit 639d299d wrote an empty list.
+//!
+//! A member without a majority cannot learn whether the end of its log is committed, so it must not
+//! apply it. Its salvage puts those commands before the snapshot, and the restore applies them:
+//!
+//! ```text
+//! format 2 | length 4 | the index, term and payload of each command, by postcard | snapshot
+//! ```
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::path::PathBuf;
+
+use raft_core::{Entry, EntryId, EntryKind, LogIndex, Term};
+use serde::{Deserialize, Serialize};
+
+use crate::server::Machine;
+use crate::server::keys::{read_section, write_section};
+use crate::server::prelude::*;
+use crate::server::roster::Roster;
+
+pub(crate) const FORMAT_WITH_TAIL: u8 = 2;
+
+/// A command that the state of a backup does not contain.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Unapplied {
+    index: u64,
+    term: u32,
+    payload: Vec<u8>,
+}
+
+impl Unapplied {
+    pub(crate) fn entry(&self) -> Entry<'_> {
+        Entry {
+            id: EntryId::new(LogIndex::new(self.index), Term::new(self.term)),
+            kind: EntryKind::Command,
+            payload: &self.payload,
+        }
+    }
+}
+
+/// A backup that is to be written.
+pub(crate) struct Backup {
+    pub(crate) path: PathBuf,
+    /// `None` stands for the members of the node's own cluster.
+    pub(crate) roster: Option<Roster>,
+    tail: Vec<Unapplied>,
+}
+
+impl Backup {
+    pub(crate) fn new(path: PathBuf, roster: Option<Roster>) -> Box<Self> {
+        let tail = Vec::new();
+        Box::new(Backup { path, roster, tail })
+    }
+
+    /// Adds the commands that are not delivered yet. The state has to be frozen before they are.
+    pub(crate) fn add_tail(&mut self, raft: Option<&Machine>) -> Result<(), &'static str> {
+        let raft = raft.filter(|raft| raft.last().index > LogIndex::ZERO);
+        let raft = raft.ok_or("this member has no data")?;
+        for previous in raft.delivered().value()..raft.last().index.value() {
+            let entry = raft.entry(LogIndex::new(previous).next());
+            let entry = entry.ok_or("this member is loading a snapshot; try again")?;
+            if entry.kind == EntryKind::Command {
+                self.tail.push(Unapplied {
+                    index: entry.id.index.value(),
+                    term: entry.id.term.value(),
+                    payload: entry.payload.to_vec(),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes nothing if there is no tail, so that earlier releases can read the backup.
+    pub(super) fn write_tail(&self, out: &mut dyn Write) -> io::Result<()> {
+        if self.tail.is_empty() {
+            return Ok(());
+        }
+        let tail = postcard::to_stdvec(&self.tail).map_err(io::Error::other)?;
+        out.write_all(&[FORMAT_WITH_TAIL])?;
+        write_section(out, &tail)
+    }
+}
+
+/// Reads what follows the byte [`FORMAT_WITH_TAIL`].
+pub(crate) fn read_tail(from: &mut dyn Read) -> io::Result<Vec<Unapplied>> {
+    let section = read_section(from)?;
+    postcard::from_bytes(&section).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
+}

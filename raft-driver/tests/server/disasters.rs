@@ -1,0 +1,221 @@
+//! Restores with a list of members, replaced clusters, and a majority that has lost commands.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use proof_kit::Random;
+use proof_kit::random::Stream;
+use raft_driver::server::{Context, Settings, StateMachine, Stop, inspect, resume};
+use raft_driver::testing;
+
+use super::cluster::{Cluster, SHORT, Site, assert_says, push, stop_of, wait_for};
+use super::ledger::{Command, Ledger};
+
+/// A cluster of three with the numbers 1 to 3, and its backup.
+fn backed_up() -> (Cluster, std::path::PathBuf) {
+    let cluster = Cluster::tcp(3);
+    push(&cluster[1], 1..=3);
+    let backup = cluster.site.path("backup");
+    cluster[2].backup(&backup).wait().unwrap();
+    (cluster, backup)
+}
+
+fn restore(cluster: &mut Cluster, id: u64, backup: &std::path::Path) {
+    let (builder, members) = (cluster.site.builder(id), &cluster.site.all[..3]);
+    cluster.adopt(
+        builder
+            .bootstrap_from(backup, members, Ledger::default())
+            .unwrap(),
+    );
+}
+
+#[test]
+fn one_backup_and_one_list_give_one_cluster_that_waits_for_all_and_leaves_production_alone() {
+    let (production, backup) = backed_up();
+    let mut staging = Cluster::<Ledger>::planned(Site::tcp(), 3);
+    (1..=2).for_each(|id| restore(&mut staging, id, &backup));
+    let early = staging[1]
+        .with_timeout(10 * SHORT)
+        .execute(&Command::Push(9));
+    assert!(!early.wait().unwrap_err().may_have_applied());
+    restore(&mut staging, 3, &backup);
+    staging.settle(&[1, 2, 3], &[]);
+    for cluster in [&staging, &production] {
+        push(&cluster[3], 4..=4);
+        cluster.assert_holds(1..=4);
+    }
+
+    // A member that loses its disk keeps its command line.
+    staging.stop(1);
+    staging.wipe(1);
+    restore(&mut staging, 1, &backup);
+    push(&staging[1], 5..=5);
+    staging.assert_holds(1..=5);
+}
+
+#[slow]
+#[test]
+fn nodes_with_different_backups_form_no_cluster() {
+    let (old, first) = backed_up();
+    push(&old[1], 4..=4);
+    let second = old.site.path("second");
+    old[1].backup(&second).wait().unwrap();
+    let mut new = Cluster::<Ledger>::planned(Site::tcp(), 3);
+    for (id, backup) in [(1, &first), (2, &first), (3, &second)] {
+        restore(&mut new, id, backup);
+    }
+    let early = new[1].with_timeout(20 * SHORT).execute(&Command::Push(9));
+    assert!(!early.wait().unwrap_err().may_have_applied());
+    assert!((1..=3).all(|id| new[id].status().cluster.is_none()));
+    new.stop(3);
+    restore(&mut new, 3, &first);
+    new.assert_holds(1..=3);
+}
+
+#[slow]
+#[test]
+fn an_old_majority_stops_beside_a_recovered_node_until_it_is_resumed() {
+    let (mut cluster, _) = backed_up();
+    cluster.assert_holds(1..=3);
+    (1..=3).for_each(|id| cluster.stop(id));
+    let lost = inspect(cluster.site.path(3)).unwrap().group;
+    let recovered = cluster.site.builder(3).recover(lost, Ledger::default());
+    cluster.adopt(recovered.unwrap());
+    for id in 1..=2 {
+        cluster.start(id);
+        assert_says(stop_of(&cluster[id]), "keep this directory");
+        cluster.stop(id);
+    }
+    push(&cluster[3], 4..=4);
+    cluster.stop(3);
+
+    for id in 1..=2 {
+        assert_says(cluster.try_start(id).unwrap_err(), "was replaced");
+        assert!(wait_for(|| resume(cluster.site.path(id)).ok()));
+        cluster.start(id);
+    }
+    cluster.assert_holds(1..=3);
+}
+
+#[test]
+fn a_backup_is_not_mixed_with_the_log_of_a_cluster_that_has_not_begun_with_it() {
+    let mut cluster = Cluster::switched(3);
+    push(&cluster[1], 1..=3);
+    let backup = cluster.site.path("backup");
+    cluster[1].backup(&backup).wait().unwrap();
+    cluster.stop(1);
+    cluster.wipe(1);
+    restore(&mut cluster, 1, &backup);
+    assert_says(
+        stop_of(&cluster[1]),
+        "has not begun with this node's backup",
+    );
+}
+
+/// The applied index and the sum of each node's state on disk.
+type Disks = Arc<Mutex<BTreeMap<u64, (u64, u64)>>>;
+
+struct Sum {
+    content: (u64, u64),
+    /// `None` for a state in memory.
+    disk: Option<(Disks, u64)>,
+}
+
+impl StateMachine for Sum {
+    type Command = u64;
+    type Answer = ();
+    type Snapshot = (u64, u64);
+
+    fn apply(&mut self, summand: u64, context: &Context) {
+        self.content = (context.index, self.content.1 + summand);
+        self.sync().unwrap();
+    }
+
+    fn freeze(&self) -> (u64, u64) {
+        self.content
+    }
+
+    fn restore(&mut self, content: (u64, u64)) -> io::Result<()> {
+        self.content = content;
+        self.sync()
+    }
+
+    fn applied_index(&self) -> Option<u64> {
+        self.disk.as_ref().map(|_| self.content.0)
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        if let Some((disks, id)) = &self.disk {
+            disks.lock().unwrap().insert(*id, self.content);
+        }
+        Ok(())
+    }
+}
+
+/// Node 2 is rolled back while node 3 is down, so only node 1 has some acknowledged commands.
+/// Returns whether node 1 has stopped.
+fn roll_back(seed: u64) -> bool {
+    let mut random = Random::new(seed, Stream::Network);
+    let (disks, is_on_disk) = (Disks::default(), seed % 2 == 1);
+    let shared = Arc::clone(&disks);
+    let mut cluster = testing::Cluster::with_settings(3, Settings::new(), seed, move |id| Sum {
+        content: (shared.lock().unwrap().get(&id).copied()).unwrap_or_default(),
+        disk: is_on_disk.then(|| (Arc::clone(&shared), id)),
+    });
+    let add = |cluster: &mut testing::Cluster<Sum>, id, summand: u64, count| {
+        for _ in 0..count {
+            while cluster
+                .block_on(cluster.handle(id).execute(&summand))
+                .is_err()
+            {}
+        }
+    };
+    add(&mut cluster, 1, 1, 1);
+    cluster.kill(3);
+    let image = (
+        cluster.directory(2).files(),
+        disks.lock().unwrap().get(&2).copied(),
+    );
+    add(&mut cluster, 1, 100, random.between(1, 6));
+    let is_restarted = random.chance(500);
+    cluster.partition(&[1]);
+    cluster.wipe(2);
+    for (name, bytes) in &image.0 {
+        cluster.directory(2).put(name, bytes);
+    }
+    disks.lock().unwrap().insert(2, image.1.unwrap_or_default());
+    cluster.restart(2);
+    cluster.restart(3);
+    add(&mut cluster, 3, 1000, random.between(1, 6));
+    if is_restarted {
+        cluster.restart(1);
+    }
+
+    cluster.heal();
+    let [sound, other] = [1, 3].map(|id| cluster.handle(id).read(|it| it.content.1));
+    let truth = cluster.block_on(other).unwrap();
+    let read = cluster.block_on(sound);
+    assert!(
+        read.is_err() || read == Ok(truth),
+        "seed {seed}: {read:?} for {truth}"
+    );
+    cluster.run_for(Duration::from_secs(5));
+    let Some(stop) = cluster.stop_reason(1) else {
+        // It did not know that its last command was committed.
+        let read = cluster.handle(1).read(|it| it.content.1);
+        assert_eq!(cluster.block_on(read), Ok(truth), "seed {seed}");
+        return false;
+    };
+    assert!(matches!(stop, Stop::State(_)), "seed {seed}: {stop}");
+    assert_says(&stop, "keep this node's data");
+    assert_says(cluster.try_restart(1).unwrap_err(), "keep this node's data");
+    true
+}
+
+#[test]
+fn a_member_that_the_others_contradict_serves_no_wrong_read_and_keeps_its_data() {
+    let stops = (0..40).filter(|seed| roll_back(*seed)).count();
+    assert!(stops >= 20, "{stops}");
+}
