@@ -115,18 +115,23 @@ async fn verify<S: StateMachine>(State(node): State<Handle<S>>) -> Result<Json<V
     })))
 }
 
-/// No part of the path comes from the request.
-async fn backup<S: StateMachine>(
-    node: Handle<S>,
-    directory: Option<PathBuf>,
-) -> Result<String, Failure> {
+/// A new name in the directory for backups. No part of it comes from the request.
+pub(crate) fn backup_path(directory: Option<PathBuf>, ending: &str) -> Result<PathBuf, Failure> {
     let why = "this node writes no backups; start it with --backup-dir";
     let directory = directory.ok_or_else(|| Failure::new(StatusCode::CONFLICT, why))?;
     let micros = SystemTime::UNIX_EPOCH
         .elapsed()
         .unwrap_or_default()
         .as_micros();
-    let path = directory.join(format!("{micros}-node-{}.backup", node.status().id.value()));
+    Ok(directory.join(format!("{micros}-{ending}")))
+}
+
+async fn backup<S: StateMachine>(
+    node: Handle<S>,
+    directory: Option<PathBuf>,
+) -> Result<String, Failure> {
+    let ending = format!("node-{}.backup", node.status().id.value());
+    let path = backup_path(directory, &ending)?;
     node.backup(&path).await?;
     Ok(format!("{}\n", path.display()))
 }

@@ -1,16 +1,24 @@
 //! The life cycle and the admin routes of a service on a host of many groups.
 
+use std::fs;
+use std::path::PathBuf;
+use std::pin::pin;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
-use raft_driver::server::host::{Builder, Group, Host, Peer};
+use raft_driver::server::Error;
+use raft_driver::server::host::{Builder, Group, Host, Peer, Placement};
 use serde_json::{Value, json};
 
+use crate::admin::backup_path;
 use crate::{Failure, Options, Ports, Routes};
+
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Like [`run`](crate::run). `kinds` adds the service's kinds of groups to the builder.
 pub fn run_host(
@@ -18,40 +26,88 @@ pub fn run_host(
     kinds: impl FnOnce(Builder) -> Builder,
     routes: impl FnOnce(Host) -> Routes,
 ) -> ExitCode {
-    crate::main(options, || serve(options, kinds, routes))
+    crate::main(options, || {
+        let builder = options.host(kinds)?;
+        match &options.salvage {
+            Some(directory) => salvage(builder, directory),
+            None => serve(options, builder, routes),
+        }
+    })
+}
+
+/// Prints where each group's log ends, by which the operator compares survivors.
+fn salvage(builder: Builder, directory: &std::path::Path) -> Result<()> {
+    for group in builder.salvage(directory)? {
+        if let Some(status) = group.status {
+            let (name, term, index) = (group.name, status.last_term, status.last_index);
+            println!("group {name} last term {term} index {index}");
+        }
+    }
+    Ok(())
+}
+
+/// Creates the groups of a backup, once all hosts run. Every host makes the same call.
+async fn restore(host: Host, directory: PathBuf, hosts: usize) -> Result<()> {
+    let placement = Placement::any(hosts.min(3));
+    loop {
+        match host.restore(&directory, &placement).await {
+            Ok(_) => return Ok(()),
+            Err(error @ (Error::Invalid(_) | Error::Stopped(_))) => return Err(error.into()),
+            Err(error) => tracing::info!("the restore waits: {error}"),
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
 }
 
 #[tokio::main]
 async fn serve(
     options: &Options,
-    kinds: impl FnOnce(Builder) -> Builder,
+    builder: Builder,
     routes: impl FnOnce(Host) -> Routes,
 ) -> Result<()> {
-    let terminated = crate::termination()?;
+    let mut terminated = pin!(crate::termination()?);
     let ports = Ports::open(options).await?;
-    let host = options.start_host(kinds)?;
+    let host = options.start_host(builder)?;
+    // A host keeps its command line, and a later start must not need the backup or the others.
+    let restored = options.dir.join("backup-restored");
+    if let Some(directory) = options.restore.clone().filter(|_| !restored.exists()) {
+        tokio::select! {
+            ended = restore(host.clone(), directory, options.members.len()) => ended?,
+            () = &mut terminated => return Ok(host.shutdown().await?),
+        }
+        fs::write(restored, "")?;
+    }
     let mut routes = routes(host.clone());
-    routes.admin = routes.admin.merge(admin_routes(host.clone()));
+    routes.admin = routes
+        .admin
+        .merge(admin_routes(host.clone(), options.backup_dir.clone()));
     match ports.serve(routes, terminated, host.stopped()).await? {
         Some(stop) => Err(stop).context("the host has stopped"),
         None => Ok(host.shutdown().await?),
     }
 }
 
-fn admin_routes(host: Host) -> Router {
+fn admin_routes(host: Host, backups: Option<PathBuf>) -> Router {
     let format = [(header::CONTENT_TYPE, "text/plain; version=0.0.4")];
     let metrics = |State(host): State<Host>| async move { (format, host.status().to_prometheus()) };
     Router::new()
+        .route("/status", get(status))
         .route("/ready", get(ready))
         .route("/metrics", get(metrics))
         .route("/groups", get(groups))
         .route("/hosts", get(hosts))
         .route("/hosts/{id}", put(add).delete(remove))
         .route("/rebalance", post(rebalance))
+        .route("/backup", post(|State(host)| backup(host, backups)))
         .with_state(host)
 }
 
 type Reply = Result<StatusCode, Failure>;
+
+async fn status(host: State<Host>) -> Json<Value> {
+    let status = host.status();
+    Json(json!({ "id": status.id, "cluster": status.cluster.map(|id| id.to_string()) }))
+}
 
 async fn ready(host: State<Host>) -> Result<&'static str, Failure> {
     let why = "the host has not joined its cluster; start the initial hosts, or add this one";
@@ -102,4 +158,13 @@ async fn remove(host: State<Host>, Path(id): Path<u64>) -> Reply {
 async fn rebalance(host: State<Host>) -> Reply {
     host.rebalance().await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Writes the groups that have a member here into a new directory, and answers with its path.
+async fn backup(host: Host, backups: Option<PathBuf>) -> Result<String, Failure> {
+    let path = backup_path(backups, &format!("host-{}", host.status().id))?;
+    let created = fs::create_dir(&path);
+    created.map_err(|error| Failure::new(StatusCode::INSUFFICIENT_STORAGE, error.to_string()))?;
+    host.backup(&path).await?;
+    Ok(format!("{}\n", path.display()))
 }

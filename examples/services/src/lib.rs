@@ -59,7 +59,12 @@ fn main(options: &Options, run: impl FnOnce() -> Result<()>) -> ExitCode {
             process::exit(1);
         });
     }
-    run().map_or_else(
+    let ended = if options.resume {
+        options.resume()
+    } else {
+        run()
+    };
+    ended.map_or_else(
         |error| {
             eprintln!("error: {error:#}");
             ExitCode::FAILURE

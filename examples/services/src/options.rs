@@ -23,7 +23,7 @@ pub struct Options {
     #[arg(long, value_name = "DIRECTORY")]
     pub dir: PathBuf,
     /// The node's id, unique in its cluster.
-    #[arg(long, required_unless_present = "inspect")]
+    #[arg(long, required_unless_present_any = ["inspect", "resume"])]
     id: Option<u64>,
     /// The cluster's name. Give production and staging different ones.
     #[arg(long, value_name = "NAME", default_value = "example")]
@@ -38,15 +38,28 @@ pub struct Options {
     /// Join the cluster of these members, once `PUT /members/ID` has added this node.
     #[arg(long, group = "start", value_name = "ID=HOST:PORT,...", value_delimiter = ',', value_parser = member)]
     join: Vec<(u64, String)>,
-    /// Create a cluster of this one node from a backup.
+    /// Create a cluster from a backup, which for a host of many groups is a directory.
     #[arg(long, group = "start", value_name = "FILE")]
-    restore: Option<PathBuf>,
+    pub(crate) restore: Option<PathBuf>,
+    /// The members of the restored cluster. All get the same backup and list [default: this node].
+    #[arg(long, requires = "restore", value_name = "ID=HOST:PORT,...", value_delimiter = ',', value_parser = member)]
+    pub(crate) members: Vec<(u64, String)>,
     /// Give up this cluster, whose majority is lost, and create one from this node's directory.
     #[arg(long, group = "start", value_name = "CLUSTER-ID", value_parser = cluster_id)]
     recover: Option<GroupId>,
     /// Print the cluster id and the end of the log of a stopped node, and exit.
     #[arg(long, group = "start")]
     pub(crate) inspect: bool,
+    /// Write all that a stopped host has of its groups into this existing directory, and exit.
+    #[arg(long, group = "start", value_name = "DIRECTORY")]
+    pub(crate) salvage: Option<PathBuf>,
+    /// Let a node run again that has stopped because its cluster was replaced, and exit.
+    #[arg(long, group = "start")]
+    pub(crate) resume: bool,
+    /// With --restore or --recover at new addresses: stop the members of the old cluster. Never use
+    /// it for a drill or for staging.
+    #[arg(long, value_name = "CLUSTER-ID", value_parser = cluster_id, conflicts_with_all = ["bootstrap", "join"])]
+    replace: Option<GroupId>,
 
     /// Where the node listens for its peers [default: the announced address].
     #[arg(long, value_name = "HOST:PORT")]
@@ -99,6 +112,10 @@ impl Options {
     }
 
     pub(crate) fn start<S: StateMachine>(&self, state: S) -> Result<Handle<S>> {
+        ensure!(
+            self.salvage.is_none(),
+            "--salvage is for hosts of many groups; use --recover"
+        );
         let id = self.id.context("--id is missing")?;
         let (name, dir) = (&self.cluster, &self.dir);
         match self.protocol {
@@ -125,25 +142,29 @@ impl Options {
         if self.insecure {
             builder = builder.insecure();
         }
+        if let Some(predecessor) = self.replace {
+            builder = builder.replacing(predecessor);
+        }
         if let Some(bytes) = self.snapshot_log_bytes {
             builder = builder.settings(Settings::new().snapshot_log_bytes_min(bytes));
         }
         Ok(match (&self.restore, self.recover) {
-            (Some(backup), _) => builder.restore(backup, state),
+            (Some(backup), _) if self.members.is_empty() => builder.restore(backup, state),
+            (Some(backup), _) => builder.bootstrap_from(backup, &self.members, state),
             (None, Some(lost)) => builder.recover(lost, state),
             (None, None) if self.join.is_empty() => builder.bootstrap(&self.bootstrap, state),
             (None, None) => builder.join(&self.join, state),
         }?)
     }
 
-    pub(crate) fn start_host(
+    pub(crate) fn host(
         &self,
         kinds: impl FnOnce(host::Builder) -> host::Builder,
-    ) -> Result<Host> {
-        let is_for_nodes = self.is_restored() || self.inspect || self.backup_dir.is_some();
+    ) -> Result<host::Builder> {
+        let is_for_nodes = self.recover.is_some() || self.inspect;
         ensure!(
             !is_for_nodes && matches!(self.protocol, Protocol::Raft),
-            "--restore, --recover, --inspect, --backup-dir and Paxos are for services of one group"
+            "--recover, --inspect and Paxos are for services of one group; a host has --salvage"
         );
         let id = self.id.context("--id is missing")?;
         let mut builder = kinds(Host::builder(&self.cluster, id, &self.dir));
@@ -159,13 +180,40 @@ impl Options {
         if self.insecure {
             builder = builder.insecure();
         }
+        if let Some(predecessor) = self.replace {
+            builder = builder.replacing(predecessor);
+        }
         if let Some(bytes) = self.snapshot_log_bytes {
             builder = builder.settings(Settings::new().snapshot_log_bytes_min(bytes));
         }
-        Ok(match self.join.is_empty() {
-            true => builder.bootstrap(&self.bootstrap),
-            false => builder.join(&self.join),
-        }?)
+        Ok(builder)
+    }
+
+    pub(crate) fn start_host(&self, builder: host::Builder) -> Result<Host> {
+        if self.restore.is_some() {
+            ensure!(
+                !self.members.is_empty(),
+                "a host needs --members with --restore"
+            );
+            return Ok(builder.bootstrap(&self.members)?);
+        }
+        if self.join.is_empty() {
+            return Ok(builder.bootstrap(&self.bootstrap)?);
+        }
+        Ok(builder.join(&self.join)?)
+    }
+
+    pub(crate) fn resume(&self) -> Result<()> {
+        if raft_driver::server::resume(&self.dir)? {
+            println!(
+                "the node can be started; it stops again if it reaches its cluster's successor"
+            );
+        } else {
+            println!(
+                "nothing was changed: this node has not stopped because its cluster was replaced"
+            );
+        }
+        Ok(())
     }
 
     pub(crate) fn print_survivor(&self) -> Result<()> {

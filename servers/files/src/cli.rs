@@ -64,6 +64,8 @@ enum Command {
     Recover(recover::Recover),
     /// Replace the names of a stopped server: by those of the others, or by a backup.
     Restore(recover::Restore),
+    /// Let a server run again that has stopped because a recovery replaced its names.
+    Resume(recover::Resume),
     /// List all objects whose data is lost.
     Lost(Endpoint),
     /// Store a folder in a local cluster, break the cluster, and compare every byte.
@@ -134,6 +136,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Recover(recover) => recover.run().await,
         Command::Lost(at) => recover::lost(&at.client()?).await,
         Command::Restore(restore) => restore.run().await,
+        Command::Resume(resume) => resume.run(),
         Command::Completions(it) => Ok(it.print::<Cli>()?),
         Command::Demo(demo) => demo.run().await,
         Command::Bench(it) => it.what.run(&it.at.client()?).await,

@@ -169,7 +169,7 @@ impl Node {
             }
             match self.io.raft().and_then(|it| it.status().stop) {
                 None | Some(Stop::Removed) => sleep(TICK / 5).await,
-                Some(stop) => return stop.into(),
+                Some(stop) => return split::explain(&self.options, stop.into()),
             }
         }
     }
@@ -275,9 +275,10 @@ async fn start(options: Options) -> anyhow::Result<(Arc<Node>, Listener, Contact
     let listener = Listener::new(&peers, socket).context("give --tls-cert or --insecure")?;
 
     let buffers = Buffers::new();
+    let raft = start_raft(&options, &contacts).map_err(|error| split::explain(&options, error))?;
     let io = Arc::new(Io {
         id,
-        raft: Mutex::new(start_raft(&options, &contacts)?),
+        raft: Mutex::new(raft),
         disk: Disk::open(&options.dir, cluster)?,
         network: Network::new(peers, buffers.peers.clone())?,
         holders: Mutex::default(),

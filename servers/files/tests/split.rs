@@ -48,7 +48,7 @@ async fn a_majority_with_names_from_before_a_recovery_stops() -> Result<()> {
     };
     let advice = format!("run `files restore --dir {id} --follow` here");
     let log = cluster.servers[&id].log();
-    assert!(log.contains("server 1 has other") && log.contains(&advice));
+    assert!(log.contains(&advice), "{log}");
     cluster.kill(5 - id).await?;
     for id in [2, 3] {
         follow(&mut cluster, id).await?;
@@ -104,4 +104,22 @@ async fn names_that_were_set_aside_are_shown_and_come_back() -> Result<()> {
     fs::rename(names.with_extension("old-1"), &names)?;
     assert_eq!(dry_run()?, before);
     Ok(())
+}
+
+#[tokio::test]
+async fn a_mistaken_recovery_is_undone_by_resuming_the_others() -> Result<()> {
+    let mut cluster = start(3, "").await?;
+    stop_all(&mut cluster).await?;
+    cluster.run("recover --dir 1").await?;
+    cluster.serve(1)?;
+    cluster.serve(2)?;
+    assert_eq!(superseded(&mut cluster).await?, 2);
+    cluster.kill(1).await?;
+    let said = cluster.run("resume --dir 2").await?;
+    assert!(said.starts_with("The server can be started"), "{said}");
+    cluster.serve(2)?;
+    cluster.serve(3)?;
+    follow(&mut cluster, 1).await?;
+    let status = cluster.settle().await?;
+    holds(status.voters == [1, 2, 3] && !status.is_restored)
 }

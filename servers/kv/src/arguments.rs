@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand};
 use clocks::Duration;
 use kv::admin::recover::Consent;
+use kv::admin::restore::{Plan, Target, parse_group, parse_member};
 use kv::base::endpoint::Endpoint;
 use kv::base::protection::{Password, Protection, Trust};
 use kv::base::protocol::Protocol;
@@ -91,7 +92,7 @@ pub(crate) enum Command {
     /// survivors, and recover the one with the highest last term, and among those the longest log. It
     /// bootstraps a new group, which the others join with empty directories. Acknowledged writes that
     /// this node lacks are lost, and uncommitted writes that it holds take effect. Nodes of the old
-    /// group must never serve clients again.
+    /// group stop when they reach it.
     Recover {
         /// The data directory of the survivor, which is not running.
         #[arg(long, value_name = "DIRECTORY")]
@@ -103,6 +104,15 @@ pub(crate) enum Command {
         /// Recover the node, although acknowledged writes may be lost.
         #[arg(long)]
         accept_data_loss: bool,
+        /// Stop the members of this group, the survivor's, even if the node gets another address.
+        #[arg(long, value_name = "GROUP", value_parser = parse_group)]
+        replace: Option<u64>,
+    },
+    /// Let a node run again that has stopped because a restore or a recovery replaced its group.
+    Resume {
+        /// The data directory.
+        #[arg(long, value_name = "DIRECTORY")]
+        dir: PathBuf,
     },
     /// Save a snapshot of a running group to one file.
     Backup {
@@ -112,7 +122,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "FILE")]
         to: PathBuf,
     },
-    /// Bootstrap a new group from a backup: create the data directory of its first node.
+    /// Bootstrap a new group from a backup: create the data directory of one of its nodes.
     Restore {
         #[command(flatten)]
         place: Place,
@@ -121,6 +131,8 @@ pub(crate) enum Command {
         /// The backup.
         #[arg(long, value_name = "FILE")]
         from: PathBuf,
+        #[command(flatten)]
+        plan: Plan,
     },
     /// Write the keys of a backup as plain commands, which `redis-cli --pipe` takes.
     Export {
@@ -248,15 +260,8 @@ pub(crate) struct Moves {
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) peer_announce: Option<Endpoint>,
     /// Another node's new peer address. Repeat it for each peer if all have moved at once.
-    #[arg(long, value_name = "ID=HOST:PORT", value_parser = peer)]
+    #[arg(long, value_name = "ID=HOST:PORT", value_parser = parse_member)]
     pub(crate) peer: Vec<(u64, Endpoint)>,
-}
-
-fn peer(text: &str) -> Result<(u64, Endpoint), String> {
-    let words = text.split_once('=');
-    let id = words.and_then(|(id, at)| Some((id.parse().ok()?, at)));
-    let (id, at) = id.ok_or("it has to be ID=HOST:PORT, as 2=10.0.0.2:8001")?;
-    Ok((id, at.parse()?))
 }
 
 impl Place {
@@ -271,6 +276,22 @@ impl Place {
         };
         settings.check(&self.shield.protection())?;
         Ok(settings)
+    }
+
+    pub(crate) fn target<'a>(
+        &'a self,
+        agreement: &Agreement,
+        plan: &'a Plan,
+    ) -> anyhow::Result<Target<'a>> {
+        let settings = self.settings()?;
+        let protection = self.shield.protection();
+        Ok(Target {
+            directory: &self.dir,
+            settings,
+            security: protection.security(protection.load(self.id)?),
+            protocol: agreement.protocol,
+            plan,
+        })
     }
 }
 

@@ -11,7 +11,6 @@ use std::process::ExitCode;
 use arguments::{Arguments, Command};
 use clap::Parser;
 use kv::admin::{backup, overview, recover, restore};
-use kv::base::tls;
 use kv::io::access::Access;
 use kv::io::settings::{Changes, Timing};
 use kv::{chaos, replicate::setup, run::server, state::archive};
@@ -58,12 +57,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             let settings = place.settings()?;
             let protection = place.shield.protection();
             protection.load(place.id)?;
-            let authority = protection.files.as_ref().map(|files| &*files.authority);
-            let access = Access {
-                password: secret.read()?,
-                tls: authority.map(tls::client).transpose()?,
-                trust: protection.trust,
-            };
+            let access = Access::of_node(&protection, secret.read()?)?;
             let joined = setup::join(&place.dir, &settings, &member, &access);
             tokio::runtime::Runtime::new()?.block_on(joined)?;
         }
@@ -106,13 +100,15 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             dir,
             window,
             accept_data_loss,
+            replace,
         } => {
             let window_len = usize::from(window) * 1024 * 1024;
             let consent = arguments::consent(accept_data_loss);
             // If the node cannot be read, the recovery says why.
             eprint!("{}", recover::losses(&dir, window_len).unwrap_or_default());
-            print!("{}", recover::recover(&dir, window_len, consent)?);
+            print!("{}", recover::recover(&dir, window_len, consent, replace)?);
         }
+        Command::Resume { dir } => println!("{}", recover::resume(&dir)?),
         Command::Backup { member, to } => {
             let access = member.access()?;
             let saving = backup::save(&member.member, &access, &to);
@@ -122,11 +118,10 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             place,
             agreement,
             from,
+            plan,
         } => {
-            let settings = place.settings()?;
-            let protection = place.shield.protection();
-            let security = protection.security(protection.load(place.id)?);
-            let line = restore::restore(&place.dir, &settings, security, agreement.protocol, &from);
+            let target = place.target(&agreement, &plan)?;
+            let line = restore::restore(&target, &from);
             println!("{}", tokio::runtime::Runtime::new()?.block_on(line)?);
         }
         Command::Export { from } => {

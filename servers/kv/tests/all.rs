@@ -10,6 +10,7 @@ mod bounds;
 mod clients;
 mod cluster;
 mod commands;
+mod disasters;
 mod discovery;
 mod disk;
 mod fault_test;

@@ -176,23 +176,25 @@ fn refusals(metrics: std::net::SocketAddr) -> Option<u64> {
 /// Node 1 has begun a new group. Old node 3 comes back, and node 2 joins at its old address.
 fn outlive_old_members(nodes: &mut [Node]) {
     nodes[2].start();
-    for index in 0..2 {
-        if index == 1 {
-            fs::remove_dir_all(&nodes[1].directory).unwrap();
-            nodes[1].join(&nodes[0]);
-            // So the old member reaches it before its own group does.
-            nodes[0].end();
-        }
-        let ([metrics], node) = (free_addresses(), &mut nodes[index]);
-        node.options = vec![format!("--metrics={metrics}")];
-        node.start();
-        wait_for("refusals", || {
-            let ended = node.process.as_mut()?.try_wait().unwrap();
-            assert_eq!(ended, None, "{}", node.log());
-            refusals(metrics).filter(|count| *count >= 2)
-        });
-        assert!(node.log().contains("belongs to another cluster"));
-    }
+    nodes[0].start();
+    let said = nodes[2].last_words();
+    assert!(said.contains("cluster was replaced"), "{said}");
+    fs::remove_dir_all(&nodes[1].directory).unwrap();
+    nodes[1].join(&nodes[0]);
+
+    // So the old member reaches node 2 before node 2 has met its own group.
+    nodes[0].end();
+    succeed(&["resume", "--dir", nodes[2].directory.to_str().unwrap()].map(Into::into));
+    nodes[2].start();
+    let ([metrics], node) = (free_addresses(), &mut nodes[1]);
+    node.options = vec![format!("--metrics={metrics}")];
+    node.start();
+    wait_for("refusals", || {
+        let ended = node.process.as_mut()?.try_wait().unwrap();
+        assert_eq!(ended, None, "{}", node.log());
+        refusals(metrics).filter(|count| *count >= 2)
+    });
+    assert!(node.log().contains("belongs to another cluster"));
     nodes[0].start();
     assert_eq!(ask_leader(&nodes[..2], &["GET", "a"]), "1");
     wait_for("the key", || {

@@ -13,6 +13,7 @@ use crate::support::{
 for_both! {
     #[slow] a_node_from_the_past_ends_and_nothing_acknowledged_is_lost;
     #[slow] a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure;
+    #[slow] a_node_that_the_others_contradict_stops_and_keeps_its_writes;
 }
 
 /// Waits until `other` has met the second start of `node`.
@@ -132,41 +133,46 @@ fn a_follower_that_has_lost_acknowledged_entries_ends_with_the_cure(protocol: &s
         refusal(&["serve", "--exit-with-stdin", "--dir", directory]),
         last
     );
-    if protocol == "raft" {
-        let recovered = run(&["recover", "--accept-data-loss", "--dir", directory]);
-        assert!(recovered.status.success(), "{recovered:?}");
-        nodes[index].start();
-        wait_for("a group of its own", || nodes[index].leads().then_some(()));
-    }
+    let recovered = run(&["recover", "--accept-data-loss", "--dir", directory]);
+    assert!(recovered.status.success(), "{recovered:?}");
+    nodes[index].start();
+    wait_for("a group of its own", || nodes[index].leads().then_some(()));
 }
 
-#[slow]
-#[test]
-fn a_node_whose_log_contradicts_the_leader_s_says_so_once() {
+fn a_node_that_the_others_contradict_stops_and_keeps_its_writes(protocol: &str) {
     let root = tempfile::tempdir().unwrap();
-    let mut nodes = put_back("raft", root.path());
+    let mut nodes = put_back(protocol, root.path());
     // Nobody remembers whom it has met, as after an upgrade from the first release.
     for node in &nodes {
         fs::remove_file(node.directory.join("peers")).unwrap();
     }
     nodes[1..].iter_mut().for_each(Node::start);
-    wait_for("a leader", || leader(&nodes[1..]));
+    for _ in 0..5 {
+        assert_eq!(ask_leader(&nodes[1..], &["SET", "key", "later"]), "+OK");
+    }
     nodes[0].start();
-    let member = nodes[0].client.to_string();
-    wait_for("its row", || {
-        let table = run(&["status", "--member", &member]).stdout;
-        let table = String::from_utf8(table).unwrap();
-        let row = table.lines().find(|line| line.starts_with("1 "))?;
-        (row.contains(" diverged ") && !row.contains("replicating")).then_some(())
-    });
-    // It goes on to refuse what the leader sends.
-    sleep(Duration::from_secs(1));
-    let log = nodes[0].log();
-    assert_eq!(
-        log.matches("but lacks committed entries").count(),
-        1,
-        "{log}"
+    let said = nodes[0].last_words();
+    assert!(said.contains("keep this directory"), "{said}");
+    let directory = nodes[0].directory.to_str().unwrap();
+    let again = refusal(&["serve", "--exit-with-stdin", "--dir", directory]);
+    assert!(again.contains("keep this directory"), "{again}");
+
+    // Its writes come out as the message says.
+    let mut copy = [Node::new(root.path(), 9)];
+    copy_directory(&nodes[0].directory, &copy[0].directory);
+    let directory = copy[0].directory.to_str().unwrap();
+    assert!(
+        run(&["recover", "--accept-data-loss", "--dir", directory])
+            .status
+            .success()
     );
+    copy[0].options = vec![
+        format!("--listen={}", copy[0].client),
+        format!("--peer-listen={}", copy[0].peer),
+    ];
+    copy[0].start();
+    assert_eq!(ask_leader(&copy, &["GET", "key"]), "kept");
+    assert_eq!(ask_leader(&nodes[1..], &["GET", "key"]), "later");
 }
 
 #[slow]

@@ -1,4 +1,4 @@
-//! The commands that replace the names of a stopped server: `recover` and `restore`.
+//! The commands that replace the names of a stopped server: `recover` and `restore`, and `resume`.
 //!
 //! The invariants: new names are made in a folder of their own and renamed last, so a refusal
 //! changes nothing. Old names are set aside, and never deleted. No names are made while a server of
@@ -13,7 +13,7 @@ use futures::future::try_join_all;
 use node_io::peer::tokio::dial;
 use node_io::peer::{self, Closed, Dialer, History, Peers, Refusal};
 use node_io::{ClusterId, Directory as _, Folder, Identity};
-use raft_driver::server::{Handle, InMemory as _, Survivor, inspect};
+use raft_driver::server::{Handle, InMemory as _, Survivor, inspect, resume};
 use tempfile::TempDir;
 use tracing::instrument::WithSubscriber as _;
 use tracing::subscriber::NoSubscriber;
@@ -105,6 +105,25 @@ impl Restore {
         }
         if !self.follow {
             say!("{NEXT_STEPS}");
+        }
+        Ok(())
+    }
+}
+
+#[derive(Args)]
+pub(super) struct Resume {
+    /// The directory of the stopped server.
+    #[arg(long, value_name = "DIRECTORY")]
+    dir: PathBuf,
+}
+
+impl Resume {
+    pub(super) fn run(self) -> Result<()> {
+        let directory = Directory::open(&self.dir)?;
+        if resume(directory.folder.path().join(NAMES))? {
+            say!("The server can be started. It stops again if it reaches the recovered names.");
+        } else {
+            say!("Nothing was changed: no stop is stored here, so the server can be started.");
         }
         Ok(())
     }

@@ -119,7 +119,10 @@ impl Io {
         // Without a majority there is no comparison, and this says why.
         let read = self.member()?.read(|_| ());
         read.await.map_err(Error::unavailable)?;
-        let compared = async { has_compared.changed().await.map_err(Error::unavailable) };
+        let compared = async {
+            let compared = has_compared.wait_for(|has| *has).await;
+            compared.map(drop).map_err(Error::unavailable)
+        };
         within(NAMES_TIMEOUT, compared).await
     }
 

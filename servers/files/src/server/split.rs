@@ -1,5 +1,8 @@
 //! Stops a server whose names a recovery has superseded, so that two Raft groups do not both serve.
 //!
+//! The Raft port's handshake does that for good, by the rules of [`node_io::peer`]. This comparison
+//! remains for a server or a recovery of an earlier release, and for one at a new address.
+//!
 //! A recovery makes a new group, and raises its last shift far above that of the names before. Each
 //! member reports the last shift of its latest linearizable read, and nothing if that read failed.
 //!
@@ -14,29 +17,54 @@ use tokio::time::sleep;
 use super::io::within;
 use super::leader::PING_TIMEOUT;
 use super::metrics::Report;
-use super::{Node, TICK};
+use super::{Node, Options, TICK};
 use crate::chunk::{ServerId, ShiftId};
 use crate::names::Names;
 use crate::wire::Request;
 use crate::{Error, Result, lock};
 
+/// Of two recoveries the handshake may keep the one with the lower shift, so it gets time to act first.
+const HANDSHAKE_TICKS: u32 = 10;
+
 /// Ends only when this server's names are superseded.
 pub(super) async fn run(node: &Node) -> anyhow::Error {
+    let mut ticks = 0;
     loop {
         match find_successor(node).await {
-            Ok(Some(id)) => {
-                return anyhow!(
-                    "server {id} has other names, from a recovery, and serving both would split the \
-                     cluster; run `files restore --dir {} --follow` here, and start again. If that \
-                     recovery was a mistake, stop server {id} and run `--follow` there instead",
-                    node.options.dir.display()
-                );
+            Ok(Some(id)) if ticks >= HANDSHAKE_TICKS => {
+                return superseded(&node.options, &format!("server {id}"));
             }
-            Ok(None) => _ = node.io.has_compared.send_replace(true),
+            Ok(Some(_)) => {
+                node.io.has_compared.send_replace(false);
+                ticks += 1;
+            }
+            Ok(None) => {
+                node.io.has_compared.send_replace(true);
+                ticks = 0;
+            }
             Err(_) => *lock(&node.last_shift) = None,
         }
         sleep(TICK).await;
     }
+}
+
+/// The error of a server whose Raft node has stopped, or does not start. The driver's cure for a
+/// replaced cluster is an empty directory, which would lose the chunks here.
+pub(super) fn explain(options: &Options, error: anyhow::Error) -> anyhow::Error {
+    if error.to_string().contains("cluster was replaced") {
+        return superseded(options, "another server");
+    }
+    error
+}
+
+fn superseded(options: &Options, successor: &str) -> anyhow::Error {
+    let directory = options.dir.display();
+    anyhow!(
+        "{successor} has other names, from a recovery, and serving both would split the cluster; run \
+         `files restore --dir {directory} --follow` here, which keeps these names aside, and start \
+         again. If that recovery was a mistake, stop that server, run `--follow` there instead, and \
+         run `files resume --dir {directory}` here"
+    )
 }
 
 async fn find_successor(node: &Node) -> Result<Option<ServerId>> {

@@ -108,7 +108,8 @@ impl Member {
 /// The table of the group that `member` belongs to.
 ///
 /// # Errors
-/// That member does not answer. Others that do not are shown as such.
+/// That member does not answer, or the members belong to different groups. Others that do not answer
+/// are shown as such.
 pub async fn table(member: &Endpoint, access: &Access) -> anyhow::Result<String> {
     let first = Status::of(member, access).await?;
     let mut asking = JoinSet::new();
@@ -124,7 +125,24 @@ pub async fn table(member: &Endpoint, access: &Access) -> anyhow::Result<String>
         });
     }
     let answers = asking.join_all().await.into_iter().collect();
+    check_one_group(&first, &answers)?;
     Ok(draw(&first, &answers))
+}
+
+fn check_one_group(first: &Status, answers: &Answers) -> anyhow::Result<()> {
+    let group = |status: &Status| status.field("group").unwrap_or("?").to_owned();
+    for (id, status) in answers {
+        if let Some(other) = status.as_ref().ok().filter(|it| group(it) != group(first)) {
+            bail!(
+                "this member belongs to group {}, but the node at the address of its node {id} belongs \
+                 to group {}, so clients may write to both; stop the nodes of the group that a \
+                 restore or a recovery was to replace",
+                group(first),
+                group(other)
+            );
+        }
+    }
+    Ok(())
 }
 
 type Answers = BTreeMap<String, Result<Status, String>>;
@@ -210,7 +228,7 @@ fn row(member: &Member, own: Option<&Status>) -> [String; 14] {
         said("applied"),
         seen("lag"),
         match said("role").as_str() {
-            // The leader does not know why it gets no answer.
+            // An earlier release runs on, and the leader does not know why it gets no answer.
             "diverged" => "-".into(),
             _ => seen("mode"),
         },
@@ -292,6 +310,18 @@ mod tests {
         assert!(
             text.starts_with("group ab, and no reachable member is its leader\n"),
             "{text}"
+        );
+    }
+
+    #[test]
+    fn members_of_different_groups_are_an_error() {
+        let (first, mut other) = (status(1, "leader", 4, &[]), status(2, "leader", 1, &[]));
+        assert!(check_one_group(&first, &[("2".into(), Ok(other.clone()))].into()).is_ok());
+        other.fields.insert("group".into(), "cd".into());
+        let error = check_one_group(&first, &[("2".into(), Ok(other))].into()).unwrap_err();
+        assert!(
+            error.to_string().contains("node 2 belongs to group cd"),
+            "{error}"
         );
     }
 

@@ -3,21 +3,25 @@
 //! One survivor's data can bootstrap a new group. [`raft_core::Raft::recover`] describes which
 //! writes that may lose or resurrect. The command runs offline on a stopped node's data directory,
 //! and replaces the journal's contents atomically: a crash leaves either the old node or the new
-//! one.
+//! one, or with Paxos one that asks for the command again.
 
 use core::fmt::Write;
 use std::path::Path;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use clocks::Instant;
-use raft_core::error::RecoverError;
-use raft_core::{EntryKind, Raft, Survivor};
+use node_io::{file, peer};
+use raft_core::{EntryId, EntryKind, GroupId, LogIndex, Raft, Snapshot, Term};
 
-use crate::io::settings::{Changes, Timing, seed};
-use crate::io::storage::{self, Failure};
+use super::restore::{forget_members, is_replaced_explicitly, predecessor};
+use crate::io::settings::{Changes, Kind, Timing, seed};
+use crate::io::storage::history::Succession;
+use crate::io::storage::{self, AMNESIA, Failure, Index};
 use crate::replicate::engine::machine::Machine;
-use crate::replicate::setup::{self, first_record};
+use crate::replicate::paxos;
+use crate::replicate::setup::{self, Located, Survivor, first_record};
 use crate::state::operation::Operation;
+use crate::state::store::Store;
 
 /// Whether the operator accepts the data loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,24 +32,101 @@ pub enum Consent {
     Withheld,
 }
 
+/// A stopped node whose journal has been read.
+struct Found {
+    node: Located,
+    survivor: Survivor,
+    index: Index,
+    /// The position of the stored map.
+    base: Snapshot,
+    log: Log,
+}
+
+/// The entries behind the stored map.
+enum Log {
+    /// The node as the founder of a new group.
+    Raft(Box<Machine>),
+    Paxos(paxos::setup::Member),
+}
+
+impl Found {
+    fn read(directory: &Path, window_len: usize) -> anyhow::Result<Self> {
+        let mut node = setup::locate(directory, &Changes::default())?;
+        let unfit = || format!("{} cannot be recovered", directory.display());
+        let (survivor, index, base, log) = match node.kind {
+            Kind::Raft => {
+                let (recovered, index) = node.replay_raft(window_len)?;
+                let survivor = survivor_of(&recovered.survivor().with_context(unfit)?);
+                let (base, config) = (recovered.snapshot(), node.settings.config(Timing::DEFAULT)?);
+                let raft = Raft::recover(config, recovered, base.last.index, seed(), Instant::ZERO);
+                (
+                    survivor,
+                    index,
+                    base,
+                    Log::Raft(Box::new(raft.with_context(unfit)?)),
+                )
+            }
+            Kind::Paxos { group, life } => {
+                let (directory, settings) = (&mut node.directory, &node.settings);
+                let (member, index, base) =
+                    paxos::setup::replay(directory, settings, (group, life), Timing::DEFAULT)?;
+                let survivor = member.survivor();
+                ensure!(
+                    survivor.last.1 > 0,
+                    "{}: it has no entry of its group",
+                    unfit()
+                );
+                (survivor, index, base, Log::Paxos(member))
+            }
+        };
+        Ok(Self {
+            node,
+            survivor,
+            index,
+            base,
+            log,
+        })
+    }
+}
+
+impl Log {
+    /// Applies all entries to the map as of `base`, whether they are committed or not.
+    fn replay(&self, base: Snapshot, store: &mut Store) -> anyhow::Result<()> {
+        let operations: Vec<&[u8]> = match self {
+            Self::Raft(raft) => {
+                let indexes = (base.last.index.value() + 1..).map(LogIndex::new);
+                let entries = indexes.map_while(|index| raft.entry(index));
+                let commands = entries.filter(|entry| entry.kind == EntryKind::Command);
+                commands.map(|entry| entry.payload).collect()
+            }
+            Self::Paxos(member) => member.operations().collect(),
+        };
+        for operation in operations {
+            store.replay(&Operation::decode(operation)?);
+        }
+        Ok(())
+    }
+}
+
+fn survivor_of(raft: &raft_core::Survivor) -> Survivor {
+    Survivor {
+        group: raft.group,
+        own: raft.identity,
+        standing: raft.standing.map(|standing| format!("{standing:?}")),
+        last: (raft.last.term.value().into(), raft.last.index.value()),
+        commit: raft.commit.value(),
+        term: raft.term.value().into(),
+    }
+}
+
 /// Says what a recovery from the node in this directory would lose. It changes nothing.
 ///
 /// # Errors
 /// The node cannot be read or recovered.
 pub fn losses(directory: &Path, window_len: usize) -> anyhow::Result<String> {
-    let mut node = setup::locate(directory, &Changes::default())?;
-    let (recovered, index) = node.replay_raft(window_len)?;
-    let (base, config) = (recovered.snapshot(), node.settings.config(Timing::DEFAULT)?);
-    let (snapshot, mut store) = node.directory.read_map(&index, base)?;
-    let mut last = base.last.index;
-    let raft: Machine = Raft::recover(config, recovered, last, seed(), Instant::ZERO)?;
-    last = last.max(snapshot.last.index);
-    while let Some(entry) = raft.entry(last.next()) {
-        if entry.kind == EntryKind::Command {
-            store.replay(&Operation::decode(entry.payload)?);
-        }
-        last = last.next();
-    }
+    let found = Found::read(directory, window_len)?;
+    let (_, mut store) = found.node.directory.read_map(&found.index, found.base)?;
+    found.log.replay(found.base, &mut store)?;
     let mut text = format!(
         "a recovery keeps the {} keys of this node, and loses all writes that it lacks, even \
          acknowledged ones\n",
@@ -73,12 +154,21 @@ pub fn losses(directory: &Path, window_len: usize) -> anyhow::Result<String> {
 /// # Errors
 /// One line that says why not. Nothing was changed, but for one error that says that this is not known: the
 /// disk failed while the new group was written, and the directory holds the old node or the new one.
-pub fn recover(directory: &Path, window_len: usize, consent: Consent) -> anyhow::Result<String> {
+pub fn recover(
+    directory: &Path,
+    window_len: usize,
+    consent: Consent,
+    replace: Option<u64>,
+) -> anyhow::Result<String> {
     let shown = directory.display();
-    let mut node = setup::locate(directory, &Changes::default())?;
-    let (recovered, index) = node.replay_raft(window_len)?;
-    let survivor = recovered.survivor();
-    let survivor = survivor.with_context(|| format!("{shown} cannot be recovered"))?;
+    let Found {
+        node,
+        survivor,
+        index,
+        base,
+        log,
+    } = Found::read(directory, window_len)?;
+    let is_explicit = is_replaced_explicitly(replace, survivor.group.value())?;
     let mut report = describe(&survivor);
     if consent == Consent::Withheld {
         writeln!(
@@ -87,26 +177,55 @@ pub fn recover(directory: &Path, window_len: usize, consent: Consent) -> anyhow:
         )?;
         return Ok(report);
     }
-    let base = recovered.snapshot();
-    let applied = base.last.index;
-    let config = node.settings.config(Timing::DEFAULT)?;
-    let raft: Result<Machine, RecoverError> =
-        Raft::recover(config, recovered, applied, seed(), Instant::ZERO);
-    let raft = raft.with_context(|| format!("{shown} cannot be recovered"))?;
-    let group = raft.group();
-    let identity = storage::identity(group, raft.identity());
-    let record = first_record(raft)?;
-    let former = storage::identity(survivor.group, survivor.identity);
+    let former = storage::identity(survivor.group, survivor.own);
     let rebuilt = node.directory.rebuild(index, base, former);
     let (mut opened, mut store) =
         rebuilt.with_context(|| format!("the snapshot in {shown} cannot be used"))?;
-    if opened.snapshot.last.index < applied {
-        // The new journal will lack the log before the window.
+    let mut save = |store: &mut Store, last: EntryId| {
         opened.journal.release_space();
-        let saved = opened.snapshots.save(&store.freeze(), base.last);
-        saved.with_context(|| format!("cannot save a snapshot in {shown}"))?;
+        let saved = opened.snapshots.save(&store.freeze(), last);
+        saved.with_context(|| format!("cannot save a snapshot in {shown}"))
+    };
+    if matches!(log, Log::Raft(_)) && opened.snapshot.last.index < base.last.index {
+        // The new journal will lack the log before the window.
+        save(&mut store, base.last)?;
     }
-    let stored = opened.journal.begin_group(identity, &record);
+    log.replay(base, &mut store)?;
+    let predecessor = predecessor(survivor.group.value(), &store, survivor.last);
+    let (group, own, kind, record) = match log {
+        Log::Raft(raft) => (
+            raft.group(),
+            raft.identity(),
+            Kind::Raft,
+            first_record(*raft)?,
+        ),
+        Log::Paxos(member) => {
+            forget_members(&mut store);
+            // Beyond every cut of the old journal, so the old node never takes it for its own.
+            let last = EntryId::new(LogIndex::new(survivor.last.1 + 1), Term::new(0));
+            let record = member.record_of_founder(save(&mut store, last)?);
+            let (group, life) = (seed(), survivor.own.incarnation.value());
+            (
+                GroupId::new(group),
+                survivor.own,
+                Kind::Paxos { group, life },
+                record,
+            )
+        }
+    };
+    let succession = Succession {
+        predecessor,
+        is_explicit,
+    };
+    let stored = succession.store(&mut opened.snapshots.folder(), group.value());
+    stored.with_context(|| format!("cannot write to {shown}"))?;
+    if kind != Kind::Raft {
+        // The settings name the new group before the journal has its members.
+        let reason = b"`kv recover` was interrupted in this directory: run it again";
+        file::store(&mut opened.snapshots.folder(), AMNESIA, reason)?;
+    }
+    let (identity, settings) = (storage::identity(group, own), node.settings.encode(kind));
+    let stored = opened.journal.begin_group(identity, &settings, &record);
     stored.map_err(|failure| unknown_outcome(failure, &shown.to_string()))?;
     writeln!(
         report,
@@ -114,6 +233,20 @@ pub fn recover(directory: &Path, window_len: usize, consent: Consent) -> anyhow:
          others join it with empty directories"
     )?;
     Ok(report)
+}
+
+/// Lets a node run again that has stopped because its group was replaced. Returns a line for people.
+///
+/// # Errors
+/// The directory holds no node, is in use, or cannot be written.
+pub fn resume(directory: &Path) -> anyhow::Result<&'static str> {
+    let node = setup::locate(directory, &Changes::default())?;
+    if peer::resume(&mut node.directory.snapshots().folder())? {
+        return Ok(
+            "the node can be started; it stops again if it reaches the group that replaced its own",
+        );
+    }
+    Ok("nothing was changed: this node has not stopped because its group was replaced")
 }
 
 fn unknown_outcome(failure: Failure, shown: &str) -> anyhow::Error {
@@ -126,20 +259,20 @@ fn unknown_outcome(failure: Failure, shown: &str) -> anyhow::Error {
 fn describe(survivor: &Survivor) -> String {
     let Survivor {
         group,
-        identity,
+        own,
         standing,
-        last,
+        last: (last_term, last_index),
         commit,
         term,
     } = survivor;
-    let standing = match standing {
-        Some(standing) => format!("{standing:?}").to_lowercase(),
-        None => "about to be removed".into(),
-    };
+    let standing = standing
+        .as_deref()
+        .unwrap_or("about to be removed")
+        .to_lowercase();
     format!(
-        "node {}, {standing} of group {group}\nlast term {}, last entry {}\ncommitted at least up to entry \
+        "node {}, {standing} of group {group}\nlast term {last_term}, last entry {last_index}\ncommitted at least up to entry \
          {commit}, has seen term {term}\n",
-        identity.node, last.term, last.index
+        own.node
     )
 }
 

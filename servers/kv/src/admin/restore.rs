@@ -1,17 +1,19 @@
 //! `kv restore`: bootstraps a new group with the map of a backup.
 //!
-//! The new group is distinct from the one that was backed up, so survivors of that one are refused.
-//! Members join as usual. As after `kv init`, the node is stopped by any other group that knows it
+//! The new group is distinct from the one that was backed up, and replaces it: see [`node_io::peer`].
+//! Members join as usual, or by themselves if they were [listed](Joining). As after `kv init`, the node is stopped by any other group that knows it
 //! at its address: it may have lost its disk, and a script may have restored the same backup again.
 //!
 //! The group that was backed up does not stop the node, so `ensure_stopped` looks for it first.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use clocks::Instant;
+use hashring::Key;
 use node_io::peer::tokio::dial;
-use node_io::peer::{self, Closed, Dialer, History, Peers, Refusal, Security};
+use node_io::peer::{self, Closed, Dialer, History, Peers, Predecessor, Refusal, Security};
 use node_io::{ClusterId, Identity};
 use quorum::NodeId;
 use raft_core::{EntryId, LogIndex, Raft, Term};
@@ -19,44 +21,135 @@ use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
 
 use crate::base::PROGRAM;
+use crate::base::endpoint::Endpoint;
 use crate::base::protocol::Protocol;
 use crate::io::settings::{Settings, Timing, seed};
 use crate::io::storage::NewDirectory;
-use crate::replicate::engine::machine::Machine;
+use crate::io::storage::history::Succession;
+use crate::replicate::engine::machine::{MEMBERS_MAX, Machine};
+use crate::replicate::founding::Founding;
 use crate::replicate::paxos;
-use crate::replicate::setup;
-use crate::state::archive;
+use crate::replicate::setup::{self, Joining};
+use crate::state::archive::{self, Origin};
 use crate::state::operation::{Change, Operation};
 use crate::state::store::Store;
 
-/// Makes the data directory of the first node of a new group, with the map in this file. Returns a line for people.
+/// The members of the restored group, and its relation to the group of the backup.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Plan {
+    /// All members of the new group with their client addresses. Run the command at each of them,
+    /// with the same file and list. The group takes no write until all of them have joined.
+    #[arg(long, value_name = "ID=HOST:PORT,...", value_delimiter = ',', value_parser = parse_member)]
+    pub members: Vec<(u64, Endpoint)>,
+    /// Stop the members of this group, whose backup it is, although the new group has other
+    /// addresses. Never use it for a drill or for staging.
+    #[arg(long, value_name = "GROUP", value_parser = parse_group)]
+    pub replace: Option<u64>,
+}
+
+/// Reads `ID=HOST:PORT`.
+///
+/// # Errors
+/// It says how to write it.
+pub fn parse_member(text: &str) -> Result<(u64, Endpoint), String> {
+    let words = text.split_once('=');
+    let id = words.and_then(|(id, at)| Some((id.parse().ok()?, at)));
+    let (id, at) = id.ok_or("it has to be ID=HOST:PORT, as 2=10.0.0.2:8001")?;
+    Ok((id, at.parse()?))
+}
+
+/// Reads the id of a group.
+///
+/// # Errors
+/// It says how to write it.
+pub fn parse_group(text: &str) -> Result<u64, &'static str> {
+    u64::from_str_radix(text, 16).map_err(|_| "it has to be a group's 16 hexadecimal digits")
+}
+
+impl Plan {
+    /// The phase in which the group begins.
+    fn phase(&self, own: u64, backup: u64) -> anyhow::Result<Founding> {
+        if self.members.is_empty() {
+            return Ok(Founding::New);
+        }
+        let members: BTreeSet<u64> = self.members.iter().map(|(id, _)| *id).collect();
+        ensure!(
+            members.len() == self.members.len(),
+            "--members names an id twice"
+        );
+        ensure!(
+            members.len() <= MEMBERS_MAX,
+            "a group has at most {MEMBERS_MAX} members"
+        );
+        ensure!(
+            members.contains(&own),
+            "--members has to name this node, {own}, too"
+        );
+        let members = members.into_iter().collect();
+        Ok(Founding::Restoring { backup, members })
+    }
+}
+
+/// Whether the operator has asked to replace `group` from new addresses.
+pub(super) fn is_replaced_explicitly(replace: Option<u64>, group: u64) -> anyhow::Result<bool> {
+    if let Some(named) = replace.filter(|named| *named != group) {
+        bail!("--replace names group {named:016x}, but the data is of group {group:016x}");
+    }
+    Ok(replace.is_some())
+}
+
+/// The group whose map this is, and the term and the index of the map's last entry.
+pub(super) fn predecessor(group: u64, store: &Store, last: (u64, u64)) -> Predecessor {
+    let addresses = store
+        .addresses()
+        .map(|(_, address)| address.peer.to_string());
+    Predecessor {
+        cluster: ClusterId::new(group),
+        addresses: addresses.collect(),
+        last,
+    }
+}
+
+/// A node that is to be restored.
+#[derive(Debug)]
+pub struct Target<'a> {
+    /// Its data directory.
+    pub directory: &'a Path,
+    /// Its id and addresses.
+    pub settings: Settings,
+    /// How it talks to peers.
+    pub security: Security,
+    /// The protocol of the new group.
+    pub protocol: Protocol,
+    /// The other members.
+    pub plan: &'a Plan,
+}
+
+/// Makes the data directory of a node of a new group, with the map in this file. Returns a line for people.
 ///
 /// # Errors
 /// One line that says why not; nothing was changed.
-pub async fn restore(
-    directory: &Path,
-    settings: &Settings,
-    security: Security,
-    protocol: Protocol,
-    from: &Path,
-) -> anyhow::Result<String> {
+pub async fn restore(target: &Target<'_>, from: &Path) -> anyhow::Result<String> {
     let (origin, mut store) = archive::read(from)?;
-    ensure_stopped(settings, security, origin.group, &store).await?;
     let warning = store.shard().map_or(String::new(), |shard| {
         format!("\nThis backup has only shard {} of a cluster; `kv cluster restore` restores all shards.", shard.id())
     });
     store.unshard();
     let keys = store.len();
-    bootstrap(directory, settings, protocol, origin.group, &mut store)?;
+    bootstrap(target, &origin, "", &mut store).await?;
     let (shown, group, last) = (
-        directory.display(),
+        target.directory.display(),
         origin.group,
         origin.snapshot.last.index,
     );
+    let others = match target.plan.members.len() {
+        0 => "let the others join it",
+        _ => "do the same at the other listed members",
+    };
     Ok(format!(
         "node {} bootstraps a new group with {keys} keys, those of group {group:016x} as of entry {last}: run it with \
-         `kv serve --dir {shown}`, and let the others join it{warning}",
-        settings.id
+         `kv serve --dir {shown}`, and {others}{warning}",
+        target.settings.id
     ))
 }
 
@@ -65,7 +158,7 @@ pub async fn restore(
 ///
 /// It dials as a node of another group. That changes nothing at a member, whose refusal names its
 /// group. One that hangs, or wants TLS, does not say whose it is, and counts as running.
-pub(super) async fn ensure_stopped(
+async fn ensure_stopped(
     settings: &Settings,
     security: Security,
     group: u64,
@@ -103,25 +196,53 @@ pub(super) async fn ensure_stopped(
     Ok(())
 }
 
-/// Creates the data directory of the first node of a new group that holds this map, which comes from `group`.
-pub(super) fn bootstrap(
-    directory: &Path,
-    settings: &Settings,
-    protocol: Protocol,
-    group: u64,
+/// Creates the data directory of a node of a new group that holds this map. `name` is that of a
+/// cluster of shards, which all members must have been given.
+pub(super) async fn bootstrap(
+    target: &Target<'_>,
+    origin: &Origin,
+    name: &str,
     store: &mut Store,
 ) -> anyhow::Result<()> {
+    let Target { settings, plan, .. } = target;
+    let backup = Key::of(format!("{origin} {name}").as_bytes()).hash();
+    let phase = plan.phase(settings.id, backup)?;
+    let is_explicit = is_replaced_explicitly(plan.replace, origin.group)?;
+    ensure_stopped(settings, target.security.clone(), origin.group, store).await?;
+    let founder = plan.members.iter().min_by_key(|(id, _)| *id);
+    if let Some((_, founder)) = founder.filter(|(id, _)| *id != settings.id) {
+        let joining = Joining {
+            phase,
+            founder: founder.clone(),
+            settings: settings.clone(),
+        };
+        return joining.store(target.directory);
+    }
+
+    let last = origin.snapshot.last;
+    let succession = Succession {
+        predecessor: predecessor(
+            origin.group,
+            store,
+            (last.term.value().into(), last.index.value()),
+        ),
+        is_explicit,
+    };
     forget_members(store);
-    let made = NewDirectory::open(directory)?;
-    let restored = made.begin_restore(group).and_then(|()| match protocol {
-        Protocol::Raft => found_by_raft(&made, settings, store),
-        Protocol::Paxos => found_by_paxos(&made, settings, store),
-    });
-    restored.inspect_err(|_| made.undo())
+    let made = NewDirectory::open(target.directory)?;
+    let mut found = || {
+        made.begin_bootstrap()?;
+        made.store(|folder| phase.store(folder))?;
+        match target.protocol {
+            Protocol::Raft => found_by_raft(&made, settings, &succession, store),
+            Protocol::Paxos => found_by_paxos(&made, settings, &succession, store),
+        }
+    };
+    found().inspect_err(|_| made.undo())
 }
 
 /// Where the members of the other group listen is no affair of this one.
-fn forget_members(store: &mut Store) {
+pub(super) fn forget_members(store: &mut Store) {
     let nodes: Vec<u64> = store.addresses().map(|(node, _)| node).collect();
     for node in nodes {
         let change = Change::Forget { node };
@@ -133,6 +254,7 @@ fn forget_members(store: &mut Store) {
 fn found_by_raft(
     directory: &NewDirectory,
     settings: &Settings,
+    succession: &Succession,
     store: &mut Store,
 ) -> anyhow::Result<()> {
     let window = vec![0; setup::SMALL_WINDOW_BYTES];
@@ -155,16 +277,20 @@ fn found_by_raft(
     let last = last.ok_or_else(|| anyhow!("the bootstrap node has no entry"))?;
     let saved = directory.snapshots().save(&store.freeze(), last)?;
     raft.compact(last.index, saved.size, saved.checksum)?;
+    directory.store(|folder| succession.store(folder, raft.group().value()))?;
     setup::create(directory, settings, raft)
 }
 
 fn found_by_paxos(
     directory: &NewDirectory,
     settings: &Settings,
+    succession: &Succession,
     store: &mut Store,
 ) -> anyhow::Result<()> {
     // As if the first slot had been decided.
     let last = EntryId::new(LogIndex::new(1), Term::new(0));
     let saved = directory.snapshots().save(&store.freeze(), last)?;
-    paxos::setup::found(directory, settings, seed(), saved)
+    let group = seed();
+    directory.store(|folder| succession.store(folder, group))?;
+    paxos::setup::found(directory, settings, group, saved)
 }

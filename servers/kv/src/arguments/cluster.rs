@@ -7,6 +7,7 @@ use clap::Subcommand;
 use kv::admin::cluster::slots::SlotSet;
 use kv::admin::cluster::status::Number;
 use kv::admin::cluster::{self, Cluster, backup, moves::Limits};
+use kv::admin::restore::Plan;
 use kv::base::endpoint::Endpoint;
 use kv::chaos::demo;
 
@@ -100,6 +101,8 @@ pub(crate) enum Command {
         place: Box<Place>,
         #[command(flatten)]
         agreement: Agreement,
+        #[command(flatten)]
+        plan: Plan,
     },
     /// After a loss of data, give the slots that have no owner to a shard, without their keys.
     ///
@@ -178,12 +181,8 @@ impl Command {
                 source,
                 place,
                 agreement,
-            } => {
-                let settings = place.settings()?;
-                let protection = place.shield.protection();
-                let security = protection.security(protection.load(place.id)?);
-                backup::restore(&place.dir, &settings, security, agreement.protocol, &source).await
-            }
+                plan,
+            } => backup::restore(&place.target(&agreement, &plan)?, &source).await,
             Self::Adopt {
                 member,
                 to,

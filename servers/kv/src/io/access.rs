@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
 use crate::base::endpoint::Endpoint;
-use crate::base::protection::{Password, Trust};
+use crate::base::protection::{Password, Protection, Trust};
 use crate::io::client::{Connection, Lost};
 use resp::reply::Reply;
 
@@ -39,6 +39,19 @@ pub struct Access {
 }
 
 impl Access {
+    /// How a node with these options reaches the client port of another one.
+    ///
+    /// # Errors
+    /// The CA certificate cannot be read.
+    pub fn of_node(protection: &Protection, password: Option<Password>) -> anyhow::Result<Self> {
+        let authority = protection.files.as_ref().map(|files| &*files.authority);
+        Ok(Self {
+            password,
+            tls: authority.map(crate::base::tls::client).transpose()?,
+            trust: protection.trust,
+        })
+    }
+
     /// Connects to a node and authenticates.
     ///
     /// # Errors

@@ -42,6 +42,7 @@ use crate::state::store::{Frozen, Store};
 pub use data::{DataDirectory, NewDirectory, Opened, identity};
 pub use index::{Base, CUT_SIZE, Format, Index, Plan};
 pub use journal::{Failure, Journal};
+pub(crate) use layout::{AMNESIA, JOINING};
 pub use reader::Loan;
 use reader::Reader;
 use snapshots::Incoming;

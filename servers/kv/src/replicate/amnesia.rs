@@ -1,4 +1,4 @@
-//! The error of a node that learns that it has lost acknowledged entries.
+//! The error of a node that learns that it, or a majority without it, has lost acknowledged entries.
 //!
 //! That happens when an old copy of its directory is restored, or when its disk corrupts the
 //! journal's last batch after a crash. The leader never resends those entries, so it tells the node
@@ -17,6 +17,18 @@ pub(crate) fn stop(storage: &Storage, own: NodeId, leader: NodeId, index: u64) -
         "this node has lost entries up to {index} that it had acknowledged to node {leader}: its directory \
          is an older copy, or the end of its journal was damaged; remove it with `RAFT.NODE REMOVE \
          {own}`, and let it join again with an empty directory"
+    );
+    storage.retire(&reason);
+    anyhow::anyhow!(reason)
+}
+
+/// The same for a node whose committed entries `peer` has contradicted.
+pub(crate) fn stop_contradicted(storage: &Storage, own: NodeId, peer: NodeId) -> anyhow::Error {
+    let reason = format!(
+        "this node may hold acknowledged writes that node {peer} and the others have lost, because a \
+         member has started from an older copy of its directory; keep this directory, and to get the \
+         writes out, run `kv recover` on a copy of it and serve that at other addresses; then remove \
+         this node with `RAFT.NODE REMOVE {own}`, and let it join again with an empty directory"
     );
     storage.retire(&reason);
     anyhow::anyhow!(reason)

@@ -14,8 +14,10 @@ use tracing::info;
 
 use super::backups::Backups;
 use super::cuts::{Cuts, Window};
+use super::decided::Decided;
 use super::engine::pending::Pending;
 use super::engine::readiness::{Readiness, STORING_TIME_MAX};
+use super::founding::Founding;
 use super::gate::Gate;
 use super::handover::Handover;
 use super::health::{Monitor, Start};
@@ -70,6 +72,8 @@ pub struct Common {
     pub(super) clients: usize,
     pub(crate) gate: Gate,
     pub(crate) health: Monitor,
+    pub(super) founding: Founding,
+    pub(super) decided: Decided,
     pub(super) metrics: Rc<Metrics>,
 }
 
@@ -82,6 +86,7 @@ impl Common {
         window_len: usize,
     ) -> anyhow::Result<(Self, UnboundedReceiver<Done>)> {
         let metrics = Rc::new(Metrics::new()?);
+        let founding = Founding::load(&mut opened.snapshots.folder())?;
         opened.journal.measure(metrics.sync_time.clone());
         let (storage, reports) = Storage::start(opened.journal, opened.snapshots, &opened.index)?;
         let mut log = Log::new(
@@ -117,6 +122,8 @@ impl Common {
             clients: 0,
             gate: Gate::default(),
             health: Monitor::default(),
+            founding,
+            decided: Decided::default(),
             metrics,
         };
         Ok((common, reports))

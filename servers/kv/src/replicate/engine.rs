@@ -90,8 +90,6 @@ pub struct Engine {
     ticket: Option<Ticket>,
     /// The role that the log of this process has told last.
     role_said: Option<(Role, Term)>,
-    /// The leader's log contradicts what is decided here.
-    is_diverged: bool,
     complaints: Complaints,
     /// Whether this node led when it last looked.
     has_led: bool,
@@ -118,7 +116,6 @@ impl Engine {
             thrift: Thrift::default(),
             ticket: None,
             role_said: None,
-            is_diverged: false,
             complaints: Complaints::default(),
             has_led: false,
             payload: Vec::new(),
@@ -274,7 +271,7 @@ impl Engine {
             self.transmit(now)?;
         }
         self.leadership.tick(&self.raft);
-        self.follow_events();
+        self.follow_events()?;
         if let Some(fault) = self.raft.fault() {
             bail!("the Raft node has stopped: {fault}");
         }

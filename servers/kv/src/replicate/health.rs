@@ -3,12 +3,13 @@
 //! Each node reports its own state to the other members twice a second, and at once when it
 //! changes. A member that is silent for three seconds has failed. The leader adds its verdicts, and
 //! what it has learned from the other shards, so all nodes of a group tell clients the same. A node
-//! that gets no such report judges for itself. None of this is stored, and safety does not rest on it.
+//! that gets no such report judges for itself. No verdict is stored, and safety rests on none.
 //!
 //! Time is counted in ticks, so a process that was suspended hears its peers before it judges them.
 //!
 //! ```text
 //! ff ff ff ff | own health u8 | from a leader: its members' health, and that of each other shard
+//!             | the phase of its founding u8 | what it has decided    (not from commit 639d299d)
 //! ```
 
 use core::cell::RefCell;
@@ -16,6 +17,8 @@ use std::collections::BTreeMap;
 
 use quorum::NodeId;
 
+use super::amnesia;
+use super::decided::Decided;
 use super::info::RaftFacts;
 use super::replica::Replica;
 use crate::base::version::Version;
@@ -50,6 +53,8 @@ struct Inner {
     sent: (Vec<u8>, u64),
     ticks: u32,
     start: Start,
+    /// The latest phase of the founding that a member has reported.
+    furthest_phase: u8,
 }
 
 /// What a node had when its process started.
@@ -81,6 +86,10 @@ impl Monitor {
 
     pub(super) fn start(&self) -> Start {
         self.0.borrow().start
+    }
+
+    pub(super) fn furthest_phase(&self) -> u8 {
+        self.0.borrow().furthest_phase
     }
 
     /// The health of a member of this group.
@@ -115,16 +124,26 @@ impl Monitor {
 }
 
 /// Takes a peer's frame if it is a report, and says whether it was one.
-pub(crate) fn hear(engine: &dyn Replica, from: NodeId, frame: &[u8]) -> bool {
+///
+/// # Errors
+/// The peer contradicts what this node has applied.
+pub(crate) fn hear(engine: &dyn Replica, from: NodeId, frame: &[u8]) -> anyhow::Result<bool> {
     let Some(mut rest) = frame.strip_prefix(&PREFIX) else {
-        return false;
+        return Ok(false);
     };
     let common = engine.common();
     let Ok((health, verdicts)) = Report::take(&mut rest) else {
         common.metrics.bad_frames.inc();
-        return true;
+        return Ok(true);
     };
     let inner = &mut *common.health.0.borrow_mut();
+    if let Ok((phase, decided)) = <(u8, Decided)>::take(&mut rest) {
+        inner.furthest_phase = inner.furthest_phase.max(phase);
+        if common.decided.is_overruled_by(&decided) {
+            let own = engine.identity().node;
+            return Err(amnesia::stop_contradicted(&common.storage, own, from));
+        }
+    }
     // A node that can only send falls behind.
     if common.is_connected(from) {
         inner.reports.insert(from.value(), (health, 0));
@@ -137,7 +156,7 @@ pub(crate) fn hear(engine: &dyn Replica, from: NodeId, frame: &[u8]) -> bool {
         inner.members = members;
         inner.set(own, health);
     }
-    true
+    Ok(true)
 }
 
 /// Judges the members, and sends this node's report if it is due. Called ten times a second.
@@ -173,12 +192,16 @@ pub(crate) fn tick(engine: &dyn Replica) {
     let verdicts = || (inner.members.clone(), Vec::from_iter(inner.shards.clone()));
     let (report, mut frame): (Report, _) = ((own, engine.leads().then(verdicts)), PREFIX.to_vec());
     report.put(&mut frame);
+    common.founding.number().put(&mut frame);
     let links = || common.links.iter().map(|(_, link)| link);
     let sent = (frame, links().map(|link| link.connections()).sum());
     inner.ticks = (inner.ticks + 1) % REPORT_TICKS;
     if inner.ticks == 0 || sent != inner.sent {
+        // It changes with each write, so it must not make a report due.
+        let mut decided = Vec::new();
+        common.decided.put(&mut decided);
         for link in links().filter(|link| link.reads() >= Some(Version::SEVENTH)) {
-            link.push_urgent(&[&sent.0]);
+            link.push_urgent(&[&sent.0, &decided]);
         }
         inner.sent = sent;
     }

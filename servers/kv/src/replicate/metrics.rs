@@ -25,7 +25,7 @@ const SECONDS: &[f64] = &[
     10.0,
 ];
 
-/// What a node can be, as `raft_role` names it.
+/// What a node can be, as `raft_role` names it. A diverged node stops, so that series is always 0.
 const ROLES: [&str; 5] = [
     "follower",
     "pre-candidate",

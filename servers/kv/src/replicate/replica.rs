@@ -23,6 +23,7 @@ use crate::io::storage::{Done, Storage};
 use crate::io::transport::Links;
 use crate::io::transport::handshake::Hello;
 use crate::replicate::common::Common;
+use crate::replicate::founding::Founding;
 use crate::replicate::info::{Facts, RaftFacts};
 use crate::replicate::metrics::Metrics;
 use crate::state::answer::{Inquiry, Reply};
@@ -126,6 +127,9 @@ pub trait Replica: Debug {
     /// Why an operation of this version must not enter the log now, if so. Only this check admits a
     /// version newer than any in the log.
     fn objection(&mut self, version: Version) -> Option<String> {
+        if let Some(why) = Founding::obstacle(self) {
+            return Some(format!("CLUSTERDOWN {why}"));
+        }
         if version <= self.links().version() {
             return None;
         }

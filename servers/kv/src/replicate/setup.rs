@@ -1,6 +1,7 @@
 //! Sets up a node's data directory: bootstrapping a group, joining one, or reopening a node.
 
 mod admission;
+mod joining;
 
 use std::path::Path;
 
@@ -21,10 +22,12 @@ use crate::replicate::common::Common;
 use crate::replicate::engine::Engine;
 use crate::replicate::engine::format::Records;
 use crate::replicate::engine::machine::{MEMBERS_MAX, Machine};
+use crate::replicate::founding::Founding;
 use crate::replicate::paxos;
 use crate::replicate::replica::Replica;
 use crate::state::store::Store;
-use admission::{Denied, ask_admission, ask_group};
+use admission::{Denied, Group, ask_admission, ask_group};
+pub use joining::Joining;
 
 /// A window that is just large enough to write the first record.
 pub(crate) const SMALL_WINDOW_BYTES: usize = 64 * 1024;
@@ -35,11 +38,15 @@ pub(crate) const SMALL_WINDOW_BYTES: usize = 64 * 1024;
 /// One line that says why not; nothing was changed.
 pub fn init(directory: &Path, settings: &Settings, protocol: Protocol) -> anyhow::Result<()> {
     let made = NewDirectory::open(directory)?;
-    let founded = made.begin_bootstrap().and_then(|()| match protocol {
-        Protocol::Raft => found_by_raft(&made, settings),
-        Protocol::Paxos => paxos::setup::found(&made, settings, seed(), Snapshot::default()),
-    });
-    founded.inspect_err(|_| made.undo())
+    let found = || {
+        made.begin_bootstrap()?;
+        made.store(|folder| Founding::New.store(folder))?;
+        match protocol {
+            Protocol::Raft => found_by_raft(&made, settings),
+            Protocol::Paxos => paxos::setup::found(&made, settings, seed(), Snapshot::default()),
+        }
+    };
+    found().inspect_err(|_| made.undo())
 }
 
 fn found_by_raft(directory: &NewDirectory, settings: &Settings) -> anyhow::Result<()> {
@@ -65,14 +72,8 @@ pub async fn join(
 ) -> anyhow::Result<()> {
     let made = NewDirectory::open(directory)?;
     let undo = |_: &anyhow::Error| made.undo();
-    let group = ask_group(member, access).await;
-    let (group, protocol) = group.inspect_err(undo)?;
-    // The incarnation is durable before any peer learns of it.
-    let incarnation = match protocol {
-        Protocol::Raft => join_by_raft(&made, settings, group),
-        Protocol::Paxos => paxos::setup::join(&made, settings, group, seed()),
-    };
-    let incarnation = incarnation.inspect_err(undo)?;
+    let group = ask_group(member, access).await.inspect_err(undo)?;
+    let incarnation = create_newcomer(&made, settings, &group).inspect_err(undo)?;
     match ask_admission(member, settings, incarnation, access).await {
         Ok(()) => Ok(()),
         Err(Denied::Refused(text)) => {
@@ -85,6 +86,15 @@ pub async fn join(
             settings.id,
             directory.display()
         ),
+    }
+}
+
+/// Returns the node's incarnation, which is durable before any peer learns of it.
+fn create_newcomer(made: &NewDirectory, settings: &Settings, group: &Group) -> anyhow::Result<u32> {
+    made.store(|folder| group.phase.store(folder))?;
+    match group.protocol {
+        Protocol::Raft => join_by_raft(made, settings, group.id),
+        Protocol::Paxos => paxos::setup::join(made, settings, group.id, seed()),
     }
 }
 
@@ -180,6 +190,19 @@ impl Member {
     }
 }
 
+/// What the journal of a stopped node holds, with either protocol.
+#[derive(Debug)]
+pub(crate) struct Survivor {
+    pub(crate) group: GroupId,
+    pub(crate) own: raft_core::Identity,
+    /// `None` if the node is about to be removed.
+    pub(crate) standing: Option<String>,
+    /// The term and the index of its last entry.
+    pub(crate) last: (u64, u64),
+    pub(crate) commit: u64,
+    pub(crate) term: u64,
+}
+
 /// A node whose directory is locked, and whose journal is not read yet.
 #[derive(Debug)]
 pub struct Located {
@@ -255,10 +278,6 @@ impl Located {
 
     /// Reads the journal of a Raft node.
     pub(crate) fn replay_raft(&mut self, window_len: usize) -> anyhow::Result<(Memory, Index)> {
-        if self.kind != Kind::Raft {
-            let shown = self.directory.shown();
-            bail!("the node in {shown} is not of a group that agrees by Raft");
-        }
         let mut recovered = Recovered::new(vec![0; window_len])
             .with_context(|| format!("a window of {window_len} bytes"))?;
         // Only the last window has to fit, since a full record needs no earlier one.

@@ -37,6 +37,7 @@ use crate::io::storage::{Done, Storage};
 use crate::io::transport::Link;
 use crate::io::transport::handshake::Hello;
 use crate::replicate::blocking::Demands;
+use crate::replicate::founding::Founding;
 use crate::replicate::gate;
 use crate::replicate::health;
 use crate::replicate::info::Usage;
@@ -198,7 +199,7 @@ impl Node {
             false if self.look(|engine| engine.is_loading()) => {
                 Some("a snapshot is being loaded".into())
             }
-            false => self.look(|engine| engine.obstacle()),
+            false => self.look(|engine| engine.obstacle().or_else(|| Founding::obstacle(engine))),
         }
     }
 
@@ -264,8 +265,10 @@ impl Node {
         let mut is_heard = false;
         // A report of health does not show that its sender still leads or follows.
         for frame in peer::frames(frames) {
-            if health::hear(&**engine, peer, frame) {
-                continue;
+            match health::hear(&**engine, peer, frame) {
+                Ok(false) => {}
+                Ok(true) => continue,
+                Err(contradicted) => return self.fail(Err(contradicted)),
             }
             if !core::mem::replace(&mut is_heard, true) {
                 engine.links().find(peer).inspect(|link| link.hear());

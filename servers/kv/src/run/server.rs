@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use anyhow::{Context, bail};
+use node_io::peer::Stop;
 use node_io::peer::tokio::Listener;
 use node_io::tls::Tls;
 use quorum::NodeId;
@@ -29,7 +30,7 @@ use crate::io::settings::{Changes, Settings, Timing};
 use crate::io::storage::Done;
 use crate::io::transport::STRANGERS_MAX;
 use crate::replicate::engine::machine::MEMBERS_MAX;
-use crate::replicate::setup;
+use crate::replicate::setup::{self, Joining};
 use crate::run::node::network::Network;
 use crate::run::node::{Node, incoming};
 use crate::run::routing::Routing;
@@ -107,6 +108,12 @@ pub fn serve(options: &Options) -> anyhow::Result<()> {
 
 /// Runs a node and its ports until it is told to end and has answered who waits.
 async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
+    let mut end_of_stdin = pin!(end_of_stdin(options.exits_with_stdin));
+    tokio::select! {
+        biased;
+        joined = options.join_restored_group() => joined?,
+        () = &mut end_of_stdin => bail!("the standard input is closed"),
+    }
     let located = setup::locate(&options.directory, &options.changes)?;
     let settings = located.settings.clone();
     // Before the directory is changed, or migrated.
@@ -120,6 +127,9 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let ports = Ports::open(options, &settings, tls.as_ref()).await?;
     let identity = found.identity().clone();
     let network = Network::open(found.folder(), identity, &settings.peer(), security)?;
+    if let Some(stop @ Stop::Replaced { .. }) = network.peers().stop() {
+        return Err(network.conclude(stop, &settings));
+    }
     let (mut engine, reports) = found.start(options.window_len)?;
     for (peer, at) in &options.peers {
         engine.links().expect(NodeId::new(*peer), at.as_str());
@@ -129,7 +139,6 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     let clients = ports.serve(&node)?;
     // Not earlier: what takes long before may be ended like any program.
     let mut signals = Signals::new()?;
-    let exits_with_stdin = options.exits_with_stdin;
     let (stop_accepting, stopped_accepting) = oneshot::channel::<()>();
     // As a task it is woken by the others without a system call, unlike the runtime's main future.
     let turning = spawn_local(turn(
@@ -146,7 +155,7 @@ async fn run(options: &Options) -> anyhow::Result<(Rc<Node>, Signals)> {
     tokio::select! {
         ended = &mut turning => ended?,
         name = signals.next() => info!("{name}: ending"),
-        () = end_of_stdin(), if exits_with_stdin => info!("the standard input is closed: shutting down"),
+        () = end_of_stdin => info!("the standard input is closed: shutting down"),
         () = node.dismissed() => {
             warn!(
                 "this node was removed from its group: shutting down; to come back it has to join with an empty directory"
@@ -201,6 +210,15 @@ async fn turn(
 }
 
 impl Options {
+    async fn join_restored_group(&self) -> anyhow::Result<()> {
+        let Some(joining) = Joining::load(&self.directory)? else {
+            return Ok(());
+        };
+        self.check(&joining.settings)?;
+        let access = Access::of_node(&self.protection, self.password.clone())?;
+        joining.join(&self.directory, &access).await
+    }
+
     fn routing(&self) -> Rc<Routing> {
         let access = Access {
             password: self.password.clone(),
@@ -283,7 +301,10 @@ impl Ports {
 /// Waits for the end of standard input. A dedicated thread reads it, because a pending read would
 /// keep the runtime from shutting down. The line `clock N` sets this process's wall clock N
 /// milliseconds ahead, which is how `kv storm` injects clock jumps.
-async fn end_of_stdin() {
+async fn end_of_stdin(is_watched: bool) {
+    if !is_watched {
+        return core::future::pending().await;
+    }
     let (ended, end) = oneshot::channel();
     std::thread::spawn(move || {
         for line in std::io::stdin().lines().map_while(Result::ok) {

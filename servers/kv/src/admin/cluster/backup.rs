@@ -12,16 +12,14 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use hashring::Key;
 use hashring::interop::redis::SLOTS;
-use node_io::peer::Security;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 
 use super::slots::SlotSet;
 use super::status::Number;
 use super::{Cluster, Survey, list};
-use crate::admin::{backup, restore};
-use crate::base::protocol::Protocol;
-use crate::io::settings::Settings;
+use crate::admin::backup;
+use crate::admin::restore::{self, Target};
 use crate::state::archive::{self, Origin};
 
 const MANIFEST: &str = "manifest";
@@ -181,18 +179,12 @@ pub struct Source {
     pub name: String,
 }
 
-/// Creates the data directory of the first node of one shard of a new cluster.
+/// Creates the data directory of a node of one shard of a new cluster.
 ///
 /// # Errors
 /// The backup is incomplete or corrupt, the node has an address of a shard that still runs, or the
 /// directory cannot be created. Nothing was changed.
-pub async fn restore(
-    directory: &Path,
-    settings: &Settings,
-    security: Security,
-    protocol: Protocol,
-    source: &Source,
-) -> anyhow::Result<String> {
+pub async fn restore(target: &Target<'_>, source: &Source) -> anyhow::Result<String> {
     let (path, number) = (source.from.join(MANIFEST), source.shard);
     let manifest = fs::read_to_string(&path)
         .map_err(Into::into)
@@ -214,16 +206,15 @@ pub async fn restore(
         "{} is not the file that the manifest lists",
         path.display()
     );
-    restore::ensure_stopped(settings, security, origin.group, &store).await?;
     let cluster = cluster_id(&manifest, &source.name);
     store.reshard(cluster);
-    restore::bootstrap(directory, settings, protocol, origin.group, &mut store)?;
+    restore::bootstrap(target, &origin, &source.name, &mut store).await?;
     Ok(format!(
         "node {} bootstraps shard {number} of cluster {cluster:016x} with {} keys: run it with `kv serve --dir {}`. \
          It serves once `kv cluster add` has connected all of the shards {numbers}",
-        settings.id,
+        target.settings.id,
         store.len(),
-        directory.display()
+        target.directory.display()
     ))
 }
 

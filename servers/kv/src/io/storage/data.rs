@@ -11,7 +11,7 @@ use raft_core::{GroupId, Snapshot};
 use tracing::info;
 
 use super::index::{CUT_SIZE, Format, Index};
-use super::layout::{self, ADDRESSES, AMNESIA, Layout, SETTINGS};
+use super::layout::{self, ADDRESSES, AMNESIA, JOINING, Layout, SETTINGS};
 use super::released::{self, Released};
 use super::watched::Watched;
 use super::{Journal, Snapshots, history};
@@ -251,6 +251,14 @@ impl<D: Directory + Clone + Send + 'static> DataDirectory<D> {
         &self.shown
     }
 
+    /// The node's incarnation, unless the directory has yet to be migrated.
+    pub(crate) fn incarnation(&self) -> Option<u32> {
+        match &self.contents {
+            Contents::Current(journal) => u32::try_from(journal.identity().incarnation).ok(),
+            Contents::Released(_) => None,
+        }
+    }
+
     /// The node's settings.
     pub fn settings(&self) -> &[u8] {
         &self.settings
@@ -351,6 +359,15 @@ impl NewDirectory {
     /// # Errors
     /// It holds something else, is in use, or cannot be written.
     pub fn open(path: &Path) -> anyhow::Result<Self> {
+        let mut new = Self::open_for_joining(path)?;
+        // Otherwise the first start would carry out the request of an earlier `kv restore`.
+        let removed = layout::remove_all(&mut new.folder, |name| name == JOINING);
+        removed.with_context(|| new.failure())?;
+        Ok(new)
+    }
+
+    /// The same, but it keeps the file `joining`.
+    pub(crate) fn open_for_joining(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
         let check = |names: &[String]| match layout::guess(names) {
             Some(Layout::Empty | Layout::Unfinished) => Ok(()),
@@ -384,18 +401,19 @@ impl NewDirectory {
     /// # Errors
     /// The disk is full or failed.
     pub fn begin_bootstrap(&self) -> anyhow::Result<()> {
-        let begun = history::begin_bootstrap(&mut self.folder.clone());
-        begun.with_context(|| format!("cannot make {}", self.folder.path().display()))
+        self.store(history::begin_bootstrap)
     }
 
-    /// As [`begin_bootstrap`](Self::begin_bootstrap), but the members of `group` will not stop it.
-    ///
-    /// # Errors
-    /// The disk is full or failed.
-    pub fn begin_restore(&self, group: u64) -> anyhow::Result<()> {
-        let stored = history::store_predecessor(&mut self.folder.clone(), group);
-        stored.with_context(|| format!("cannot make {}", self.folder.path().display()))?;
-        self.begin_bootstrap()
+    /// Lets `store` write a small file of the new node.
+    pub(crate) fn store(
+        &self,
+        store: impl FnOnce(&mut dyn Directory) -> Result<(), Error>,
+    ) -> anyhow::Result<()> {
+        store(&mut self.folder.clone()).with_context(|| self.failure())
+    }
+
+    fn failure(&self) -> String {
+        format!("cannot make {}", self.folder.path().display())
     }
 
     /// Stores the node with the first record of its journal, atomically.
@@ -411,7 +429,7 @@ impl NewDirectory {
         let folder = self.folder.clone();
         let journal = layout::create(folder, Options::new(), (identity, settings), record);
         let closed = journal.and_then(|mut journal| Ok(journal.close()?));
-        closed.with_context(|| format!("cannot make {}", self.folder.path().display()))
+        closed.with_context(|| self.failure())
     }
 
     /// Leaves the directory as it was before, as far as possible: the caller reports another error.

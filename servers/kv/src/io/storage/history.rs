@@ -2,10 +2,11 @@
 //!
 //! `node-io` keeps a node's [`History`] in the file `peers`. Earlier releases had the same lines,
 //! without a checksum, in `lives`. The flag file `bootstrap` says that the node has to give the
-//! members of an earlier group time to reach it before it serves clients. The file `restored` names
-//! the group whose backup the node began with, in hexadecimal.
+//! members of an earlier group time to reach it before it serves clients. The file `lineage` names
+//! the group that a restore or a recovery has replaced. Commit 639d299d has only that group's id, in
+//! hexadecimal, in `restored`.
 
-use node_io::peer::History;
+use node_io::peer::{History, Lineage, Predecessor};
 use node_io::{ClusterId, Directory, Error, file};
 
 use super::layout::{raise, remove_all};
@@ -14,6 +15,9 @@ const PEERS: &str = "peers";
 const LIVES: &str = "lives";
 const BOOTSTRAP: &str = "bootstrap";
 const RESTORED: &str = "restored";
+pub(super) const LINEAGE: &str = "lineage";
+/// The phase of a new group.
+pub(crate) const FOUNDING: &str = "founding";
 
 /// What kind of start this is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -67,12 +71,31 @@ pub fn end_bootstrap(directory: &mut dyn Directory) -> Result<(), Error> {
     remove_all(directory, |name| name == BOOTSTRAP)
 }
 
-/// Records the group that a backup came from, whose survivors must not stop the node.
-pub(super) fn store_predecessor(directory: &mut dyn Directory, group: u64) -> Result<(), Error> {
-    file::store(directory, RESTORED, format!("{group:016x}\n").as_bytes())
+/// The group that a restore or a recovery replaces.
+#[derive(Clone, Debug)]
+pub struct Succession {
+    /// That group, and its members' peer addresses.
+    pub predecessor: Predecessor,
+    /// Whether its members are also stopped from new addresses.
+    pub is_explicit: bool,
 }
 
-/// The group whose backup the node began with, if it did.
+impl Succession {
+    /// Stores the lineage of the new group. That comes before the group's first record.
+    ///
+    /// # Errors
+    /// The disk is full or failed.
+    pub fn store(&self, directory: &mut dyn Directory, group: u64) -> Result<(), Error> {
+        let predecessor = Some(self.predecessor.clone());
+        let mut lineage = Lineage::new(ClusterId::new(group), None, predecessor);
+        if self.is_explicit {
+            lineage.replace_explicitly();
+        }
+        lineage.store(directory)
+    }
+}
+
+/// The group whose backup the node began with, if commit 639d299d has restored it.
 ///
 /// # Errors
 /// The file is damaged, or the disk has failed.
@@ -87,10 +110,10 @@ pub fn predecessor(directory: &mut dyn Directory) -> Result<Option<ClusterId>, E
 
 /// Whether a file is one of these, which a node of a new group must not inherit.
 pub(super) fn is_own(name: &str) -> bool {
-    [PEERS, LIVES, BOOTSTRAP, RESTORED].contains(&stem(name))
+    [PEERS, LIVES, BOOTSTRAP, RESTORED, FOUNDING].contains(&stem(name))
 }
 
-fn stem(name: &str) -> &str {
+pub(super) fn stem(name: &str) -> &str {
     name.strip_suffix(".tmp").unwrap_or(name)
 }
 
@@ -133,8 +156,7 @@ mod tests {
     fn the_file_restored_keeps_its_format() {
         let specimen = include_bytes!("../../../tests/specimens/restored-1");
         let mut disk = SimulatedDirectory::new();
-        store_predecessor(&mut disk, 0x0123_4567_89ab_cdef).unwrap();
-        assert_eq!(file::read(&mut disk, RESTORED).unwrap().unwrap(), specimen);
+        file::replace(&mut disk, RESTORED, specimen).unwrap();
         let group = predecessor(&mut disk).unwrap();
         assert_eq!(group, Some(ClusterId::new(0x0123_4567_89ab_cdef)));
     }

@@ -1,7 +1,7 @@
 //! The journal of a running node: each write of the engine is one batch, with one sync.
 
 use node_io::journal::{BLOCK_BYTES, Batch, Options, Position};
-use node_io::{Directory, Error, Folder, Identity};
+use node_io::{Directory, Error, Folder, Identity, file};
 use prometheus::Histogram;
 use tracing::{error, info, warn};
 
@@ -139,15 +139,22 @@ impl<D: Directory> Journal<D> {
     }
 
     /// Makes the node a member of another group, with this as its only record. After a crash the
-    /// directory holds the old member or the new one.
+    /// directory holds the old member or the new one. `settings` may name the new group.
     ///
     /// # Errors
     /// The disk is full or failed.
-    pub fn begin_group(&mut self, identity: Identity, record: &[u8]) -> Result<(), Failure> {
+    pub fn begin_group(
+        &mut self,
+        identity: Identity,
+        settings: &[u8],
+        record: &[u8],
+    ) -> Result<(), Failure> {
         self.store_identity(Identity {
             cluster: None,
             ..self.identity.clone()
         })?;
+        // Before the record, so that no node of the old group ever believes that it is alone.
+        file::store(self.journal.directory(), layout::SETTINGS, settings)?;
         self.replace(record)?;
         self.store_identity(identity)?;
         // The new group has no acknowledgement that the node could have forgotten, and no peers yet.

@@ -12,6 +12,7 @@ use anyhow::{Context, bail};
 use node_io::journal::{Batch, Options};
 use node_io::{Directory, Error, Identity, Journal, file};
 
+use super::history::{self, LINEAGE};
 use super::journal::STREAM;
 use super::released::{self, Released};
 
@@ -20,7 +21,9 @@ pub(super) const SETTINGS: &str = "settings";
 pub(super) const ADDRESSES: &str = "addresses";
 pub(super) const CREATING: &str = "creating";
 /// Says why the node must not run as this member again.
-pub(super) const AMNESIA: &str = "amnesia";
+pub(crate) const AMNESIA: &str = "amnesia";
+/// What a node needs to join its restored group at its first start.
+pub(crate) const JOINING: &str = "joining";
 const MIGRATING: &str = "migrating";
 const IDENTITY: &str = "identity";
 const NOTE_DRAFT: &str = "kv.redb.tmp";
@@ -50,7 +53,8 @@ pub(super) enum Layout {
 pub(super) fn guess(names: &[String]) -> Option<Layout> {
     let has = |name: &str| names.iter().any(|it| it == name);
     // The root of a new ext4 volume has `lost+found`.
-    let is_harmless = |name: &String| name == "lock" || name == "lost+found";
+    let is_harmless =
+        |name: &String| ["lock", "lost+found", JOINING].contains(&history::stem(name));
     if has(released::FILE) {
         None
     } else if has(CREATING) {
@@ -133,7 +137,8 @@ pub(super) fn undo_creation(directory: &mut dyn Directory) -> Result<(), Error> 
 
 fn remove_node(directory: &mut dyn Directory) -> Result<(), Error> {
     remove_all(directory, |name| {
-        is_rebuilt(name) || super::snapshots::is_own(name) || super::history::is_own(name)
+        let is_lineage = history::stem(name) == LINEAGE;
+        is_lineage || is_rebuilt(name) || super::snapshots::is_own(name) || history::is_own(name)
     })
 }
 

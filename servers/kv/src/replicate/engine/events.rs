@@ -5,10 +5,11 @@ use tracing::{debug, error, info, warn};
 
 use super::Engine;
 use super::leadership::{candidates, successor};
+use crate::replicate::amnesia;
 
 impl Engine {
     /// Logs what has happened, and does what follows from it.
-    pub(super) fn follow_events(&mut self) {
+    pub(super) fn follow_events(&mut self) -> anyhow::Result<()> {
         while let Some(event) = self.raft.poll_event() {
             match event {
                 Event::RoleChanged { role, term } => {
@@ -22,7 +23,6 @@ impl Engine {
                 }
                 Event::LeaderChanged { leader, term } => match leader {
                     Some(leader) => {
-                        self.is_diverged = false;
                         info!("node {leader} leads in term {term}");
                         self.common.metrics.leader_changes.inc();
                     }
@@ -47,16 +47,11 @@ impl Engine {
                     count,
                 } => {
                     self.common.metrics.dropped.inc_by(u64::from(count));
-                    let is_contradiction = reason == DropReason::ConflictBelowCommit;
-                    self.is_diverged |= is_contradiction;
-                    let text = match is_contradiction {
-                        true => format!(
-                            "node {from} is leader but lacks committed entries: a node's data \
-                             directory was reverted, and the others have lost the entries \
-                             that only this node has"
-                        ),
-                        false => format!("drops messages of node {from}: {reason:?}"),
-                    };
+                    if reason == DropReason::ConflictBelowCommit {
+                        let own = self.raft.identity().node;
+                        return Err(amnesia::stop_contradicted(&self.common.storage, own, from));
+                    }
+                    let text = format!("drops messages of node {from}: {reason:?}");
                     self.complaints.report(std::time::Instant::now(), &text);
                 }
                 Event::NoRoomToCampaign => info!("the election waits for room in the log window"),
@@ -80,6 +75,7 @@ impl Engine {
                 Event::Faulted(fault) => error!("{fault}"),
             }
         }
+        Ok(())
     }
 
     /// A removed leader steps down once its removal commits, and hears no more from the others.

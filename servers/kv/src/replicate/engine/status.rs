@@ -14,10 +14,10 @@ use crate::base::outbox::{Asker, Outbox};
 use crate::base::protocol::Protocol;
 use crate::base::version::Version;
 use crate::io::slots::{Node, Topology};
+use crate::replicate::common::Common;
 use crate::replicate::info::{PeerFacts, RaftFacts};
 use crate::replicate::replica::Replica as _;
 use crate::state::command::Raft;
-use crate::state::store::Store;
 use resp::Protocol as Spelling;
 use resp::encode::Encoder;
 
@@ -54,10 +54,7 @@ impl Engine {
             protocol: Protocol::Raft,
             group: self.raft.group().value(),
             id: self.common.settings.id,
-            role: match self.is_diverged {
-                true => "diverged",
-                false => role(self.raft.role()),
-            },
+            role: role(self.raft.role()),
             term: u64::from(self.raft.term().value()),
             leader: self.raft.leader().map(NodeId::value),
             commit: self.raft.commit().value(),
@@ -93,9 +90,6 @@ impl Engine {
 
     /// Why no clients should be sent to this node now, if so.
     pub fn obstacle(&self) -> Option<String> {
-        if self.is_diverged {
-            return Some("the leader's log contradicts this node's committed entries".into());
-        }
         let own = self.raft.identity().node;
         let leader = self.raft.leader();
         let heard = self.heard.filter(|(from, _)| Some(*from) == leader);
@@ -187,7 +181,7 @@ impl Engine {
             let identity = seat.identity;
             (identity, format!("{:?}", seat.standing))
         });
-        tell_status(&self.raft_facts(), members, &self.common.store, encoder);
+        tell_status(&self.raft_facts(), members, &self.common, encoder);
     }
 }
 
@@ -195,7 +189,7 @@ impl Engine {
 pub(crate) fn tell_status(
     facts: &RaftFacts,
     members: impl Iterator<Item = (Identity, String)>,
-    store: &Store,
+    common: &Common,
     encoder: &mut Encoder<'_>,
 ) {
     let leader = facts
@@ -218,6 +212,7 @@ pub(crate) fn tell_status(
         ("snapshot-bytes", facts.snapshot_len.to_string()),
         ("version", facts.version.to_string()),
         ("reads", Version::LATEST.to_string()),
+        ("founding", common.founding.to_string()),
     ];
     encoder.map(fields.len() + 1);
     for (name, value) in fields {
@@ -228,7 +223,7 @@ pub(crate) fn tell_status(
     encoder.array(facts.members);
     for (identity, standing) in members {
         let (id, life) = (identity.node.value(), identity.incarnation);
-        let address = store.address(id);
+        let address = common.store.address(id);
         let (peer, client) = address.map_or(("?", "?"), |known| (&known.peer, &known.client));
         let mut text = format!("{id} {standing} incarnation {life} peer {peer} client {client}");
         if let Some(peer) = facts.peers.iter().find(|peer| peer.id == id) {
@@ -282,7 +277,6 @@ fn role(role: Role) -> &'static str {
 mod tests {
     use super::*;
     use crate::io::settings::{Changes, Settings, Timing};
-    use crate::replicate::common::Common;
     use crate::replicate::engine::machine::Machine;
     use crate::replicate::setup;
     use raft_core::{

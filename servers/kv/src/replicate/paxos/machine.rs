@@ -5,8 +5,8 @@ use std::thread;
 
 use anyhow::{Context, anyhow};
 use clocks::{Duration, Instant};
-use paxos_core::Epoch;
 use paxos_core::multi::{Multi, Recovered, Slot};
+use paxos_core::{Ballot, Epoch};
 use quorum::NodeId;
 use raft_core::LogIndex;
 
@@ -102,7 +102,11 @@ pub(super) fn place(slot: Slot, number: u64) -> LogIndex {
 
 /// A number for people that grows with each leader: the epoch, then six digits of the round in it.
 pub(super) fn term(seats: &Seats, machine: &Machine) -> u64 {
+    term_at(seats, machine.ballot())
+}
+
+pub(super) fn term_at(seats: &Seats, ballot: Option<Ballot>) -> u64 {
     const ROUNDS: u64 = 1_000_000;
-    let round = machine.ballot().map_or(0, |ballot| ballot.round());
+    let round = ballot.map_or(0, |ballot| ballot.round());
     u64::from(seats.epoch()) * ROUNDS + round.min(ROUNDS - 1)
 }

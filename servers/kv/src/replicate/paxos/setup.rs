@@ -5,16 +5,19 @@
 
 use anyhow::{Context, anyhow};
 use clocks::Instant;
-use paxos_core::multi::Slot;
+use paxos_core::Ballot;
+use paxos_core::multi::{Entry, Slot};
 use quorum::NodeId;
 use raft_core::{GroupId, Identity, Incarnation, Snapshot};
 
+use super::batch::Batch;
 use super::format::Records;
 use super::machine::{self, Machine, Memory, with_room};
 use super::state::{Seats, State};
 use crate::base::version::Version;
 use crate::io::settings::{Kind, Settings, Timing};
-use crate::io::storage::{self, DataDirectory, Format, NewDirectory, Opened};
+use crate::io::storage::{self, DataDirectory, Format, Index, NewDirectory, Opened};
+use crate::replicate::setup::Survivor;
 use crate::state::operation::version_of;
 use crate::state::store::Store;
 
@@ -36,6 +39,45 @@ impl Member {
     /// Its group.
     pub fn group(&self) -> GroupId {
         self.group
+    }
+
+    /// What the node holds, in the terms of a Raft survivor. Its last term is its highest ballot.
+    pub(crate) fn survivor(&self) -> Survivor {
+        let seat = self.state.seats.find(self.own.node);
+        let highest = self.votes().map(|(ballot, _)| ballot).max();
+        // After a change of members the node may have no vote in its epoch yet.
+        let term = |ballot: Option<Ballot>| machine::term_at(&self.state.seats, ballot);
+        Survivor {
+            group: self.group,
+            own: self.own,
+            standing: seat.map(|seat| format!("{:?}", seat.standing)),
+            last: (term(highest), self.machine.window().end.number()),
+            commit: self.machine.chosen().number(),
+            term: term(self.machine.ballot()),
+        }
+    }
+
+    fn votes(&self) -> impl Iterator<Item = (Ballot, &Entry<Batch>)> {
+        let window = self.machine.window();
+        let slots = (window.start.number()..window.end.number()).map(Slot::new);
+        slots.filter_map(|slot| self.machine.vote(slot))
+    }
+
+    /// The operations of all its votes behind the stored map, whether they are decided or not.
+    pub(crate) fn operations(&self) -> impl Iterator<Item = &[u8]> {
+        let batches = self.votes().filter_map(|(_, entry)| match entry {
+            Entry::Command(batch) => batch.read(),
+            Entry::Noop | Entry::Stop(_) => None,
+        });
+        batches.flat_map(|(_, operations)| operations)
+    }
+
+    /// The first record of a group in which this node is alone, and which begins with `snapshot`.
+    pub(crate) fn record_of_founder(&self, snapshot: Snapshot) -> Vec<u8> {
+        let seats = Seats::of_founder(self.own.node, self.own.incarnation.value());
+        let mut record = Vec::new();
+        State { seats, snapshot }.encode(&mut record);
+        record
     }
 }
 
@@ -97,22 +139,34 @@ fn create(
 /// # Errors
 /// One line that says what is wrong: in use, damaged.
 pub fn find(
-    directory: DataDirectory,
-    settings: &Settings,
-    group: u64,
-    life: u32,
-    timing: Timing,
-) -> anyhow::Result<(Member, (Opened, Store))> {
-    with_room(|| read(directory, settings, group, life, timing))?
-}
-
-fn read(
     mut directory: DataDirectory,
     settings: &Settings,
     group: u64,
     life: u32,
     timing: Timing,
 ) -> anyhow::Result<(Member, (Opened, Store))> {
+    let (member, index, base) = replay(&mut directory, settings, (group, life), timing)?;
+    let identity = storage::identity(member.group, member.own);
+    Ok((member, directory.rebuild(index, base, identity)?))
+}
+
+/// Reads the journal, and also returns the map's position. It changes no file.
+pub(crate) fn replay(
+    directory: &mut DataDirectory,
+    settings: &Settings,
+    (group, life): (u64, u32),
+    timing: Timing,
+) -> anyhow::Result<(Member, Index, Snapshot)> {
+    with_room(|| read(directory, settings, group, life, timing))?
+}
+
+fn read(
+    directory: &mut DataDirectory,
+    settings: &Settings,
+    group: u64,
+    life: u32,
+    timing: Timing,
+) -> anyhow::Result<(Member, Index, Snapshot)> {
     let mut memory = Memory::blank();
     let mut state = State::default();
     let mut version = Version::FIRST;
@@ -145,7 +199,6 @@ fn read(
         timing,
     )
     .with_context(|| format!("the journal in {} cannot be used", directory.shown()))?;
-    let stored = directory.rebuild(index, base, storage::identity(GroupId::new(group), own))?;
     let member = Member {
         own,
         group: GroupId::new(group),
@@ -155,7 +208,7 @@ fn read(
         version,
         timing,
     };
-    Ok((member, stored))
+    Ok((member, index, base))
 }
 
 /// That of the latest operation in a record of the machine. The node may be asked for all of them before it has applied any.

@@ -150,7 +150,7 @@ impl Engine {
                 });
                 return outbox.reply(|out| {
                     let mut encoder = Encoder::new(out, protocol);
-                    tell_status(&self.part(), members, &self.common.store, &mut encoder);
+                    tell_status(&self.part(), members, &self.common, &mut encoder);
                 });
             }
             Raft::Backup(question) => {

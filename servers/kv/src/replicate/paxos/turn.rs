@@ -102,6 +102,7 @@ impl Engine {
             let (ballot, operations) = batch
                 .read()
                 .with_context(|| format!("cannot read slot {}", slot.number()))?;
+            self.common.decided.push(slot.number(), ballot);
             let term = match Some(ballot.member()) == me {
                 true => super::term_of(ballot),
                 false => Term::new(0),

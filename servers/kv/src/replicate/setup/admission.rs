@@ -13,6 +13,7 @@ use crate::base::endpoint::Endpoint;
 use crate::base::protocol::Protocol;
 use crate::io::access::Access;
 use crate::io::settings::Settings;
+use crate::replicate::founding::Founding;
 use resp::reply::Reply;
 
 /// How long a new node keeps trying to join.
@@ -55,11 +56,14 @@ impl Said {
     }
 }
 
-/// Asks a member for the name of its group, and by what that agrees.
-pub(super) async fn ask_group(
-    member: &Endpoint,
-    access: &Access,
-) -> anyhow::Result<(GroupId, Protocol)> {
+/// What a new node has to know of its group.
+pub(super) struct Group {
+    pub(super) id: GroupId,
+    pub(super) protocol: Protocol,
+    pub(super) phase: Founding,
+}
+
+pub(super) async fn ask_group(member: &Endpoint, access: &Access) -> anyhow::Result<Group> {
     let end = Clock::now() + JOIN_TIMEOUT;
     let mut is_told = false;
     let mut connection = loop {
@@ -85,8 +89,9 @@ pub(super) async fn ask_group(
                 }
             };
             let protocol = find(b"protocol").map_or(Some(Protocol::Raft), |it| Protocol::find(&it));
+            let phase = find(b"founding").and_then(|text| text.parse().ok());
             match (find(b"group"), protocol) {
-                (Some(group), Some(protocol)) => Ok((group, protocol)),
+                (Some(group), Some(protocol)) => Ok((group, protocol, phase.unwrap_or_default())),
                 (Some(_), None) => Err("it uses an unknown consensus protocol".to_owned()),
                 (None, _) => Err("it names no group".to_owned()),
             }
@@ -95,11 +100,15 @@ pub(super) async fn ask_group(
         _ => Err("it is not a kv node".to_owned()),
     };
     let answer = connection.call(&[b"RAFT.STATUS"], group).await?;
-    let (text, protocol) =
+    let (text, protocol, phase) =
         answer.map_err(|text| anyhow!("{member} does not tell its group: {text}"))?;
     let number = u64::from_str_radix(&text, 16);
     let number = number.with_context(|| format!("{member} does not tell its group"))?;
-    Ok((GroupId::new(number), protocol))
+    Ok(Group {
+        id: GroupId::new(number),
+        protocol,
+        phase,
+    })
 }
 
 /// Whether nobody listens there, or not yet: a member may have been started just now.

@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use super::Node;
 use crate::base::outbox::Outbox;
+use crate::replicate::founding;
 use crate::replicate::replica::Replica;
 use crate::state::answer::Reply;
 use crate::state::command::Write;
@@ -24,11 +25,14 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const ENTRIES_MAX: usize = 256;
 
 impl Node {
-    /// Lets keys expire, and postponed requests be tried again, as long as the node runs.
+    /// Lets keys expire, and does the other periodic work, as long as the node runs.
     pub async fn keep_time(self: Rc<Self>) {
         let mut outbox = Rc::<Outbox>::default();
         loop {
             sleep(INTERVAL).await;
+            // A probe for a second successor has no connection that could report the stop.
+            self.check_stop();
+            self.advance_founding().await;
             self.wake_postponed();
             if self.look(|engine| engine.store().shard().is_some()) {
                 // Requests wait for a move only for a time.
@@ -46,6 +50,15 @@ impl Node {
                     engine.write(&nothing, Reply::Outcome, &outbox, Protocol::Resp2);
                 }
             });
+        }
+    }
+
+    async fn advance_founding(&self) {
+        if self.look(founding::is_over) {
+            return;
+        }
+        if let Some(phase) = self.with_engine(founding::tick) {
+            self.network.store_phase(phase).await;
         }
     }
 }

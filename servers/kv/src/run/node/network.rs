@@ -13,6 +13,7 @@ use crate::io::settings::Settings;
 use crate::io::storage::history::{self, Start};
 use crate::io::transport::FRAME_BYTES_MAX;
 use crate::io::transport::released::Released;
+use crate::replicate::founding::Founding;
 
 /// The wait of a new group is counted in steps, so that a stalled process does not sleep through it.
 const STEPS_PER_REDIAL: u32 = 10;
@@ -91,8 +92,15 @@ impl Network {
         }
     }
 
+    pub(super) async fn store_phase(&self, phase: Founding) {
+        let mut folder = self.folder.clone();
+        if let Ok(Err(error)) = spawn_blocking(move || phase.store(&mut folder)).await {
+            warn!("the next start will learn the group's phase from its peers: {error}");
+        }
+    }
+
     /// The error with which a node ends that a peer has stopped. It names the commands of the cure.
-    pub(super) fn conclude(&self, stop: Stop, settings: &Settings) -> anyhow::Error {
+    pub(crate) fn conclude(&self, stop: Stop, settings: &Settings) -> anyhow::Error {
         let (id, directory) = (settings.id, self.folder.path().display());
         let mut addresses = format!(
             "--listen {} --peer-listen {}",
@@ -106,7 +114,7 @@ impl Network {
         }
         let join = |id: &str| {
             format!(
-                "empty {directory}, run `kv join --dir {directory} --id {id} {addresses} --member \
+                "move {directory} aside, run `kv join --dir {directory} --id {id} {addresses} --member \
                  HOST:PORT` with this node's options for security, and start it again"
             )
         };
@@ -130,6 +138,12 @@ impl Network {
                      that cluster first"
                 )
             }
+            Stop::Replaced { .. } => anyhow!(
+                "{stop}. To get its writes out, run `kv recover` on a copy, and serve that with \
+                 another --listen and --peer-listen. To join, {}. To resume, run `kv resume --dir \
+                 {directory}`",
+                join(&id.to_string())
+            ),
             _ => anyhow!("{stop}. To do so, {rejoin}"),
         }
     }

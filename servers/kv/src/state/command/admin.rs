@@ -250,6 +250,10 @@ pub(super) fn raft_status(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Raft(Raft::Status))
 }
 
+pub(super) fn raft_upgrade(_: Words<'_>) -> Parsed<'_> {
+    Ok(Command::Write(super::Write::RaiseBounds))
+}
+
 #[cfg(feature = "trial")]
 pub(super) fn raft_trial(_: Words<'_>) -> Parsed<'_> {
     Ok(Command::Write(super::Write::Trial))

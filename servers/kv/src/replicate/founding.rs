@@ -1,0 +1,161 @@
+//! The first phases of a group that `kv init` or `kv restore` has created.
+//!
+//! A restored group with a list of members takes no write until all of them vote. A new group has
+//! no release to go back to, so it then raises its log to the latest version, while all members are
+//! connected to say that they read it. It waits for its third member, so that older nodes can still
+//! join a smaller one, and because a smaller one needs all its members for every write anyway.
+//!
+//! Each node keeps its phase in the file `founding`. A node that joins copies it from `RAFT.STATUS`,
+//! and a node that has missed the end of a phase learns that from the [health](super::health) reports.
+
+use core::fmt;
+use core::str::FromStr;
+
+use node_io::{Directory, Error, file};
+
+use super::long;
+use super::replica::Replica;
+use crate::base::version::Version;
+use crate::io::storage::history::FOUNDING;
+
+const MEMBERS_MIN: usize = 3;
+
+/// A phase. A node only moves on to later ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Founding {
+    /// The listed members have not all joined.
+    Restoring {
+        /// Identifies the backup.
+        backup: u64,
+        /// Their ids, in ascending order.
+        members: Vec<u64>,
+    },
+    /// The version is not raised yet.
+    New,
+    /// Also the phase of each group that an earlier release has created.
+    #[default]
+    Over,
+}
+
+impl Founding {
+    pub(super) const fn number(&self) -> u8 {
+        match self {
+            Self::Restoring { .. } => 0,
+            Self::New => 1,
+            Self::Over => 2,
+        }
+    }
+
+    pub(super) fn load(directory: &mut dyn Directory) -> Result<Self, Error> {
+        let Some(bytes) = file::load(directory, FOUNDING)? else {
+            return Ok(Self::Over);
+        };
+        let phase = String::from_utf8_lossy(&bytes).parse();
+        phase.map_err(|()| Error::damaged(FOUNDING, 0, "it names no phase"))
+    }
+
+    pub(crate) fn store(&self, directory: &mut dyn Directory) -> Result<(), Error> {
+        file::store(directory, FOUNDING, self.to_string().as_bytes())
+    }
+
+    /// Why the group takes no write yet, if so.
+    pub(crate) fn obstacle(engine: &(impl Replica + ?Sized)) -> Option<String> {
+        let Self::Restoring { members, .. } = &engine.common().founding else {
+            return None;
+        };
+        let facts = engine.raft_facts();
+        let votes = |id: u64| {
+            let is_peer = facts
+                .peers
+                .iter()
+                .any(|peer| peer.id == id && peer.is_voter);
+            is_peer || (id == facts.id && facts.is_voter)
+        };
+        let missing = members.iter().filter(|id| !votes(**id));
+        let missing: Vec<String> = missing.map(u64::to_string).collect();
+        (!missing.is_empty()).then(|| {
+            let missing = missing.join(", ");
+            format!("the restored group waits for these nodes to join: {missing}")
+        })
+    }
+}
+
+pub(crate) fn is_over(engine: &dyn Replica) -> bool {
+    engine.common().founding == Founding::Over
+}
+
+/// Advances the phase, and returns the new one, which is to be stored. Called ten times a second.
+pub(crate) fn tick(engine: &mut dyn Replica) -> Option<Founding> {
+    let common = engine.common();
+    let furthest = common.health.furthest_phase();
+    let next = match common.founding {
+        Founding::Restoring { .. } => {
+            let is_complete = Founding::obstacle(engine).is_none();
+            (is_complete || furthest >= Founding::New.number()).then_some(Founding::New)?
+        }
+        Founding::New => {
+            let is_raised = engine.store().version() >= Version::SEVENTH;
+            // With an older member the group is in an upgrade, and the operator chooses its end.
+            let is_mixed = engine.readable() < Version::SEVENTH;
+            if !(is_raised || is_mixed || furthest >= Founding::Over.number()) {
+                if engine.members().len() >= MEMBERS_MIN {
+                    long::must_raise_bounds(engine);
+                }
+                return None;
+            }
+            Founding::Over
+        }
+        Founding::Over => return None,
+    };
+    engine.common_mut().founding = next.clone();
+    Some(next)
+}
+
+impl fmt::Display for Founding {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Restoring { backup, members } => {
+                let members: Vec<String> = members.iter().map(u64::to_string).collect();
+                write!(formatter, "restoring {backup:016x} {}", members.join(","))
+            }
+            Self::New => formatter.write_str("new"),
+            Self::Over => formatter.write_str("over"),
+        }
+    }
+}
+
+impl FromStr for Founding {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        match text.split(' ').collect::<Vec<_>>()[..] {
+            ["restoring", backup, members] => {
+                let members: Result<_, _> = members.split(',').map(str::parse).collect();
+                Ok(Self::Restoring {
+                    backup: u64::from_str_radix(backup, 16).map_err(drop)?,
+                    members: members.map_err(drop)?,
+                })
+            }
+            ["new"] => Ok(Self::New),
+            ["over"] => Ok(Self::Over),
+            _ => Err(()),
+        }
+    }
+}
+
+#[test]
+fn each_phase_keeps_its_text() {
+    let restoring = Founding::Restoring {
+        backup: 0xab,
+        members: vec![1, 2, 30],
+    };
+    for (phase, text) in [
+        (restoring, "restoring 00000000000000ab 1,2,30"),
+        (Founding::New, "new"),
+        (Founding::Over, "over"),
+    ] {
+        assert_eq!(phase.to_string(), text);
+        assert_eq!(text.parse(), Ok(phase));
+    }
+    assert!("restoring ab".parse::<Founding>().is_err());
+}

@@ -1,0 +1,137 @@
+//! A node of a restored group that joins at its first start.
+//!
+//! With a list of members, `kv restore` runs on every machine before any node serves. The member with
+//! the lowest id founds the group. Each other one stores only the file `joining`, and gets the map
+//! from the founder, so the group has one history by construction.
+//!
+//! ```text
+//! the phase that the founder must report | the founder's client address | the node's settings
+//! ```
+
+use core::time::Duration;
+use std::path::Path;
+
+use anyhow::{Context, bail};
+use node_io::{Directory, Folder, file};
+use tokio::time::sleep;
+use tracing::info;
+
+use super::admission::{Denied, ask_admission, ask_group};
+use super::{create_newcomer, locate};
+use crate::base::endpoint::Endpoint;
+use crate::io::access::Access;
+use crate::io::settings::{Changes, Kind, Settings};
+use crate::io::storage::{JOINING, NewDirectory};
+use crate::replicate::founding::Founding;
+
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// The contents of the file `joining`, which stays until the group has added the node.
+#[derive(Debug, PartialEq)]
+pub struct Joining {
+    /// The backup and the list of members.
+    pub phase: Founding,
+    /// Where the founder serves clients.
+    pub founder: Endpoint,
+    /// The node's id and addresses.
+    pub settings: Settings,
+}
+
+impl Joining {
+    /// Stores it in a new data directory.
+    ///
+    /// # Errors
+    /// The directory is not empty, or cannot be written.
+    pub fn store(&self, directory: &Path) -> anyhow::Result<()> {
+        let made = NewDirectory::open(directory)?;
+        let stored = made.store(|folder| file::store(folder, JOINING, &self.encode()));
+        stored.inspect_err(|_| made.undo())
+    }
+
+    /// Reads it, if the directory has one.
+    ///
+    /// # Errors
+    /// The file is damaged.
+    pub fn load(directory: &Path) -> anyhow::Result<Option<Self>> {
+        if !directory.join(JOINING).exists() {
+            return Ok(None);
+        }
+        let bytes = file::load(&mut Folder::unlocked(directory), JOINING);
+        let joining = bytes.ok().flatten().and_then(|bytes| Self::decode(&bytes));
+        let shown = directory.display();
+        let damaged =
+            || format!("the file `{JOINING}` in {shown} is damaged: run `kv restore` again");
+        joining.map(Some).with_context(damaged)
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let head = format!("{}\n{}\n", self.phase, self.founder);
+        [head.into_bytes(), self.settings.encode(Kind::Raft)].concat()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut lines = str::from_utf8(bytes).ok()?.splitn(3, '\n');
+        Some(Self {
+            phase: lines.next()?.parse().ok()?,
+            founder: lines.next()?.parse().ok()?,
+            settings: Settings::decode(lines.next()?.as_bytes())?.0,
+        })
+    }
+
+    /// Waits for the founder, creates the node, and has it added. It goes on after an interruption.
+    ///
+    /// # Errors
+    /// The founder has another backup or list, or refuses the node.
+    pub async fn join(&self, directory: &Path, access: &Access) -> anyhow::Result<()> {
+        let founder = &self.founder;
+        let found = locate(directory, &Changes::default());
+        let incarnation = match found.ok().and_then(|node| node.directory.incarnation()) {
+            Some(incarnation) => incarnation,
+            None => self.create(directory, access).await?,
+        };
+        match ask_admission(founder, &self.settings, incarnation, access).await {
+            Ok(()) => {}
+            Err(Denied::Refused(text) | Denied::Unknown(text)) => {
+                bail!("the group at {founder} has not added this node: {text}; start it again")
+            }
+        }
+        let mut folder = Folder::open(directory)?;
+        folder.remove(JOINING)?;
+        Ok(folder.sync_names()?)
+    }
+
+    async fn create(&self, directory: &Path, access: &Access) -> anyhow::Result<u32> {
+        let (made, founder) = (NewDirectory::open_for_joining(directory)?, &self.founder);
+        let group = loop {
+            match ask_group(founder, access).await {
+                Ok(group) => break group,
+                Err(error) => info!("waiting for the first listed member: {error:#}"),
+            }
+            sleep(RETRY_DELAY).await;
+        };
+        match &group.phase {
+            phase if *phase == self.phase => create_newcomer(&made, &self.settings, &group),
+            Founding::Restoring { .. } => bail!(
+                "the node at {founder} has another backup or another list of members ({}, and not \
+                 {}); run `kv restore` with the same file and the same --members at every node",
+                group.phase,
+                self.phase
+            ),
+            Founding::New | Founding::Over => bail!(
+                "the group at {founder} is not waiting for the members of a restore; if it is the \
+                 old group, stop it first; to add this node to it, run `kv join`"
+            ),
+        }
+    }
+}
+
+#[test]
+fn the_file_joining_keeps_its_format() {
+    let fixture = b"restoring 00000000000000ab 1,2\nn1:7001\n2 127.0.0.1:1 127.0.0.1:2\n";
+    let joining = Joining::decode(fixture).unwrap();
+    assert_eq!(
+        (joining.founder.as_str(), joining.settings.id),
+        ("n1:7001", 2)
+    );
+    assert_eq!(joining.encode(), fixture);
+}

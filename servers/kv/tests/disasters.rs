@@ -1,0 +1,108 @@
+//! The start of a new group, and restores with a list of members. The mishap table has the rest.
+
+use crate::support::{
+    Node, ask_leader, for_both, form_group, leader, refusal, run, trio, wait_for,
+};
+
+for_both! {
+    a_new_group_takes_every_command_while_a_member_is_down;
+    #[slow] a_smaller_group_is_raised_only_by_its_operator;
+    #[slow] a_restored_group_waits_for_its_members_and_refuses_one_with_another_backup;
+}
+
+fn version(node: &Node) -> Option<String> {
+    let status = node.connect().call(&["RAFT.STATUS"]);
+    status
+        .lines()
+        .skip_while(|line| *line != "version")
+        .nth(1)
+        .map(str::to_owned)
+}
+
+fn a_new_group_takes_every_command_while_a_member_is_down(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = trio(protocol, root.path());
+    let is_raised = |node: &Node| version(node).as_deref() == Some("7");
+    wait_for("the latest version", || {
+        nodes.iter().all(is_raised).then_some(())
+    });
+    nodes.iter_mut().for_each(Node::kill);
+    nodes[1..].iter_mut().for_each(Node::start);
+    assert_eq!(
+        ask_leader(&nodes, &["XADD", "stream", "1", "a", "1"]),
+        "1-0"
+    );
+}
+
+fn a_smaller_group_is_raised_only_by_its_operator(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = [1, 2].map(|id| Node::new(root.path(), id));
+    form_group(protocol, &mut nodes);
+    assert_eq!(ask_leader(&nodes, &["SET", "key", "value"]), "+OK");
+    assert_eq!(version(&nodes[0]).as_deref(), Some("1"));
+    assert_eq!(ask_leader(&nodes, &["RAFT.UPGRADE"]), "+OK");
+    wait_for("the latest version", || {
+        version(&nodes[1]).filter(|it| it == "7")
+    });
+}
+
+fn a_restored_group_waits_for_its_members_and_refuses_one_with_another_backup(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let old = [Node::alone(root.path(), protocol)];
+    let [first, second] = ["first", "second"].map(|name| {
+        assert_eq!(ask_leader(&old, &["SET", "key", name]), "+OK");
+        let (member, file) = (old[0].client.to_string(), root.path().join(name));
+        let file = file.to_str().unwrap().to_owned();
+        assert!(
+            run(&["backup", "--member", &member, "--to", &file])
+                .status
+                .success()
+        );
+        file
+    });
+    let mut nodes = [4, 5, 6].map(|id| Node::new(root.path(), id));
+    let members = nodes
+        .each_ref()
+        .map(|it| format!("{}={}", it.id, it.client))
+        .join(",");
+    let words = |node: &Node, file: &str| {
+        node.words(
+            "restore",
+            &[
+                "--from",
+                file,
+                "--protocol",
+                protocol,
+                "--members",
+                &members,
+            ],
+        )
+    };
+    let restore = |node: &mut Node, file: &str| {
+        let words = words(node, file);
+        let output = run(&Vec::from_iter(words.iter().map(String::as_str)));
+        assert!(output.status.success(), "{output:?}");
+        node.start();
+    };
+    let unlisted = words(&Node::new(root.path(), 7), &first);
+    let said = refusal(&Vec::from_iter(unlisted.iter().map(String::as_str)));
+    assert!(said.contains("has to name this node"), "{said}");
+
+    restore(&mut nodes[2], &second);
+    restore(&mut nodes[1], &first);
+    restore(&mut nodes[0], &first);
+    let said = nodes[2].last_words();
+    assert!(said.contains("has another backup"), "{said}");
+    wait_for("a refusal that names only the missing node", || {
+        let answer = nodes[leader(&nodes)?]
+            .connect()
+            .call(&["SET", "key", "early"]);
+        assert!(answer.starts_with('-'), "{answer}");
+        answer
+            .ends_with("waits for these nodes to join: 6")
+            .then_some(())
+    });
+    restore(&mut nodes[2], &first);
+    assert_eq!(ask_leader(&nodes, &["SET", "other", "late"]), "+OK");
+    assert_eq!(ask_leader(&nodes, &["GET", "key"]), "first");
+}
