@@ -3,6 +3,7 @@
 //! A comment `// style: why` on the same line or the line above suppresses a finding in code, and
 //! tells the reader the reason.
 
+mod advice;
 mod budget;
 mod foreign_source;
 mod length;
@@ -75,6 +76,7 @@ pub(crate) fn step(context: &Context) -> Result<()> {
     let no_std = libraries.iter().filter(|library| library.is_no_std);
     let no_std: Vec<_> = no_std.map(|library| library.folder.as_str()).collect();
     findings.extend(no_panic::check(&files, &no_std));
+    findings.extend(advice::check(&files));
     findings.extend(secrets::check(&files));
     findings.extend(vocabulary::check(&files));
     findings.extend(foreign_source::check(

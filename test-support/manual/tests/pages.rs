@@ -30,6 +30,7 @@ mod testing_your_state {
 
 mod operations {
     include!(concat!(env!("OUT_DIR"), "/operations.rs"));
+    use raft_driver::server::Builder;
 
     #[derive(Clone, Default, Serialize, Deserialize)]
     struct OldCounter {
@@ -80,10 +81,10 @@ mod operations {
         old.execute(&Command::Add(7)).wait().unwrap();
         drop(old);
 
-        let group = || raft_driver::server::inspect(&data).unwrap().group.value();
+        let group = || raft_driver::server::inspect(&data).unwrap().group;
         let lost = group();
         let groups = [8, 9].map(|total| {
-            let new = recover(node(), lost).unwrap();
+            let new = node().recover(lost, Counter::default()).unwrap();
             assert_eq!(new.execute(&Command::Add(1)).wait(), Ok(total));
             drop(new);
             group()

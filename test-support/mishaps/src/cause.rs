@@ -14,6 +14,7 @@ const REJOIN: &[&str] = &[
     "empty data directory",
     "new id",
     "new --id",
+    "move_member",
 ];
 
 impl Cause {
@@ -33,6 +34,16 @@ impl Cause {
             "wiped",
         ],
         cure: REJOIN,
+    };
+    pub(crate) const REPLACED: Self = Self {
+        name: "a replaced cluster",
+        cause: &["was replaced", "from a recovery"],
+        cure: &["keep this directory", "keeps these names"],
+    };
+    pub(crate) const CONTRADICTED: Self = Self {
+        name: "writes that the others have lost",
+        cause: &["the others have lost"],
+        cure: &["keep this"],
     };
     pub(crate) const OTHER_NODE: Self = Self {
         name: "another node's directory",

@@ -84,6 +84,14 @@ impl<'a> Cluster<'a> {
         })
     }
 
+    /// Plans a cluster at other addresses that is to hold the same writes.
+    pub(crate) fn plan_copy(&self, place: &'static str) -> Result<Self> {
+        let mut copy = Self::plan(self.cell, place)?;
+        copy.name = self.name;
+        *copy.history() = self.history().clone();
+        Ok(copy)
+    }
+
     /// Changes the plan, so that the first node bootstraps alone and the others join it.
     pub(crate) fn grown_from_one(mut self) -> Self {
         let first = self.nodes[0].contact;
@@ -185,6 +193,7 @@ impl<'a> Cluster<'a> {
             Ok((self.program.release(member, self.nodes[index].contact.id)).into())
         })?;
         self.nodes[index].entry = Entry::Joins(member.contact);
+        self.nodes[index].origin.clear();
         self.nodes[index].contact.id = id;
         self.admit(&self.nodes[index])
     }
@@ -193,6 +202,12 @@ impl<'a> Cluster<'a> {
     pub(crate) fn try_write(&self, node: &Node) -> Result<u32> {
         let number = self.history().next();
         self.send(node, number, PADDING).map(|()| number)
+    }
+
+    /// Whether a node acknowledges a write, which need not last.
+    pub(crate) fn acknowledges(&self, node: &Node) -> bool {
+        let written = self.try_write(node);
+        written.is_ok_and(|number| self.history().acknowledged.remove(&number).is_some())
     }
 
     /// Writes rounds of large values through the first node until `is_enough`. Most of them replace

@@ -16,11 +16,11 @@ mod treasury;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 
 use crate::cell::Cell;
 use crate::node::{Contact, Node};
@@ -208,6 +208,76 @@ pub(crate) trait Program: Sync {
         bail!("the program reports nothing about its peers")
     }
 
+    /// Its ways back from a disaster, if it has any.
+    fn recovery(&self) -> Option<&dyn Recovery> {
+        None
+    }
+
+    /// Whether a member compares its committed entries with those of a new majority.
+    fn checks_commits(&self) -> bool {
+        self.recovery().is_some()
+    }
+
     /// The ports of the node's process, beginning with the one for its peers.
     fn ports(&self, node: &Node) -> Result<Vec<Port>>;
+}
+
+/// What a node is restored from.
+pub(crate) struct Restore<'a> {
+    pub(crate) backup: &'a Path,
+    /// Empty if the node is restored alone.
+    pub(crate) members: &'a [Contact],
+    /// The id of the cluster that is to stop, although the addresses are new.
+    pub(crate) replaces: Option<&'a str>,
+}
+
+/// How a node of a replaced cluster enters the new one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Return {
+    /// With an empty directory, like any new node.
+    Joins,
+    /// It keeps its other data, and is started again.
+    Follows,
+    /// It would hold no data, so the harness leaves it off.
+    StaysOff,
+}
+
+/// The steps of docs/disasters.md. All but the first two are for a stopped node.
+pub(crate) trait Recovery {
+    fn cluster_id(&self, node: &Node) -> Result<String>;
+
+    /// Returns the path of the backup.
+    fn back_up(&self, node: &Node) -> Result<PathBuf>;
+
+    /// Whether a backup has all data, so that a cluster can begin with nothing else.
+    fn is_backup_complete(&self) -> bool {
+        true
+    }
+
+    /// Discards the node's state, and prepares it to start from a backup.
+    fn restore(&self, node: &mut Node, restore: &Restore<'_>) -> Result<()>;
+
+    /// Does what is left once a restored node runs.
+    fn finish_restore(&self, _: &Cell, _: &Node) -> Result<()> {
+        Ok(())
+    }
+
+    /// Prepares a survivor to start a new cluster.
+    fn recover(&self, node: &mut Node) -> Result<()>;
+
+    /// Prepares a node of a replaced cluster for its return.
+    fn prepare_return(&self, _: &Node) -> Result<Return> {
+        Ok(Return::Joins)
+    }
+
+    /// Undoes the stop of a replaced node.
+    fn resume(&self, node: &Node) -> Result<()>;
+}
+
+/// Runs a command to its end, and returns what it has printed.
+fn output_of(command: &mut Command) -> Result<String> {
+    let output = command.output()?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{command:?}: {error}");
+    Ok(String::from_utf8(output.stdout)?)
 }

@@ -48,11 +48,17 @@ impl Watch<'_> {
     /// records what the node acknowledges, so a later check finds it if that is lost.
     pub(crate) fn outcome(&self, cluster: &Cluster<'_>) -> Result<Outcome> {
         let (mut exchange, mut explained_at) = (Exchange::default(), None);
-        let what = format!("{} works, or explains {}", self.node.name(), self.wanted());
+        let what = format!(
+            "{} works, or explains {}",
+            self.node.name(),
+            wanted(self.causes)
+        );
         cluster.cell.until(&what, || {
             ensure_running(self.healthy)?;
             if let Some(status) = self.node.exit_status() {
-                cluster.cell.note(&self.judge_exit(status)?);
+                cluster
+                    .cell
+                    .note(&judge_exit(self.node, status, self.causes)?);
                 return Ok(Poll::Ready(Outcome::Stops));
             }
             let why = match self.carries_on(cluster, &mut exchange) {
@@ -62,7 +68,7 @@ impl Watch<'_> {
                 Ok(outcome) => return Ok(Poll::Ready(outcome)),
                 Err(why) => why,
             };
-            if let Some(line) = self.explanation(&self.node.log())
+            if let Some(line) = explanation(self.causes, &self.node.log())
                 && explained_at.get_or_insert_with(Instant::now).elapsed() > GRACE
                 && cluster.cell.may_wait
                 && self.node.exit_status().is_none()
@@ -73,33 +79,6 @@ impl Watch<'_> {
             let log = self.node.log_tail();
             Ok(Poll::Pending(anyhow!("{why:#}; its log ends with:\n{log}")))
         })
-    }
-
-    fn wanted(&self) -> String {
-        let names: Vec<_> = self.causes.iter().map(|cause| cause.name).collect();
-        names.join(" or ")
-    }
-
-    fn explanation<'l>(&self, log: &'l str) -> Option<&'l str> {
-        self.causes.iter().find_map(|cause| cause.explanation(log))
-    }
-
-    /// Returns the message of a node that has stopped properly.
-    fn judge_exit(&self, status: ExitStatus) -> Result<String> {
-        let (name, tail) = (self.node.name(), self.node.log_tail());
-        let is_error = status.code().is_some_and(|code| code != 0);
-        let has_panicked = self.node.log().contains("panicked at");
-        ensure!(
-            is_error && !has_panicked,
-            "{name} has ended without a proper error ({status}):\n{tail}"
-        );
-        match self.explanation(&tail) {
-            Some(line) => Ok(line.to_owned()),
-            None => bail!(
-                "{name} has stopped without naming both cause and cure of {}:\n{tail}",
-                self.wanted()
-            ),
-        }
     }
 
     fn carries_on(&self, cluster: &Cluster<'_>, exchange: &mut Exchange) -> Result<Outcome> {
@@ -141,6 +120,33 @@ impl Watch<'_> {
             (cluster.cell).note(mention.context("it carries on and has noticed nothing")?);
         }
         Ok(Outcome::Works)
+    }
+}
+
+fn wanted(causes: &[Cause]) -> String {
+    let names: Vec<_> = causes.iter().map(|cause| cause.name).collect();
+    names.join(" or ")
+}
+
+fn explanation<'l>(causes: &[Cause], log: &'l str) -> Option<&'l str> {
+    causes.iter().find_map(|cause| cause.explanation(log))
+}
+
+/// Returns the message of a node that has stopped properly.
+pub(crate) fn judge_exit(node: &Node, status: ExitStatus, causes: &[Cause]) -> Result<String> {
+    let (name, tail) = (node.name(), node.log_tail());
+    let is_error = status.code().is_some_and(|code| code != 0);
+    let has_panicked = node.log().contains("panicked at");
+    ensure!(
+        is_error && !has_panicked,
+        "{name} has ended without a proper error ({status}):\n{tail}"
+    );
+    match explanation(causes, &tail) {
+        Some(line) => Ok(line.to_owned()),
+        None => bail!(
+            "{name} has stopped without naming both cause and cure of {}:\n{tail}",
+            wanted(causes)
+        ),
     }
 }
 

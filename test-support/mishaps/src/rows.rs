@@ -2,6 +2,7 @@
 
 mod damage;
 mod directories;
+mod disasters;
 mod machine;
 mod noise;
 mod non_members;
@@ -38,6 +39,17 @@ pub(crate) const ROWS: &[Row] = &[
         directories::older_image),
     row("other-node", "a directory is replaced by another node's", directories::other_node),
     row("other-cluster", "a directory is replaced by another cluster's", directories::other_cluster),
+    row("restore-listed", "one backup is restored at every node, with the list of members",
+        disasters::restore_listed),
+    row("restore-everywhere", "the same without a list", disasters::restore_everywhere),
+    row("restore-elsewhere", "a backup is restored at new addresses, as a copy and then as a replacement",
+        disasters::restore_elsewhere),
+    row("old-majority", "a survivor is recovered, and the old majority returns",
+        disasters::old_majority),
+    row("restarted-survivor", "a survivor is recovered after it has restarted alone",
+        disasters::restarted_survivor),
+    row("rolled-back-disk", "a disk is rolled back, and a majority goes on without its last writes",
+        disasters::rolled_back_disk),
     row("zeroed-middle", "a block is zeroed in the middle of each file",
         |cell| damage::each_file(cell, Harm::ZeroedBlock, Part::Middle)),
     row("zeroed-end", "a block is zeroed at the end of each file",

@@ -14,11 +14,13 @@ eventually prints '^3 +voter' kv status --member 127.0.0.1:7001
 prints hello eventually redis-cli -p 7003 get greeting
 stop
 rm -r n1 n2
-@page servers/kv/TROUBLE.md
-@replace serve --dir n3 => serve --dir n3 &
-@replace … => --listen 127.0.0.1:7001 --peer-listen 127.0.0.1:8001 --member 127.0.0.1:7003
+@page docs/disasters.md
 @run --accept-data-loss
 eventually redis-cli -p 7003 set recovered 1
+stop
+@run --members
+eventually redis-cli -p 7003 set restored 1
+prints hello eventually redis-cli -p 7002 get greeting
 stop
 
 @page servers/kv/docs/operations.md

@@ -4,17 +4,11 @@ ready() { for id in "$@"; do eventually curl 127.0.0.1:900$id/ready; done; }
 @run cargo build
 @run node 4 --join
 prints 'hello world' curl 127.0.0.1:8004/keys/greeting
-@run --restore
-ready 5
-prints 'hello world' curl 127.0.0.1:8005/keys/greeting
-stop
-@replace --recover ID => --recover "$(service-kv --dir n1 --inspect | cut -d ' ' -f 2)"
-@run --inspect
-ready 1
-prints 'hello world' curl 127.0.0.1:8001/keys/greeting
+@run /backup
+ls ./*.backup
 stop
 
-rm -r n[1-5]
+rm -r n[1-4]
 @run new_key
 ready 1 2 3
 stop

@@ -11,8 +11,10 @@ use serde_json::Value;
 
 use super::examples::{self, ask};
 use super::{
-    Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Signs, Write, has_sample,
+    Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Recovery, Restore, Return, Signs,
+    Write, has_sample, output_of,
 };
+use crate::files;
 use crate::node::{Contact, Node};
 
 pub(super) const COLUMN: Column = Column {
@@ -103,7 +105,57 @@ impl Program for Counters {
         })
     }
 
+    fn recovery(&self) -> Option<&dyn Recovery> {
+        Some(self)
+    }
+
     fn ports(&self, node: &Node) -> Result<Vec<Port>> {
         Ok(examples::ports(node))
+    }
+}
+
+impl Recovery for Counters {
+    fn cluster_id(&self, node: &Node) -> Result<String> {
+        examples::cluster_id(node)
+    }
+
+    fn back_up(&self, node: &Node) -> Result<PathBuf> {
+        examples::back_up(node)
+    }
+
+    fn restore(&self, node: &mut Node, from: &Restore<'_>) -> Result<()> {
+        let alone = [node.contact];
+        let members = if from.members.is_empty() {
+            &alone
+        } else {
+            from.members
+        };
+        examples::restore(node, &Restore { members, ..*from })
+    }
+
+    fn recover(&self, node: &mut Node) -> Result<()> {
+        let backup = node.directory.with_extension("salvaged");
+        files::wipe(&backup)?;
+        node.origin = vec![format!("--salvage={}", backup.display())];
+        // The command has `--exit-with-stdin`.
+        let (input, _open) = std::io::pipe()?;
+        output_of(examples::command(&self.0, node).stdin(input))?;
+        self.restore(
+            node,
+            &Restore {
+                backup: &backup,
+                members: &[],
+                replaces: None,
+            },
+        )
+    }
+
+    /// Groups that were restored on one host have one member.
+    fn prepare_return(&self, _: &Node) -> Result<Return> {
+        Ok(Return::StaysOff)
+    }
+
+    fn resume(&self, node: &Node) -> Result<()> {
+        examples::resume(&self.0, node)
     }
 }

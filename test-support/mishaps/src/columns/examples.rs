@@ -11,7 +11,8 @@ use mishaps::http::Client;
 use serde_json::Value;
 
 use super::{Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Signs, Write};
-use super::{has_sample, request_timeout};
+use super::{Recovery, Restore, has_sample, output_of, request_timeout};
+use crate::files;
 use crate::node::{Contact, Entry, Node};
 
 /// A lock stands for a write, so its lease outlasts any cell. It is shorter than a clock's jump.
@@ -73,6 +74,11 @@ pub(super) fn command(program: &Path, node: &Node) -> Command {
     if let Some(it) = &node.identity {
         command.arg("--tls");
         command.args([&it.certificate, &it.key, &it.authority]);
+    }
+    command.arg("--backup-dir").args(node.directory.parent());
+    if !node.origin.is_empty() {
+        command.args(&node.origin);
+        return command;
     }
     let (flag, members) = match &node.entry {
         Entry::Listed(members) => ("--bootstrap", members.clone()),
@@ -190,9 +196,74 @@ impl Program for Example {
         })
     }
 
+    /// A restored lock service grants nothing until the longest lease has passed.
+    fn recovery(&self) -> Option<&dyn Recovery> {
+        matches!(self.1, Data::Keys).then_some(self)
+    }
+
+    fn checks_commits(&self) -> bool {
+        true
+    }
+
     fn ports(&self, node: &Node) -> Result<Vec<Port>> {
         Ok(ports(node))
     }
+}
+
+impl Recovery for Example {
+    fn cluster_id(&self, node: &Node) -> Result<String> {
+        cluster_id(node)
+    }
+
+    fn back_up(&self, node: &Node) -> Result<PathBuf> {
+        back_up(node)
+    }
+
+    fn restore(&self, node: &mut Node, from: &Restore<'_>) -> Result<()> {
+        restore(node, from)
+    }
+
+    fn recover(&self, node: &mut Node) -> Result<()> {
+        let mut command = Command::new(&self.0);
+        command.args(self.2).args(["--inspect", "--dir"]);
+        let found = output_of(command.arg(&node.directory))?;
+        let cluster = found.split(' ').nth(1).context("no cluster is named")?;
+        node.origin = vec![format!("--recover={cluster}")];
+        Ok(())
+    }
+
+    fn resume(&self, node: &Node) -> Result<()> {
+        resume(&self.0, node)
+    }
+}
+
+pub(super) fn cluster_id(node: &Node) -> Result<String> {
+    let status = ask(node, "GET /status")?;
+    Ok(status["cluster"].as_str().context("no cluster")?.to_owned())
+}
+
+pub(super) fn back_up(node: &Node) -> Result<PathBuf> {
+    let mut client = Client::connect(node.contact.metrics, 10 * REQUEST_TIMEOUT)?;
+    Ok(client
+        .send("POST /backup", &[], "")?
+        .text()?
+        .trim_end()
+        .into())
+}
+
+pub(super) fn restore(node: &mut Node, from: &Restore<'_>) -> Result<()> {
+    let member = |it: &Contact| format!("--members={}={}", it.id, it.peer);
+    node.origin = from.members.iter().map(member).collect();
+    node.origin
+        .push(format!("--restore={}", from.backup.display()));
+    node.origin
+        .extend(from.replaces.map(|cluster| format!("--replace={cluster}")));
+    files::wipe(&node.directory)
+}
+
+pub(super) fn resume(program: &Path, node: &Node) -> Result<()> {
+    let mut command = Command::new(program);
+    output_of(command.args(["--resume", "--dir"]).arg(&node.directory)).map(drop)
 }
 
 impl Example {

@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use mishaps::free_address;
 use mishaps::http::{Client, Response};
 use ring::hmac;
 
 use super::{Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Signs, Write};
-use super::{has_sample, request_timeout};
+use super::{Recovery, Restore, Return, has_sample, output_of, request_timeout};
 use crate::node::{Contact, Entry, Node};
 
 pub(super) const COLUMN: Column = Column {
@@ -246,6 +246,10 @@ impl Program for Store {
         })
     }
 
+    fn recovery(&self) -> Option<&dyn Recovery> {
+        Some(self)
+    }
+
     fn ports(&self, node: &Node) -> Result<Vec<Port>> {
         let Contact {
             peer,
@@ -259,5 +263,54 @@ impl Program for Store {
             Port::Clients(client),
             Port::Tcp(metrics),
         ])
+    }
+}
+
+impl Store {
+    fn offline(&self, words: &[&str], node: &Node) -> Command {
+        let mut command = Command::new(&self.path);
+        command.args(words).arg("--dir").arg(&node.directory);
+        command
+    }
+}
+
+impl Recovery for Store {
+    fn cluster_id(&self, _: &Node) -> Result<String> {
+        bail!("no command of files takes a cluster's id")
+    }
+
+    fn back_up(&self, node: &Node) -> Result<PathBuf> {
+        let (mut command, path) = (
+            Command::new(&self.path),
+            node.directory.with_extension("backup"),
+        );
+        self.direct(command.arg("backup").arg(&path), node.contact)?;
+        output_of(&mut command).map(|_| path)
+    }
+
+    /// It has the names and the list of servers, but no chunks.
+    fn is_backup_complete(&self) -> bool {
+        false
+    }
+
+    fn restore(&self, node: &mut Node, restore: &Restore<'_>) -> Result<()> {
+        output_of(
+            self.offline(&["restore"], node)
+                .arg("--from")
+                .arg(restore.backup),
+        )
+        .map(drop)
+    }
+
+    fn recover(&self, node: &mut Node) -> Result<()> {
+        output_of(&mut self.offline(&["recover"], node)).map(drop)
+    }
+
+    fn prepare_return(&self, node: &Node) -> Result<Return> {
+        output_of(&mut self.offline(&["restore", "--follow"], node)).map(|_| Return::Follows)
+    }
+
+    fn resume(&self, node: &Node) -> Result<()> {
+        output_of(&mut self.offline(&["resume"], node)).map(drop)
     }
 }

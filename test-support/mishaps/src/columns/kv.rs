@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
@@ -10,11 +10,12 @@ use anyhow::{Context as _, Result};
 use mishaps::http::Client;
 
 use super::{
-    Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Signs, Write, is_behind, redis,
-    shard,
+    Bootstrap, Column, Contents, Port, Program, REQUEST_TIMEOUT, Recovery, Restore, Signs, Write,
+    is_behind, output_of, redis, shard,
 };
 use crate::cell::Cell;
-use crate::node::{Entry, Node};
+use crate::files;
+use crate::node::{Contact, Entry, Node};
 
 pub(super) const RAFT: Column = Column {
     name: "kv-raft",
@@ -73,6 +74,14 @@ impl Kv {
     }
 }
 
+fn status_field(node: &Node, name: &str) -> Result<String> {
+    let status = redis::call(node.contact.client, &["RAFT.STATUS"])?;
+    let value = status.lines().skip_while(|line| *line != name).nth(1);
+    Ok(value
+        .with_context(|| format!("the status has no {name}"))?
+        .to_owned())
+}
+
 impl Program for Kv {
     fn prepare(&self, node: &Node) -> Result<Option<Command>> {
         let first = match &node.entry {
@@ -129,9 +138,7 @@ impl Program for Kv {
     }
 
     fn term(&self, node: &Node) -> Result<u64> {
-        let status = redis::call(node.contact.client, &["RAFT.STATUS"])?;
-        let term = status.lines().skip_while(|line| *line != "term").nth(1);
-        Ok(term.context("the status has no term")?.parse()?)
+        Ok(status_field(node, "term")?.parse()?)
     }
 
     fn release(&self, member: &Node, lost: u64) -> Result<u64> {
@@ -170,6 +177,10 @@ impl Program for Kv {
         })
     }
 
+    fn recovery(&self) -> Option<&dyn Recovery> {
+        Some(self)
+    }
+
     fn ports(&self, node: &Node) -> Result<Vec<Port>> {
         let it = node.contact;
         Ok(vec![
@@ -177,5 +188,88 @@ impl Program for Kv {
             Port::Tcp(it.metrics),
             Port::Clients(it.client),
         ])
+    }
+}
+
+impl Kv {
+    /// `kv WORD`, or `kv cluster WORD` for a shard.
+    fn admin(&self, word: &str) -> Command {
+        let mut command = Command::new(&self.path);
+        command.args(self.second_shard.as_ref().map(|_| "cluster"));
+        command.arg(word);
+        command
+    }
+
+    fn restore_command(&self, node: &Node, backup: &Path, shard: u8) -> Result<Command> {
+        files::wipe(&node.directory)?;
+        let (mut command, own) = (self.admin("restore"), node.contact);
+        command.arg("--dir").arg(&node.directory);
+        command.arg("--from").arg(backup);
+        command.args([
+            format!("--id={}", own.id),
+            format!("--protocol={}", self.protocol),
+        ]);
+        command.args([
+            format!("--listen={}", own.client),
+            format!("--peer-listen={}", own.peer),
+        ]);
+        if self.second_shard.is_some() {
+            command.args([format!("--shard={shard}"), "--name=mishap".to_owned()]);
+        }
+        Ok(command)
+    }
+}
+
+impl Recovery for Kv {
+    fn cluster_id(&self, node: &Node) -> Result<String> {
+        status_field(node, "group")
+    }
+
+    fn back_up(&self, node: &Node) -> Result<PathBuf> {
+        let (mut command, path) = (
+            self.admin("backup"),
+            node.directory.with_extension("backup"),
+        );
+        command.arg(format!("--member={}", node.contact.client));
+        output_of(command.arg("--to").arg(&path)).map(|_| path)
+    }
+
+    fn restore(&self, node: &mut Node, restore: &Restore<'_>) -> Result<()> {
+        let mut command = self.restore_command(node, restore.backup, 1)?;
+        let member = |it: &Contact| format!("--members={}={}", it.id, it.client);
+        command.args(restore.members.iter().map(member));
+        command.args(restore.replaces.map(|group| format!("--replace={group}")));
+        output_of(&mut command)?;
+        let Some(second) = self.second_shard.as_ref().filter(|_| node.contact.id == 1) else {
+            return Ok(());
+        };
+        let planned = shard::plan_second(node)?;
+        let second = second.get_or_init(|| planned);
+        second.kill();
+        output_of(&mut self.restore_command(second, restore.backup, 2)?)?;
+        self.start(second)
+    }
+
+    fn finish_restore(&self, cell: &Cell, node: &Node) -> Result<()> {
+        let Some(second) = self.second_shard.as_ref().and_then(OnceLock::get) else {
+            return Ok(());
+        };
+        cell.until("the restored shards are connected", || {
+            let mut add = self.admin("add");
+            add.arg(format!("--member={}", node.contact.client));
+            add.arg(format!("--group={}", second.contact.client));
+            Ok(output_of(&mut add).map(drop).into())
+        })
+    }
+
+    fn recover(&self, node: &mut Node) -> Result<()> {
+        let mut command = Command::new(&self.path);
+        command.args(["recover", "--accept-data-loss", "--dir"]);
+        output_of(command.arg(&node.directory)).map(drop)
+    }
+
+    fn resume(&self, node: &Node) -> Result<()> {
+        let mut command = Command::new(&self.path);
+        output_of(command.args(["resume", "--dir"]).arg(&node.directory)).map(drop)
     }
 }

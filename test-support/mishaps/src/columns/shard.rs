@@ -7,10 +7,16 @@ use super::{Program, redis};
 use crate::cell::Cell;
 use crate::node::{Contact, Entry, Node};
 
+/// The only node of shard 2.
+pub(super) fn plan_second(member: &Node) -> Result<Node> {
+    let name = format!("shard-of-{}", member.name());
+    let directory = member.directory.with_file_name(name);
+    Ok(Node::new(Contact::new(1)?, Entry::Alone, &directory))
+}
+
 /// Makes the group of `member` shard 1, and starts shard 2, which has one node.
 pub(super) fn add_second(cell: &Cell, kv: &dyn Program, member: &Node) -> Result<Node> {
-    let directory = cell.scratch.join(format!("shard-of-{}", member.name()));
-    let mut second = Node::new(Contact::new(1)?, Entry::Alone, &directory);
+    let mut second = plan_second(member)?;
     // The first node has the same id and host, so its certificate serves both.
     second.identity.clone_from(&member.identity);
     mishaps::tls::expect_like(second.contact.client, member.contact.client);

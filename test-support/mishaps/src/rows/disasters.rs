@@ -1,0 +1,327 @@
+//! The rows in which a cluster is restored or recovered, by the steps of docs/disasters.md.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use rustix::process::Signal;
+
+use super::directories::image;
+use crate::cause::Cause;
+use crate::cell::{Cell, Outcome, Poll};
+use crate::cluster::{Cluster, STAGING, ensure_running};
+use crate::columns::{Recovery, Restore, Return};
+use crate::files::Files;
+use crate::node::{Contact, Node};
+use crate::observe::{CarryOn, Watch, judge_exit};
+
+/// The stated time for which two clusters may both acknowledge writes.
+const OVERLAP_MAX: Duration = Duration::from_secs(10);
+/// Several times the interval at which a restored cluster dials, if it does.
+const DRILL_TIME: Duration = Duration::from_secs(4);
+
+fn recovery<'a>(cluster: &'a Cluster<'_>) -> Result<&'a dyn Recovery> {
+    cluster
+        .program
+        .recovery()
+        .context("the program has no recovery")
+}
+
+/// Starts the cluster if its program can be restored and recovered as `is_possible` needs.
+fn start(cell: &Cell, is_possible: fn(&dyn Recovery) -> bool) -> Result<Option<Cluster<'_>>> {
+    let program = (cell.column.open)(cell.program.clone())?;
+    let is_possible = program.recovery().is_some_and(is_possible);
+    is_possible.then(|| Cluster::start(cell)).transpose()
+}
+
+/// Prepares every node from the backup. No node runs afterwards.
+fn restore_all(cluster: &mut Cluster<'_>, restore: &Restore<'_>) -> Result<()> {
+    cluster.nodes.iter().for_each(Node::kill);
+    let recovery = cluster.program.recovery().context("no recovery")?;
+    cluster
+        .nodes
+        .iter_mut()
+        .try_for_each(|node| recovery.restore(node, restore))
+}
+
+/// Restores and starts all nodes with the list of members, and checks the cluster.
+fn restore_with_list(
+    cluster: &mut Cluster<'_>,
+    backup: &Path,
+    replaces: Option<&str>,
+) -> Result<()> {
+    let members: Vec<Contact> = cluster.nodes.iter().map(|node| node.contact).collect();
+    restore_all(
+        cluster,
+        &Restore {
+            backup,
+            members: &members,
+            replaces,
+        },
+    )?;
+    let (last, majority) = cluster.nodes.split_last().context("no nodes")?;
+    majority
+        .iter()
+        .try_for_each(|node| cluster.program.start(node))?;
+    let started = Instant::now();
+    while started.elapsed() < DRILL_TIME {
+        let is_early = majority.iter().any(|node| cluster.acknowledges(node));
+        ensure!(
+            !is_early,
+            "a write is acknowledged before all listed members have joined"
+        );
+        std::thread::sleep(DRILL_TIME / 20);
+    }
+    cluster.program.start(last)?;
+    recovery(cluster)?.finish_restore(cluster.cell, last)?;
+    cluster.verify_whole().context("after the restore")
+}
+
+pub(super) fn restore_listed(cell: &Cell) -> Result<Outcome> {
+    let Some(mut cluster) = start(cell, |it| it.is_backup_complete())? else {
+        return Ok(Outcome::Impossible);
+    };
+    let backup = recovery(&cluster)?.back_up(&cluster.nodes[0])?;
+    restore_with_list(&mut cluster, &backup, None)?;
+    // Each node keeps its command line.
+    cluster
+        .nodes
+        .iter()
+        .try_for_each(|node| cluster.program.start(node))?;
+    cluster.verify_whole().context("after a restart")?;
+    Ok(Outcome::Works)
+}
+
+pub(super) fn restore_everywhere(cell: &Cell) -> Result<Outcome> {
+    let Some(mut cluster) = start(cell, |_| true)? else {
+        return Ok(Outcome::Impossible);
+    };
+    let backup = recovery(&cluster)?.back_up(&cluster.nodes[0])?;
+    restore_all(
+        &mut cluster,
+        &Restore {
+            backup: &backup,
+            members: &[],
+            replaces: None,
+        },
+    )?;
+    cluster
+        .nodes
+        .iter()
+        .try_for_each(|node| cluster.program.start(node))?;
+    let survivor = await_one_cluster(&cluster)?;
+    recovery(&cluster)?.finish_restore(cell, &cluster.nodes[survivor])?;
+    gather_at(cluster, survivor)
+}
+
+/// A copy must stop nothing. A replacement stops production, until production is resumed.
+pub(super) fn restore_elsewhere(cell: &Cell) -> Result<Outcome> {
+    let Some(production) = start(cell, |it| it.is_backup_complete())? else {
+        return Ok(Outcome::Impossible);
+    };
+    let recovery = recovery(&production)?;
+    let id = recovery.cluster_id(&production.nodes[0])?;
+    let backup = recovery.back_up(&production.nodes[0])?;
+    let mut staging = production.plan_copy(STAGING)?;
+    let mut replacement = production.plan_copy("replacement")?;
+
+    restore_with_list(&mut staging, &backup, None)?;
+    std::thread::sleep(DRILL_TIME);
+    production
+        .verify(&production.nodes)
+        .context("beside a copy")?;
+    staging
+        .verify(&staging.nodes)
+        .context("beside production")?;
+    drop(staging);
+
+    restore_with_list(&mut replacement, &backup, Some(&id))?;
+    let replaced = Instant::now();
+    cell.until("production has stopped", || {
+        let is_late = replaced.elapsed() > OVERLAP_MAX;
+        let is_split = is_late
+            && production
+                .nodes
+                .iter()
+                .any(|it| production.acknowledges(it));
+        ensure!(
+            !is_split,
+            "production acknowledges writes beside its replacement"
+        );
+        let running = production
+            .nodes
+            .iter()
+            .find(|it| it.exit_status().is_none());
+        Ok(running
+            .map_or(Ok(()), |it| Err(anyhow!("{} runs", it.name())))
+            .into())
+    })?;
+    drop(replacement);
+
+    for node in &production.nodes {
+        expect_replaced(&production, node)?;
+        recovery.resume(node)?;
+    }
+    production
+        .nodes
+        .iter()
+        .try_for_each(|node| production.program.start(node))?;
+    production
+        .verify_whole()
+        .context("after the stop was undone")?;
+    Ok(Outcome::Stops)
+}
+
+pub(super) fn old_majority(cell: &Cell) -> Result<Outcome> {
+    let Some(mut cluster) = start(cell, |_| true)? else {
+        return Ok(Outcome::Impossible);
+    };
+    cluster.nodes.iter().for_each(Node::kill);
+    let survivor = recover_last(&mut cluster)?;
+    cluster.nodes[..survivor]
+        .iter()
+        .try_for_each(|node| cluster.program.start(node))?;
+    ensure!(
+        await_one_cluster(&cluster)? == survivor,
+        "the recovered node has stopped"
+    );
+
+    // The stop holds without the successor.
+    cluster.shut_down(&cluster.nodes[survivor])?;
+    cluster.program.start(&cluster.nodes[0])?;
+    expect_replaced(&cluster, &cluster.nodes[0])?;
+    cluster.program.start(&cluster.nodes[survivor])?;
+    gather_at(cluster, survivor)
+}
+
+/// The survivor has the last write, but does not know that it was committed.
+pub(super) fn restarted_survivor(cell: &Cell) -> Result<Outcome> {
+    let Some(mut cluster) = start(cell, |_| true)? else {
+        return Ok(Outcome::Impossible);
+    };
+    cluster.nodes[0].kill();
+    cluster.write_many(&cluster.nodes[1], 20)?;
+    cluster.nodes.iter().for_each(Node::kill);
+    cluster.program.start(cluster.last_node())?;
+    std::thread::sleep(DRILL_TIME / 2);
+    ensure_running(cluster.last_node())?;
+    cluster.last_node().kill();
+    let survivor = recover_last(&mut cluster)?;
+    gather_at(cluster, survivor).map(|_| Outcome::Works)
+}
+
+/// The first node holds writes that the second has forgotten and the third has never had.
+pub(super) fn rolled_back_disk(cell: &Cell) -> Result<Outcome> {
+    if !(cell.column.open)(cell.program.clone())?.checks_commits() {
+        return Ok(Outcome::Impossible);
+    }
+    let mut cluster = Cluster::start(cell)?;
+    let (sound, rolled_back, absent) = (&cluster.nodes[0], &cluster.nodes[1], &cluster.nodes[2]);
+    let members = cluster.members(sound)?;
+    absent.kill();
+    cluster.write(sound)?;
+    let (copy, kept) = (
+        image(cell, rolled_back)?,
+        cluster.history().acknowledged.clone(),
+    );
+    cluster.write_many(sound, 40)?;
+    cluster.verify([sound, rolled_back])?;
+    cluster.history().acknowledged = kept;
+
+    sound.signal(Signal::STOP)?;
+    rolled_back.kill();
+    copy.write(&rolled_back.directory)?;
+    cluster.program.start(rolled_back)?;
+    cluster.program.start(absent)?;
+    cluster.write_many(absent, 40)?;
+    sound.signal(Signal::CONT)?;
+    let watch = Watch {
+        node: sound,
+        healthy: absent,
+        causes: &[Cause::CONTRADICTED],
+        carry_on: CarryOn::Never,
+        members: &members,
+    };
+    let outcome = watch.outcome(&cluster)?;
+    ensure!(
+        Files::read(&sound.directory)?.blocks() > 0,
+        "the sound node has lost its data"
+    );
+    cluster.verify_without(0)?;
+    cluster.replace(0).context("during the cure")?;
+    cluster.verify_whole().context("after the cure")?;
+    Ok(outcome)
+}
+
+/// Recovers the last node, starts it, and returns its index.
+fn recover_last(cluster: &mut Cluster<'_>) -> Result<usize> {
+    let survivor = cluster.nodes.len() - 1;
+    let recovery = cluster.program.recovery().context("no recovery")?;
+    recovery.recover(&mut cluster.nodes[survivor])?;
+    let node = &cluster.nodes[survivor];
+    cluster.program.start(node)?;
+    if cluster.program.nodes_min() == 1 {
+        cluster.verify([node]).context("after the recovery")?;
+    } else {
+        cluster.members(node)?;
+    }
+    Ok(survivor)
+}
+
+/// Waits until all nodes but one have stopped as replaced ones, and returns that one's index.
+fn await_one_cluster(cluster: &Cluster<'_>) -> Result<usize> {
+    let mut split_since = None;
+    let survivor = cluster.cell.until("only one node runs", || {
+        let is_running = |index: &usize| cluster.nodes[*index].exit_status().is_none();
+        let running: Vec<usize> = (0..cluster.nodes.len()).filter(is_running).collect();
+        ensure!(!running.is_empty(), "all nodes have stopped");
+        if let [only] = running[..] {
+            return Ok(Poll::Ready(only));
+        }
+        let asked = Instant::now();
+        let writers = running
+            .iter()
+            .filter(|it| cluster.acknowledges(&cluster.nodes[**it]));
+        if writers.count() > 1 {
+            let overlap =
+                asked.saturating_duration_since(*split_since.get_or_insert_with(Instant::now));
+            ensure!(
+                overlap <= OVERLAP_MAX,
+                "two clusters have acknowledged writes for {overlap:?}"
+            );
+        }
+        Ok(Poll::Pending(anyhow!("the nodes at {running:?} run")))
+    })?;
+    let mut others = cluster
+        .nodes
+        .iter()
+        .enumerate()
+        .filter(|it| it.0 != survivor);
+    others.try_for_each(|(_, node)| expect_replaced(cluster, node))?;
+    Ok(survivor)
+}
+
+fn expect_replaced(cluster: &Cluster<'_>, node: &Node) -> Result<()> {
+    let message = judge_exit(node, cluster.await_exit(node)?, &[Cause::REPLACED])?;
+    cluster.cell.note(&message);
+    Ok(())
+}
+
+/// Lets the other nodes enter the cluster of the only one that runs, and checks the result.
+fn gather_at(mut cluster: Cluster<'_>, survivor: usize) -> Result<Outcome> {
+    let count = cluster.nodes.len();
+    // Each joins through the node behind it.
+    for index in (1..count).map(|step| (survivor + count - step) % count) {
+        match recovery(&cluster)?.prepare_return(&cluster.nodes[index])? {
+            Return::Joins => cluster.replace(index)?,
+            Return::Follows => cluster.program.start(&cluster.nodes[index])?,
+            Return::StaysOff => {
+                return cluster
+                    .verify([&cluster.nodes[survivor]])
+                    .map(|()| Outcome::Stops);
+            }
+        }
+    }
+    cluster.verify_whole().context("after the cure")?;
+    Ok(Outcome::Stops)
+}
