@@ -1,12 +1,13 @@
 //! The CI steps that run the workspace's tests, and the optimised build that other steps share.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
 use serde_json::Value;
 
-use crate::tools::{self, Context};
+use crate::tools::{self, Context, Scratch};
 use crate::workspace::{self, Package};
 
 /// An example of `raft-core` that builds quickly.
@@ -74,7 +75,8 @@ pub(crate) fn integration(context: &Context) -> Result<()> {
     let mut cargo = optimised(context, Tiers::Slow, &["test", "--bins"])?;
     cargo.args(test_program_flags(context)?);
     let mut programs = test_programs(&mut cargo, |_| true)?;
-    programs.extend(other_library_tests(context)?);
+    let scratch = Scratch::new("doctests")?;
+    programs.extend(other_library_tests(context, &scratch)?);
     // They run without cargo, whose lock on the target folder other steps need meanwhile.
     let failures: Vec<_> = programs
         .iter_mut()
@@ -89,14 +91,15 @@ fn test_program_flags(context: &Context) -> Result<Vec<String>> {
     let packages = workspace::tested(context)?;
     let names = packages.iter().flat_map(|package| &package.test_programs);
     let names = names.filter(|name| ![ON_PAXOS, FILES].contains(&name.as_str()));
-    Ok(names.map(|name| format!("--test={name}")).collect())
+    let names: BTreeSet<_> = names.collect();
+    Ok(names.iter().map(|name| format!("--test={name}")).collect())
 }
 
 /// The unit and documentation tests in library targets of members that are not default ones.
 ///
 /// `--lib` also selects the default members' unit tests. So these use the build of `cargo test`,
 /// which has those already.
-fn other_library_tests(context: &Context) -> Result<Vec<Command>> {
+fn other_library_tests(context: &Context, scratch: &Scratch) -> Result<Vec<Command>> {
     let packages = with_library_tests(context)?;
     let cargo = |targets| {
         let mut cargo = context.cargo(&["test", targets]);
@@ -108,7 +111,17 @@ fn other_library_tests(context: &Context) -> Result<Vec<Command>> {
         packages.iter().any(|it| !it.is_default && has_it(it))
     };
     let mut programs = test_programs(&mut cargo("--lib"), is_other)?;
-    programs.push(cargo("--doc"));
+    // Cargo cannot leave out the documentation tests of a selected package, so a wrapper does.
+    let default_members = packages.iter().filter(|it| it.is_default);
+    let names: Vec<_> = default_members.map(|it| it.name.as_str()).collect();
+    let skip = format!("case $CARGO_PKG_NAME in {}) exit 0;; esac", names.join("|"));
+    let rustdoc = scratch.script(
+        "rustdoc",
+        &format!("#!/bin/sh\n{skip}\nexec rustdoc \"$@\"\n"),
+    )?;
+    let mut documentation = cargo("--doc");
+    documentation.env("RUSTDOC", rustdoc);
+    programs.push(documentation);
     Ok(programs)
 }
 
