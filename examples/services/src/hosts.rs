@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
 use axum::routing::{get, post, put};
@@ -59,6 +59,34 @@ async fn restore(host: Host, directory: PathBuf, hosts: usize) -> Result<()> {
     }
 }
 
+/// Starts the host, and restores its groups if it is to. Returns `None` after a signal meanwhile.
+async fn start(
+    options: &Options,
+    builder: Builder,
+    terminated: impl Future<Output = ()>,
+) -> Result<Option<Host>> {
+    // A host keeps its command line, and a later start must not need the backup or the others.
+    let progress_file = options.dir.join("restore-progress");
+    let progress = fs::read_to_string(&progress_file).ok();
+    let backup = options.restore.clone();
+    let Some(backup) = backup.filter(|_| progress.as_deref() != Some("done")) else {
+        return options.start_host(builder).map(Some);
+    };
+    ensure!(
+        progress.is_some() || !options.dir.join("journal").exists(),
+        "{} has a host that has not begun with a backup; to restore, move it aside",
+        options.dir.display()
+    );
+    let host = options.start_host(builder)?;
+    fs::write(&progress_file, "begun")?;
+    tokio::select! {
+        ended = restore(host.clone(), backup, options.members.len()) => ended?,
+        () = terminated => return Ok(host.shutdown().await.map(|()| None)?),
+    }
+    fs::write(&progress_file, "done")?;
+    Ok(Some(host))
+}
+
 #[tokio::main]
 async fn serve(
     options: &Options,
@@ -67,16 +95,9 @@ async fn serve(
 ) -> Result<()> {
     let mut terminated = pin!(crate::termination()?);
     let ports = Ports::open(options).await?;
-    let host = options.start_host(builder)?;
-    // A host keeps its command line, and a later start must not need the backup or the others.
-    let restored = options.dir.join("backup-restored");
-    if let Some(directory) = options.restore.clone().filter(|_| !restored.exists()) {
-        tokio::select! {
-            ended = restore(host.clone(), directory, options.members.len()) => ended?,
-            () = &mut terminated => return Ok(host.shutdown().await?),
-        }
-        fs::write(restored, "")?;
-    }
+    let Some(host) = start(options, builder, &mut terminated).await? else {
+        return Ok(());
+    };
     let mut routes = routes(host.clone());
     routes.admin = routes
         .admin

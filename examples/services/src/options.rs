@@ -41,7 +41,7 @@ pub struct Options {
     /// Create a cluster from a backup, which for a host of many groups is a directory.
     #[arg(long, group = "start", value_name = "FILE")]
     pub(crate) restore: Option<PathBuf>,
-    /// The members of the restored cluster. All get the same backup and list [default: this node].
+    /// The members of the restored cluster. All get the same backup and list. A host needs it.
     #[arg(long, requires = "restore", value_name = "ID=HOST:PORT,...", value_delimiter = ',', value_parser = member)]
     pub(crate) members: Vec<(u64, String)>,
     /// Give up this cluster, whose majority is lost, and create one from this node's directory.

@@ -32,7 +32,19 @@ fn with_directory<T>(path: &Path, work: impl FnOnce(Folder) -> io::Result<T>) ->
 ///
 /// The directory is in use or damaged, or holds no member's log.
 pub fn inspect<P: Server>(path: &Path) -> io::Result<Survivor> {
-    with_directory(path, |folder| {
+    with_directory(path, |mut folder| {
+        let program = Identity::load(&mut folder)?.map(|it| it.program);
+        let is_other = |program: &String| {
+            let prefix = program.split('-').next().unwrap_or_default();
+            prefix != P::engine().prefix && ["cluster", "paxos", "hosts"].contains(&prefix)
+        };
+        if let Some(program) = program.filter(is_other) {
+            let why = format!(
+                "it belongs to {program}; inspect `cluster-` with Raft and `paxos-` with Paxos, and \
+                 salvage `hosts-`"
+            );
+            return Err(io::Error::new(ErrorKind::InvalidInput, why));
+        }
         // The largest window, whose pages cost nothing until they are used.
         let settings = Settings::new().window_bytes(1 << 30);
         let found = Found::read(P::engine(), &Storage::new(folder), &settings)?;

@@ -107,6 +107,9 @@ pub(crate) enum Command {
         /// Stop the members of this group, the survivor's, even if the node gets another address.
         #[arg(long, value_name = "GROUP", value_parser = parse_group)]
         replace: Option<u64>,
+        /// Write all that the node holds into this new backup file, and change nothing else.
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["accept_data_loss", "replace"])]
+        to: Option<PathBuf>,
     },
     /// Let a node run again that has stopped because a restore or a recovery replaced its group.
     Resume {

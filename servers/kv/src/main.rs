@@ -101,8 +101,13 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             window,
             accept_data_loss,
             replace,
+            to,
         } => {
             let window_len = usize::from(window) * 1024 * 1024;
+            if let Some(path) = to {
+                println!("{}", recover::salvage(&dir, window_len, &path)?);
+                return Ok(ExitCode::SUCCESS);
+            }
             let consent = arguments::consent(accept_data_loss);
             // If the node cannot be read, the recovery says why.
             eprint!("{}", recover::losses(&dir, window_len).unwrap_or_default());

@@ -8,6 +8,8 @@ for_both! {
     a_new_group_takes_every_command_while_a_member_is_down;
     #[slow] a_smaller_group_is_raised_only_by_its_operator;
     #[slow] a_restored_group_waits_for_its_members_and_refuses_one_with_another_backup;
+    #[slow] a_repeated_recovery_still_stops_the_old_members;
+    #[slow] a_recovered_shard_moves_to_another_address_only_if_it_is_told_to_replace;
 }
 
 fn version(node: &Node) -> Option<String> {
@@ -105,4 +107,53 @@ fn a_restored_group_waits_for_its_members_and_refuses_one_with_another_backup(pr
     restore(&mut nodes[2], &first);
     assert_eq!(ask_leader(&nodes, &["SET", "other", "late"]), "+OK");
     assert_eq!(ask_leader(&nodes, &["GET", "key"]), "first");
+}
+
+fn recover(node: &Node, more: &[&str]) {
+    let words = [
+        "recover",
+        "--accept-data-loss",
+        "--dir",
+        node.directory.to_str().unwrap(),
+    ];
+    let output = run(&[&words, more].concat());
+    assert!(output.status.success(), "{output:?}");
+}
+
+fn a_repeated_recovery_still_stops_the_old_members(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = trio(protocol, root.path());
+    assert_eq!(ask_leader(&nodes, &["SET", "key", "value"]), "+OK");
+    for node in &nodes {
+        wait_for("the key", || {
+            (node.connect().call(&["DBSIZE"]) == ":1").then_some(())
+        });
+    }
+    nodes.iter_mut().for_each(Node::kill);
+    recover(&nodes[2], &[]);
+    recover(&nodes[2], &[]);
+    nodes.iter_mut().for_each(Node::start);
+    for old in &mut nodes[..2] {
+        assert!(old.last_words().contains("cluster was replaced"));
+    }
+    assert_eq!(ask_leader(&nodes[2..], &["GET", "key"]), "value");
+}
+
+fn a_recovered_shard_moves_to_another_address_only_if_it_is_told_to_replace(protocol: &str) {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = [Node::alone(root.path(), protocol)];
+    assert_eq!(ask_leader(&nodes, &["SET", "key", "value"]), "+OK");
+    assert!(!ask_leader(&nodes, &["SHARD", "CREATE"]).starts_with('-'));
+    nodes[0].end();
+    recover(&nodes[0], &[]);
+    let mut folder = node_io::Folder::unlocked(&nodes[0].directory);
+    let pinned = node_io::file::load(&mut folder, "pinned").unwrap();
+    assert_eq!(pinned, Some(nodes[0].peer.to_string().into_bytes()));
+    nodes[0].options = vec![format!("--peer-listen={}", Node::new(root.path(), 2).peer)];
+    nodes[0].start();
+    let said = nodes[0].last_words();
+    let (_, group) = said.split_once("--replace ").expect(&said);
+    recover(&nodes[0], &["--replace", &group[..16]]);
+    nodes[0].start();
+    assert_eq!(ask_leader(&nodes, &["GET", "key"]), "value");
 }

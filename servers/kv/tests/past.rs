@@ -158,18 +158,19 @@ fn a_node_that_the_others_contradict_stops_and_keeps_its_writes(protocol: &str) 
     assert!(again.contains("keep this directory"), "{again}");
 
     // Its writes come out as the message says.
-    let mut copy = [Node::new(root.path(), 9)];
-    copy_directory(&nodes[0].directory, &copy[0].directory);
-    let directory = copy[0].directory.to_str().unwrap();
+    let (mut copy, file) = ([Node::new(root.path(), 9)], root.path().join("salvage"));
+    let file = file.to_str().unwrap();
     assert!(
-        run(&["recover", "--accept-data-loss", "--dir", directory])
+        run(&["recover", "--dir", directory, "--to", file])
             .status
             .success()
     );
-    copy[0].options = vec![
-        format!("--listen={}", copy[0].client),
-        format!("--peer-listen={}", copy[0].peer),
-    ];
+    let restore = copy[0].words("restore", &["--from", file]);
+    assert!(
+        run(&Vec::from_iter(restore.iter().map(String::as_str)))
+            .status
+            .success()
+    );
     copy[0].start();
     assert_eq!(ask_leader(&copy, &["GET", "key"]), "kept");
     assert_eq!(ask_leader(&nodes[1..], &["GET", "key"]), "later");

@@ -400,8 +400,8 @@ impl Catalog {
             }
             Some((_, group)) if backup.is_some() && group.backup != backup => {
                 return Err(format!(
-                    "the group {name:?} exists, and has not begun with this backup; leave its file \
-                     out, or destroy the group to go back to it"
+                    "the group {name:?} exists, and has not begun with this backup; give every host \
+                     the same files, or leave this one out, or destroy the group to go back to it"
                 ));
             }
             Some(_) => return Ok(Vec::new()),

@@ -136,8 +136,9 @@ pub(super) fn is_new_cluster(
         Ok(group) if group == lost => Ok(true),
         _ if is_done => Ok(false),
         Ok(group) => Err(wrong(format!(
-            "it belongs to cluster {}, and not to {lost}",
-            describe(group)
+            "it belongs to cluster {}, and not to {}",
+            describe(group),
+            describe(lost)
         ))),
         Err(error) => Err(wrong(format!("it cannot be recovered from: {error}"))),
     }

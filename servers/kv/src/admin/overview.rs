@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 
 use crate::base::endpoint::Endpoint;
 use crate::io::access::Access;
+use crate::replicate::founding::Founding;
 use resp::reply::Reply;
 
 /// What a node answers to `RAFT.STATUS`.
@@ -182,6 +183,11 @@ fn draw(first: &Status, answers: &Answers) -> String {
     ];
     let mut rows = vec![heads.map(str::to_owned)];
     let mut troubles = Vec::new();
+    if let Some(Ok(Founding::Restoring { members, .. })) = known.field("founding").map(str::parse) {
+        troubles.push(format!(
+            "the restored group takes no write until all of the nodes {members:?} vote"
+        ));
+    }
     for member in &known.members {
         let own = match answers.get(&member.id) {
             Some(Ok(status)) => Some(status),

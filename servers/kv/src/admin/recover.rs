@@ -15,11 +15,12 @@ use raft_core::{EntryId, EntryKind, GroupId, LogIndex, Raft, Snapshot, Term};
 
 use super::restore::{forget_members, is_replaced_explicitly, predecessor};
 use crate::io::settings::{Changes, Kind, Timing, seed};
-use crate::io::storage::history::Succession;
+use crate::io::storage::history::{self, Succession};
 use crate::io::storage::{self, AMNESIA, Failure, Index};
 use crate::replicate::engine::machine::Machine;
 use crate::replicate::paxos;
 use crate::replicate::setup::{self, Located, Survivor, first_record};
+use crate::state::archive;
 use crate::state::operation::Operation;
 use crate::state::store::Store;
 
@@ -87,6 +88,12 @@ impl Found {
             log,
         })
     }
+
+    fn whole_map(&self) -> anyhow::Result<Store> {
+        let (_, mut store) = self.node.directory.read_map(&self.index, self.base)?;
+        self.log.replay(self.base, &mut store)?;
+        Ok(store)
+    }
 }
 
 impl Log {
@@ -124,9 +131,7 @@ fn survivor_of(raft: &raft_core::Survivor) -> Survivor {
 /// # Errors
 /// The node cannot be read or recovered.
 pub fn losses(directory: &Path, window_len: usize) -> anyhow::Result<String> {
-    let found = Found::read(directory, window_len)?;
-    let (_, mut store) = found.node.directory.read_map(&found.index, found.base)?;
-    found.log.replay(found.base, &mut store)?;
+    let store = Found::read(directory, window_len)?.whole_map()?;
     let mut text = format!(
         "a recovery keeps the {} keys of this node, and loses all writes that it lacks, even \
          acknowledged ones\n",
@@ -147,6 +152,28 @@ pub fn losses(directory: &Path, window_len: usize) -> anyhow::Result<String> {
            deleted when the two meet, so keep clients away until `kv cluster status` at another \
            shard shows each slot once\n\
            slots that arrived after its last entry lose their keys, and need `kv cluster adopt`\n")
+}
+
+/// Writes all that the node holds as a backup, and returns a line for people. It changes nothing else.
+///
+/// # Errors
+/// The node cannot be read, or the file cannot be created.
+pub fn salvage(directory: &Path, window_len: usize, path: &Path) -> anyhow::Result<String> {
+    let found = Found::read(directory, window_len)?;
+    let mut store = found.whole_map()?;
+    let Survivor {
+        group,
+        last: (term, index),
+        ..
+    } = found.survivor;
+    let term = Term::new(u32::try_from(term).unwrap_or(u32::MAX));
+    let last = EntryId::new(LogIndex::new(index), term);
+    archive::write(path, group.value(), last, &mut store)?;
+    Ok(format!(
+        "{} holds the {} keys of this node; `kv export` prints them, and `kv restore` serves them",
+        path.display(),
+        store.len()
+    ))
 }
 
 /// Says what the node in this directory holds, and with consent makes it a group of its own.
@@ -191,7 +218,12 @@ pub fn recover(
         save(&mut store, base.last)?;
     }
     log.replay(base, &mut store)?;
-    let predecessor = predecessor(survivor.group.value(), &store, survivor.last);
+    let mut predecessor = predecessor(survivor.group.value(), &store, survivor.last);
+    // The map of a group that has not run yet has no addresses.
+    predecessor.addresses.push(node.settings.peer().to_string());
+    let pin = (store.shard().is_some() && !is_explicit).then(|| node.settings.peer());
+    let pinned = history::pin(&mut opened.snapshots.folder(), pin.as_deref());
+    pinned.with_context(|| format!("cannot write to {shown}"))?;
     let (group, own, kind, record) = match log {
         Log::Raft(raft) => (
             raft.group(),

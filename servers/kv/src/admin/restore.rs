@@ -205,8 +205,13 @@ pub(super) async fn bootstrap(
     store: &mut Store,
 ) -> anyhow::Result<()> {
     let Target { settings, plan, .. } = target;
-    let backup = Key::of(format!("{origin} {name}").as_bytes()).hash();
+    let backup = Key::of(format!("{origin} {name} {}", target.protocol.name()).as_bytes()).hash();
     let phase = plan.phase(settings.id, backup)?;
+    let is_peer_address = |(_, address): &(u64, Endpoint)| address.as_str() == &*settings.peer();
+    ensure!(
+        !plan.members.iter().any(is_peer_address),
+        "--members has this node's address for peers; it needs the members' addresses for clients"
+    );
     let is_explicit = is_replaced_explicitly(plan.replace, origin.group)?;
     ensure_stopped(settings, target.security.clone(), origin.group, store).await?;
     let founder = plan.members.iter().min_by_key(|(id, _)| *id);

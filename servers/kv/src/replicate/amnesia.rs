@@ -27,7 +27,7 @@ pub(crate) fn stop_contradicted(storage: &Storage, own: NodeId, peer: NodeId) ->
     let reason = format!(
         "this node may hold acknowledged writes that node {peer} and the others have lost, because a \
          member has started from an older copy of its directory; keep this directory, and to get the \
-         writes out, run `kv recover` on a copy of it and serve that at other addresses; then remove \
+         writes out, run `kv recover --to FILE` on it; then remove \
          this node with `RAFT.NODE REMOVE {own}`, and let it join again with an empty directory"
     );
     storage.retire(&reason);

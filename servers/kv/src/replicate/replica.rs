@@ -128,7 +128,7 @@ pub trait Replica: Debug {
     /// version newer than any in the log.
     fn objection(&mut self, version: Version) -> Option<String> {
         if let Some(why) = Founding::obstacle(self) {
-            return Some(format!("CLUSTERDOWN {why}"));
+            return Some(format!("TRYAGAIN {why}"));
         }
         if version <= self.links().version() {
             return None;

@@ -17,7 +17,9 @@ use crate::base::endpoint::Endpoint;
 use crate::base::protocol::Protocol;
 use crate::io::access::Access;
 use crate::io::settings::{Changes, Kind, Settings, Timing, seed};
-use crate::io::storage::{self, DataDirectory, Done, Format as _, Index, NewDirectory, Opened};
+use crate::io::storage::{
+    self, DataDirectory, Done, Format as _, Index, NewDirectory, Opened, history,
+};
 use crate::replicate::common::Common;
 use crate::replicate::engine::Engine;
 use crate::replicate::engine::format::Records;
@@ -173,6 +175,11 @@ impl Member {
     ) -> anyhow::Result<(Box<dyn Replica>, UnboundedReceiver<Done>)> {
         let (id, keys) = (self.settings.id, self.stored.1.len());
         let (common, reports) = Common::start(self.stored, self.settings, window_len)?;
+        if let Founding::Restoring { members, .. } = &common.founding {
+            info!(
+                "the restored group takes no write until all of the nodes {members:?} have joined"
+            );
+        }
         match self.machine {
             Restored::Raft(raft) => {
                 let (group, last) = (raft.group(), raft.last().index);
@@ -245,6 +252,7 @@ impl Located {
     pub fn open(mut self, window_len: usize, timing: Timing) -> anyhow::Result<Member> {
         timing.check()?;
         self.directory.check_not_retired()?;
+        self.check_pin()?;
         if self.has_changed {
             let settings = self.settings.encode(self.kind);
             self.directory.set_settings(settings)?;
@@ -259,6 +267,24 @@ impl Located {
             stored,
             machine: Restored::Paxos(member),
         })
+    }
+
+    fn check_pin(&self) -> anyhow::Result<()> {
+        let (mut folder, shown) = (self.directory.snapshots().folder(), self.directory.shown());
+        let Some(address) = history::pinned(&mut folder)? else {
+            return Ok(());
+        };
+        if address != *self.settings.peer() {
+            let group = Identity::load(&mut folder)?.and_then(|it| it.cluster);
+            bail!(
+                "{shown} holds a recovered shard, whose address for peers is {address}. At another \
+                 address it would take the shard's slots away from any nodes that serve them. To \
+                 read its keys, run `kv recover --dir {shown} --to FILE`. To move the shard here, \
+                 run `kv recover --dir {shown} --accept-data-loss --replace {}` first",
+                group.map_or("GROUP".to_owned(), |group| group.to_string())
+            );
+        }
+        Ok(history::pin(&mut folder, None)?)
     }
 
     fn open_raft(mut self, window_len: usize, timing: Timing) -> anyhow::Result<Member> {

@@ -68,6 +68,29 @@ impl FromStr for Origin {
     }
 }
 
+/// Writes a map that ends with the entry `last` of a group into a new backup file.
+///
+/// # Errors
+/// The file exists, or cannot be written.
+pub fn write(path: &Path, group: u64, last: EntryId, store: &mut Store) -> anyhow::Result<()> {
+    let mut map = Vec::new();
+    store.freeze().save(&mut map)?;
+    let checksum = map.last_chunk().copied().map_or(0, u32::from_le_bytes);
+    let size = map.len() as u64;
+    let snapshot = Snapshot {
+        last,
+        size,
+        checksum,
+    };
+    let write = || {
+        let mut file = fs::File::create_new(path)?;
+        writeln!(file, "{MAGIC}{}", Origin { group, snapshot })?;
+        file.write_all(&map)?;
+        file.sync_all()
+    };
+    write().with_context(|| format!("cannot create {}", path.display()))
+}
+
 /// Reads a backup.
 ///
 /// # Errors

@@ -372,7 +372,7 @@ impl NewDirectory {
         let check = |names: &[String]| match layout::guess(names) {
             Some(Layout::Empty | Layout::Unfinished) => Ok(()),
             None => Err(anyhow!(
-                "{shown} has the data of a node already: run it with `kv serve --dir {shown}`"
+                "{shown} has the data of a node already: run it with `kv serve --dir {shown}`, or move it aside"
             )),
             Some(Layout::Foreign | Layout::Released | Layout::Current) => {
                 Err(anyhow!("{shown} is not empty"))

@@ -16,6 +16,7 @@ const LIVES: &str = "lives";
 const BOOTSTRAP: &str = "bootstrap";
 const RESTORED: &str = "restored";
 pub(super) const LINEAGE: &str = "lineage";
+const PINNED: &str = "pinned";
 /// The phase of a new group.
 pub(crate) const FOUNDING: &str = "founding";
 
@@ -93,6 +94,27 @@ impl Succession {
         }
         lineage.store(directory)
     }
+}
+
+/// Makes a recovered shard start first at this peer address, or frees it. At another address it may
+/// be a copy, which the other shards would take for the shard itself.
+///
+/// # Errors
+/// The disk is full or failed.
+pub fn pin(directory: &mut dyn Directory, address: Option<&str>) -> Result<(), Error> {
+    match address {
+        Some(address) => file::store(directory, PINNED, address.as_bytes()),
+        None => remove_all(directory, |name| name == PINNED),
+    }
+}
+
+/// The address that [`pin`] has stored.
+///
+/// # Errors
+/// The file is damaged, or the disk has failed.
+pub fn pinned(directory: &mut dyn Directory) -> Result<Option<String>, Error> {
+    let address = file::load(directory, PINNED)?;
+    Ok(address.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
 }
 
 /// The group whose backup the node began with, if commit 639d299d has restored it.

@@ -112,8 +112,9 @@ impl Joining {
         match &group.phase {
             phase if *phase == self.phase => create_newcomer(&made, &self.settings, &group),
             Founding::Restoring { .. } => bail!(
-                "the node at {founder} has another backup or another list of members ({}, and not \
-                 {}); run `kv restore` with the same file and the same --members at every node",
+                "the node at {founder} has another backup, protocol or list of members: it is `{}`, and \
+                 this node `{}`; at the node that is wrong, move the directory aside and run \
+                 `kv restore` again",
                 group.phase,
                 self.phase
             ),

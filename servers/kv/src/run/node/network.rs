@@ -138,10 +138,11 @@ impl Network {
                      that cluster first"
                 )
             }
-            Stop::Replaced { .. } => anyhow!(
-                "{stop}. To get its writes out, run `kv recover` on a copy, and serve that with \
-                 another --listen and --peer-listen. To join, {}. To resume, run `kv resume --dir \
-                 {directory}`",
+            Stop::Replaced { cluster, .. } => anyhow!(
+                "this node's cluster was replaced by group {cluster}, from a restore or a recovery. \
+                 Keep this directory: `kv recover --dir {directory} --to FILE` gets out the writes \
+                 that only it has. To join the new group, {}. If the replacement was a mistake, stop \
+                 that group, and run `kv resume --dir {directory}`",
                 join(&id.to_string())
             ),
             _ => anyhow!("{stop}. To do so, {rejoin}"),
