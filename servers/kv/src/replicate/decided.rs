@@ -81,7 +81,6 @@ fn only_a_later_decision_of_the_same_slot_overrules() {
 
     let mut bytes = Vec::new();
     own.put(&mut bytes);
-    let fixture =
-        b"\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01\0\0\0\x01\0\0\0\0\0\0\0";
+    let fixture = b"\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0";
     assert_eq!(bytes, fixture);
 }

@@ -233,10 +233,8 @@ fn an_interrupted_recovery_leaves_an_identity_that_fits_the_journal() {
     let start = SimulatedDirectory::new();
     create(start.clone(), b"cluster 1").unwrap();
     let work = |disk| {
-        open(disk).is_ok_and(|(mut it, _)| {
-            it.begin_group(member_of(2), b"settings", b"cluster 2")
-                .is_ok()
-        })
+        open(disk)
+            .is_ok_and(|(mut it, _)| it.begin_group(member_of(2), SETTINGS, b"cluster 2").is_ok())
     };
     strike(&start, work, |mut disk, is_done| {
         let found = records(&disk);
