@@ -387,6 +387,10 @@ impl State {
             self.note_change();
             return Err(self.halt(Stop::RolledBack { peer: peer.node() }));
         }
+        if peer.identity.cluster == own.cluster {
+            // This precedes the ping from which the peer concludes that it was met.
+            self.share_lineage(peer, false);
+        }
         Ok(())
     }
 

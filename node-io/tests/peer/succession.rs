@@ -51,6 +51,13 @@ fn probe(from: &Peers, to: &Peers) {
     pass(now, &mut acceptor, &mut dialer);
 }
 
+/// The founder meets a second member, with that member's first ping.
+fn grow(founder: &Peers, cluster: u64) {
+    let mut pair = Pair::connect(founder, &member(cluster, 3));
+    pair.tick();
+    assert!(pair.carries(b"hello"));
+}
+
 fn replaced_by(peers: &Peers) -> Option<u64> {
     match peers.stop()? {
         Stop::Replaced { cluster, .. } => Some(cluster.value()),
@@ -118,7 +125,7 @@ fn of_two_successors_the_grown_one_goes_on_and_otherwise_the_one_with_the_better
             successor(3, (2, 2), lineage(3, 6)),
         );
         if has_grown {
-            assert!(Pair::connect(&worse, &member(2, 3)).carries(b"hello"));
+            grow(&worse, 2);
         }
         probe(&worse, &better);
         probe(&better, &worse);
@@ -137,7 +144,7 @@ fn a_drill_on_retired_machines_stops_itself_and_not_the_recovered_cluster() {
         // The clock orders the two.
         std::thread::sleep(std::time::Duration::from_millis(2));
         let peers = successor(cluster, (1, host), lineage(cluster, 5));
-        assert!(Pair::connect(&peers, &member(cluster, 3)).carries(b"hello"));
+        grow(&peers, cluster);
         peers
     };
     let (recovered, drill) = (grown(2, 1), grown(3, 2));

@@ -163,13 +163,16 @@ fn member_fixture_is_written() {
 #[test]
 fn the_files_restored_and_diverged_keep_their_bytes() {
     let (site, backup) = (Site::switched(), fixtures().join("server/backup"));
-    let start = || site.builder(2).bootstrap_from(&backup, &site.all[..2], Ledger::default());
-    start().unwrap().shutdown().wait().unwrap();
+    let node = site.builder(2).bootstrap_from(backup, &site.all[..2], Ledger::default());
+    node.unwrap().shutdown().wait().unwrap();
     let mut folder = node_io::Folder::unlocked(site.path(2));
     let restored = node_io::file::load(&mut folder, "restored").unwrap().unwrap();
     assert_eq!(restored, [5, 238, 3, 214, 249, 243, 224, 4]);
 
+    copy_directory(&fixtures().join("server/1"), &site.path(1));
+    let mut folder = node_io::Folder::unlocked(site.path(1));
     node_io::file::store(&mut folder, "diverged", b"contradicted").unwrap();
-    let refusal = start().unwrap_err().to_string();
+    let refused = site.builder(1).join(&site.all[..3], Ledger::default());
+    let refusal = refused.unwrap_err().to_string();
     assert!(refusal.contains("the others have lost"), "{refusal}");
 }
