@@ -47,16 +47,18 @@ pub(crate) fn optimised(context: &Context, tiers: Tiers, words: &[&str]) -> Resu
 
 /// The flags that make `cargo test -p PACKAGE` run the package's slow tests too, optimised.
 pub(crate) fn with_slow_tests(context: &Context, package: &str) -> Result<Vec<&'static str>> {
-    let has_marks = |it: &Package| {
-        let mut dependencies = it.metadata["dependencies"].as_array().into_iter().flatten();
-        it.name == package && dependencies.any(|dependency| dependency["name"] == "test-tiers")
-    };
     let mut flags = vec![OPTIMISED];
     // Cargo refuses the features of a crate that the package does not depend on.
-    if workspace::packages(context)?.iter().any(has_marks) {
+    let is_marked = |it: &Package| it.name == package && has_marks(it);
+    if workspace::packages(context)?.iter().any(is_marked) {
         flags.push(Tiers::QuickAndSlow.flag());
     }
     Ok(flags)
+}
+
+fn has_marks(package: &Package) -> bool {
+    let dependencies = package.metadata["dependencies"].as_array();
+    dependencies.is_some_and(|all| all.iter().any(|it| it["name"] == "test-tiers"))
 }
 
 /// `cargo test` for the test programs of this name, as the step `integration` builds them.
@@ -134,9 +136,18 @@ fn with_library_tests(context: &Context) -> Result<Vec<Package>> {
 /// The tests that are marked `#[long]`.
 pub(crate) fn long(context: &Context) -> Result<()> {
     let words = ["test", "--test=all", "--test=properties"];
-    let passed = tools::passed_tests(&mut optimised(context, Tiers::Long, &words)?)?;
-    ensure!(!passed.is_empty(), "no test ran");
-    println!("   {} tests passed", passed.len());
+    let packages = workspace::tested(context)?;
+    // The programs of other packages would run all their tests again.
+    let is_marked = |artifact: &Value| {
+        let has_it = |package: &Package| package.metadata["id"] == artifact["package_id"];
+        packages.iter().any(|it| has_marks(it) && has_it(it))
+    };
+    let mut passed = 0;
+    for mut program in test_programs(&mut optimised(context, Tiers::Long, &words)?, is_marked)? {
+        passed += tools::passed_tests(&mut program)?.len();
+    }
+    ensure!(passed > 0, "no test ran");
+    println!("   {passed} tests passed");
     Ok(())
 }
 
