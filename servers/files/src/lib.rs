@@ -29,6 +29,8 @@ pub mod plan;
 mod s3;
 #[cfg(feature = "server")]
 mod server;
+#[cfg(feature = "server")]
+pub mod stall;
 pub mod wire;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

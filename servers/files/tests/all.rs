@@ -23,3 +23,4 @@ mod upgrade;
 fn command_line_is_as_promised() {
     command_lines::check::<files::cli::Cli>("files");
 }
+mod writes;

@@ -275,6 +275,10 @@ async fn damaged_copies_are_pieced_together_and_a_lost_block_is_never_a_short_su
         cluster.run("check").await,
         "no good copy of a part of bucket \"lost\"",
     );
+    refused(
+        cluster.run("status --json").await,
+        "`files lost` lists them",
+    );
     assert!(
         call(
             &server.client,

@@ -29,11 +29,17 @@ pub(super) struct Show {
 
 impl Show {
     pub(super) async fn run(self, client: &Client) -> Result<()> {
-        let status = client.order(&Order::Status).await?;
+        let status: Status = client.order(&Order::Status).await?;
         match self.json {
             true => say!("{}", serde_json::to_string_pretty(&status)?),
             false => show(&status)?,
         }
+        // While servers are awaited after a restore, the counts are not final.
+        let has_losses = status.awaited.is_empty() && !status.unreadable.is_empty();
+        ensure!(
+            !has_losses,
+            "some objects cannot be read; `files lost` lists them"
+        );
         Ok(())
     }
 }

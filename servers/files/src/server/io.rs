@@ -16,6 +16,7 @@ use super::network::Network;
 use crate::agent::Host;
 use crate::chunk::ServerId;
 use crate::names::{Names, Profile};
+use crate::stall::unless_stalled;
 use crate::wire::{Reply, Request};
 use crate::{Error, Result, lock};
 
@@ -194,7 +195,14 @@ impl Host for Io {
     ) -> BoxFuture<'_, Result<(Reply, Bytes)>> {
         match to == self.id {
             true => Box::pin(within(CALL_TIMEOUT, self.answer(request, data))),
-            false => Box::pin(within(CALL_TIMEOUT, self.network.call(to, request, data))),
+            false if data.is_empty() => {
+                Box::pin(within(CALL_TIMEOUT, self.network.call(to, request, data)))
+            }
+            false => Box::pin(unless_stalled(
+                CALL_TIMEOUT,
+                move || self.network.sent_bytes(to),
+                self.network.call(to, request, data),
+            )),
         }
     }
 

@@ -51,6 +51,8 @@ struct Route {
     small: mpsc::Sender<(Message, Bytes)>,
     large: mpsc::Sender<(Message, Bytes)>,
     window: Pool,
+    /// Of large messages.
+    sent_bytes: u64,
     /// Why the last dial has failed. Calls fail at once until one succeeds.
     failure: Option<Closed>,
     redial: Arc<Notify>,
@@ -122,6 +124,7 @@ impl Network {
                     small,
                     large,
                     window,
+                    sent_bytes: 0,
                     failure: None,
                     redial,
                     _task: task,
@@ -149,6 +152,20 @@ impl Network {
             .routes
             .get(&to)
             .is_some_and(|it| it.failure.is_none())
+    }
+
+    /// How much of the large messages to this server has been sent.
+    pub(crate) fn sent_bytes(&self, to: ServerId) -> u64 {
+        lock(&self.state)
+            .routes
+            .get(&to)
+            .map_or(0, |it| it.sent_bytes)
+    }
+
+    fn note_sent(&self, to: ServerId, bytes: usize) {
+        if let Some(route) = lock(&self.state).routes.get_mut(&to) {
+            route.sent_bytes += bytes as u64;
+        }
     }
 
     /// Whether this chunk is arriving, or an earlier one of its shift, behind which it may wait.
@@ -244,7 +261,7 @@ impl Network {
             let closed = match dial(&mut dialer, &address, PROTOCOL).await {
                 Ok(mut link) => {
                     self.set_failure(to, None);
-                    pump(&mut link, &mut queues).await
+                    pump(&mut link, &mut queues, |bytes| self.note_sent(to, bytes)).await
                 }
                 Err(closed) => closed,
             };
@@ -380,7 +397,11 @@ impl Network {
     }
 }
 
-async fn pump(link: &mut Link, [small, large]: &mut [Queue; 2]) -> Closed {
+async fn pump(
+    link: &mut Link,
+    [small, large]: &mut [Queue; 2],
+    note_sent: impl Fn(usize),
+) -> Closed {
     let (mut batch, mut rest) = (Vec::new(), Bytes::new());
     let push = |batch: &mut Vec<u8>, frame: Frame, data: &[u8]| {
         push_frame(batch, &[&frame.encode(), data])
@@ -404,11 +425,9 @@ async fn pump(link: &mut Link, [small, large]: &mut [Queue; 2]) -> Closed {
             push(&mut batch, Frame::Whole(message), &data);
         }
         if !rest.is_empty() {
-            push(
-                &mut batch,
-                Frame::Piece,
-                &rest.split_to(rest.len().min(PIECE_BYTES)),
-            );
+            let piece = rest.split_to(rest.len().min(PIECE_BYTES));
+            note_sent(piece.len());
+            push(&mut batch, Frame::Piece, &piece);
         }
         if let Err(closed) = link.send(&mut batch).await {
             return closed;

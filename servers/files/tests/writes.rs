@@ -1,0 +1,111 @@
+//! Storing a chunk over connections that break or are slow.
+
+use std::cell::Cell;
+use std::future::{pending, poll_fn, ready};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::Bytes;
+use files::agent::{Agent, HEDGE_DELAY, Host};
+use files::names::{Change, Health, Names};
+use files::stall::unless_stalled;
+use files::wire::{Reply, Request};
+use files::{Error, Result};
+use futures::future::BoxFuture;
+
+use crate::names::{apply, change, founded};
+
+/// The first calls to the other servers fail. The time for retries ends after five pauses.
+struct Broken {
+    names: Mutex<Names>,
+    failures: AtomicUsize,
+    pauses: AtomicUsize,
+}
+
+impl Host for Broken {
+    fn ask_names(&self, request: Request) -> BoxFuture<'_, Result<Reply>> {
+        let names = &mut self.names.lock().unwrap();
+        Box::pin(ready(match request {
+            Request::Execute(command) => apply(names, *command).map(Reply::Answer),
+            Request::Query(query) => names.query(&query).map(Reply::Found),
+            other => panic!("{other:?}"),
+        }))
+    }
+
+    fn call(&self, to: u64, _: Request, _: Bytes) -> BoxFuture<'_, Result<(Reply, Bytes)>> {
+        let count_down = |left: usize| left.checked_sub(1);
+        if to != 1
+            && self
+                .failures
+                .fetch_update(Relaxed, Relaxed, count_down)
+                .is_ok()
+        {
+            return Box::pin(ready(Err(Error::unavailable("the connection was lost"))));
+        }
+        Box::pin(ready(Ok((Reply::Done, Bytes::new()))))
+    }
+
+    fn sleep(&self, time: Duration) -> BoxFuture<'_, ()> {
+        if time == HEDGE_DELAY {
+            return Box::pin(pending());
+        }
+        self.pauses
+            .fetch_add(usize::from(time < HEDGE_DELAY), Relaxed);
+        Box::pin(poll_fn(move |_| {
+            let is_over = time < HEDGE_DELAY || self.pauses.load(Relaxed) >= 5;
+            if is_over {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        }))
+    }
+}
+
+/// The number of copies, or the error.
+async fn store(health: Health, failures: usize) -> Result<usize> {
+    let mut names = founded(3);
+    for id in [2, 3] {
+        change(&mut names, Change::Health(id, health))?;
+    }
+    let host = Broken {
+        names: Mutex::new(names),
+        failures: failures.into(),
+        pauses: 0.into(),
+    };
+    let agent = Agent::new(1, Arc::new(host));
+    let (_, chunk) = agent.store(&agent.lease().await?, "bytes".into()).await?;
+    Ok(chunk.copies.len())
+}
+
+#[tokio::test]
+async fn servers_that_are_up_are_asked_again_and_more_are_advised_only_if_they_lack() {
+    assert_eq!(store(Health::Up, 4).await, Ok(3));
+    let error = store(Health::Up, usize::MAX).await.unwrap_err().to_string();
+    assert!(error.contains("1 stored it; enough are up"), "{error}");
+    let error = store(Health::Down, usize::MAX)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(error.contains("1 stored it; start or join more"), "{error}");
+}
+
+/// A call that is answered after five timeouts, in each of which this much is sent.
+async fn call_beside(step_bytes: u64) -> Result<()> {
+    let timeouts = Cell::new(0);
+    let sent_bytes = || timeouts.replace(timeouts.get() + 1) * step_bytes;
+    let call = poll_fn(|_| match timeouts.get() {
+        ..=5 => Poll::Pending,
+        _ => Poll::Ready(Ok(())),
+    });
+    unless_stalled(Duration::from_millis(1), sent_bytes, call).await
+}
+
+#[tokio::test]
+async fn a_call_waits_only_while_data_ahead_of_it_is_sent() {
+    assert_eq!(call_beside(1).await, Ok(()));
+    assert!(call_beside(0).await.is_err());
+    assert!(call_beside(1 << 30).await.is_err());
+}
