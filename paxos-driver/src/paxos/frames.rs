@@ -74,6 +74,10 @@ where
             self.take_status((from, member), header, status)?;
         }
         let (now, me) = (self.clock.now(), self.owner.identity.incarnation);
+        // The sender must compare the logs before it takes an answer for a read.
+        let is_status_due = matches!(body, Body::Multi(_) | Body::Want(_))
+            && (self.peer(from).and_then(|it| it.status))
+                .is_some_and(|it| self.ends_in_other_term(it));
         let peer = member.and_then(|member| self.peers.get_mut(member.index()));
         let mut knows_me = matches!(body, Body::Status(it) if it.seat == Some(me));
         if let Some(peer) = peer {
@@ -81,6 +85,7 @@ where
             (peer.heard, peer.commit) = (now, header.commit);
             peer.contact = if status.hears_you { now } else { peer.contact };
             knows_me |= status.seat == Some(me);
+            peer.is_status_due |= is_status_due;
             if let Body::Want(want) = body {
                 (peer.want, peer.is_answer_due) = (Some((want, now)), true);
             }
@@ -128,6 +133,12 @@ where
         Some(())
     }
 
+    /// With the fast failover of servers, logs can part without a break in contact. Firmware has no
+    /// disk images to roll back to, and saves the code.
+    fn ends_in_other_term(&self, status: Status) -> bool {
+        cfg!(feature = "std") && status.commit_term != self.log.end.id.term
+    }
+
     /// Handles a status. Returns `None` if it shows that this node has lost stored state.
     fn take_status(
         &mut self,
@@ -155,9 +166,10 @@ where
             .is_some_and(|it| it.status.is_some() && self.is_recent(it.heard));
         // After a rolled-back disk has voted, two logs can have different committed entries. The
         // node with the earlier term stops. The lookup is slow, so it runs only when contact
-        // begins.
-        let is_new = member.is_some() && is_listed && !was_heard;
-        let own = is_new.then(|| self.log.seek(header.commit)).flatten();
+        // begins, or if the logs end in different terms.
+        let may_differ =
+            member.is_some() && is_listed && (!was_heard || self.ends_in_other_term(status));
+        let own = may_differ.then(|| self.log.seek(header.commit)).flatten();
         let own_term = own.map_or(status.commit_term, |cursor| cursor.id.term);
         if own_term < status.commit_term {
             self.has_amnesia = true;

@@ -214,6 +214,7 @@ fn roll_back(seed: u64) -> bool {
     true
 }
 
+#[slow]
 #[test]
 fn a_member_that_the_others_contradict_serves_no_wrong_read_and_keeps_its_data() {
     let stops = (0..40).filter(|seed| roll_back(*seed)).count();
