@@ -67,6 +67,7 @@ mod state;
 mod status;
 pub(crate) mod storage;
 pub(crate) mod typed;
+mod watchdog;
 
 pub use crate::network::{Inbox, Transport};
 pub use alarm::Alarm;

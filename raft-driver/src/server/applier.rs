@@ -15,7 +15,7 @@ use super::prelude::*;
 use super::roster::Roster;
 use super::storage::Storage;
 use super::storage::backup::{Backup, Unapplied};
-use super::{Position, SnapshotReader, Stop};
+use super::{Error, Position, SnapshotReader, Stop};
 
 /// A type-erased state machine, so that the rest of the node is compiled once.
 pub(crate) trait App: Send {
@@ -37,6 +37,11 @@ pub(crate) trait App: Send {
 
     /// Applies and answers one run: the first entry, and any number of those after it.
     fn apply(&mut self, entries: &mut Entries<'_>) -> Result<(), Stop>;
+
+    /// Gives the first answer for this idempotency key, or says that the state is full.
+    fn repeat(&self, _key: &[u8], reply: &Reply) {
+        reply.fail(Error::StateFull);
+    }
 
     fn size_bytes(&self) -> Option<u64> {
         None
@@ -112,6 +117,8 @@ pub(crate) enum Look {
     /// It is repeated after each change of the state, until its call has ended.
     Watch(Watch),
     Backup(Box<Backup>),
+    /// The idempotency key of a command that a full state does not take.
+    Key(Box<[u8]>),
 }
 
 /// A local read that has to wait.
@@ -147,7 +154,7 @@ impl Batch {
     pub(super) fn push(&mut self, item: Item) {
         self.is_long |= !matches!(
             item,
-            Item::Commands(..) | Item::Look(Look::Read(_) | Look::Watch(_), _)
+            Item::Commands(..) | Item::Look(Look::Read(_) | Look::Watch(_) | Look::Key(_), _)
         );
         self.items.push(item);
     }
@@ -284,6 +291,7 @@ impl Applier {
                 }
                 Item::Look(_, reply) if reply.is_done() => {}
                 Item::Look(Look::Read(read), _) => read(self.app.state()),
+                Item::Look(Look::Key(key), reply) => self.app.repeat(&key, &reply),
                 Item::Look(Look::Watch(mut look), reply) => {
                     look(self.app.state());
                     self.watches.push((look, reply));

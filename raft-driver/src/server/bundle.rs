@@ -47,6 +47,11 @@ impl Draft {
         self.0.len() - ENTRY_HEADER_BYTES
     }
 
+    pub(super) fn into_payload(mut self) -> Vec<u8> {
+        self.0.drain(..ENTRY_HEADER_BYTES);
+        self.0
+    }
+
     #[inline]
     fn into_entry(mut self) -> Vec<u8> {
         let header = command_header(Term::ZERO, self.payload_len());

@@ -135,6 +135,8 @@ pub(crate) struct Slot<T> {
     /// A [`Phase`]. It becomes `Done` only under the lock, which is held until the result is stored.
     phase: AtomicU64,
     inner: Mutex<Inner<T>>,
+    /// Its caller has asked for [detailed errors](super::Handle::with_detailed_errors).
+    has_details: bool,
 }
 
 impl Phase {
@@ -152,11 +154,25 @@ impl Phase {
 impl<T> Slot<T> {
     #[inline]
     pub(crate) fn new(charge: Option<Charge>) -> Arc<Self> {
+        Self::with_details(charge, false)
+    }
+
+    #[inline]
+    pub(super) fn with_details(charge: Option<Charge>, has_details: bool) -> Arc<Self> {
         let receiver = Receiver::None;
         Arc::new(Slot {
             phase: AtomicU64::new(Phase::Queued as u64),
             inner: Mutex::new(Inner { receiver, charge }),
+            has_details,
         })
+    }
+
+    fn for_caller(&self, error: Error) -> Error {
+        if self.has_details {
+            error
+        } else {
+            error.without_details()
+        }
     }
 
     fn phase(&self) -> Phase {
@@ -241,12 +257,12 @@ impl<T: Send + 'static> Pending for Slot<T> {
     }
 
     fn fail(&self, error: Error) {
-        self.finish(Err(error));
+        self.finish(Err(self.for_caller(error)));
     }
 
     fn give_up(&self, error: Error) {
         self.finish_with(|phase| match phase {
-            Phase::Queued | Phase::Done => Err(error),
+            Phase::Queued | Phase::Done => Err(self.for_caller(error)),
             Phase::Sent => Err(Error::Unknown),
             Phase::Recorded => Err(Error::Incomplete),
         });

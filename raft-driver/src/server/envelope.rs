@@ -9,7 +9,7 @@
 //! ```
 //!
 //! The node that forwards a command writes the tag, and knows its entry by it. The leader writes the
-//! clocks, in microseconds, and for a change the cluster id and whether it refuses.
+//! clocks, in microseconds, and for a change the cluster id and its [`Verdict`].
 //!
 //! Commit 14c6d6c0 stops at kind 4. It takes a note of kind 3 for a repeated first list of members,
 //! and ignores it. So notes are proposed only after the cluster's first list is committed.
@@ -47,7 +47,7 @@ pub(super) enum Body<'a> {
     },
     Change {
         group: GroupId,
-        is_refused: bool,
+        verdict: Verdict,
         change: Change,
     },
     Note(Note),
@@ -67,6 +67,17 @@ pub(super) enum Note {
 pub(super) enum Readers {
     All,
     Current,
+}
+
+/// The leader's decision on a change. The numbers are stored.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Accepted = 0,
+    /// It needs a voter that does not answer.
+    Refused = 1,
+    /// The next leader lags, so the caller's node proposes the transfer again later. Releases up to
+    /// commit 639d299d ignore the verdict on a transfer.
+    Postponed = 2,
 }
 
 #[inline]
@@ -124,7 +135,11 @@ fn internal(mut rest: &[u8]) -> Option<Body<'static>> {
     Some(match postcard::take_from_bytes(rest).ok()? {
         (change, []) => Body::Change {
             group,
-            is_refused: *verdict != 0,
+            verdict: match verdict {
+                0 => Verdict::Accepted,
+                2 => Verdict::Postponed,
+                _ => Verdict::Refused,
+            },
             change,
         },
         (_, note) => Body::Note(postcard::from_bytes(note).ok()?),
@@ -176,15 +191,23 @@ pub(super) fn note(note: Note, readers: Readers) -> Vec<u8> {
     postcard::to_extend(&note, payload).unwrap_or_default()
 }
 
-/// A membership change, with its cluster and whether the leader has refused it.
-pub(super) fn change_in(payload: &[u8]) -> Option<(Change, GroupId, bool)> {
+/// A membership change, with its cluster and the leader's verdict.
+pub(super) fn change_in(payload: &[u8]) -> Option<(Change, GroupId, Verdict)> {
     match Envelope::read(payload)?.body {
         Body::Change {
             group,
-            is_refused,
+            verdict,
             change,
-        } => Some((change, group, is_refused)),
+        } => Some((change, group, verdict)),
         Body::Command { .. } | Body::Note(_) => None,
+    }
+}
+
+/// The idempotency key of a command.
+pub(super) fn key_in(payload: &[u8]) -> Option<&[u8]> {
+    match Envelope::read(payload)?.body {
+        Body::Command { key, .. } => Some(key?.0),
+        Body::Change { .. } | Body::Note(_) => None,
     }
 }
 
@@ -215,7 +238,7 @@ pub(super) fn set_clocks(payload: &mut [u8], wall: u64, monotonic: u64) {
     put(payload, CLOCKS + 8, &monotonic.to_le_bytes());
 }
 
-pub(super) fn set_verdict(payload: &mut [u8], group: GroupId, is_refused: bool) {
+pub(super) fn set_verdict(payload: &mut [u8], group: GroupId, verdict: Verdict) {
     put(payload, HEADER_BYTES, &group.value().to_le_bytes());
-    put(payload, HEADER_BYTES + 8, &[is_refused.into()]);
+    put(payload, HEADER_BYTES + 8, &[verdict as u8]);
 }

@@ -6,8 +6,8 @@ use std::{fmt, io};
 use quorum::NodeId;
 use raft_core::error::{HandleError, RestoreError};
 
-use super::Waiting;
 use super::prelude::*;
+use super::{Position, Waiting};
 
 /// Why a call has no result. Unless [`may_have_applied`](Self::may_have_applied) says otherwise,
 /// the command was not applied and never will be.
@@ -15,7 +15,7 @@ use super::prelude::*;
 #[non_exhaustive]
 pub enum Error {
     /// The node's queue or the cluster's table of idempotency keys is full. Slow down, and try again.
-    /// It also means that the state has reached [`state_bytes_max`](super::Settings::state_bytes_max).
+    /// Without detailed errors it also stands for [`StateFull`](Self::StateFull).
     #[doc(alias = "backpressure")]
     Busy,
     /// The deadline passed while the node waited for this. Try again, here or at another member.
@@ -46,9 +46,29 @@ pub enum Error {
     /// The cluster has recorded the change, and had not finished it at the deadline. A change of
     /// members goes on until it is done or undone, and the same call waits for it again.
     Incomplete,
+    /// The state exceeds [`state_bytes_max`](super::Settings::state_bytes_max), which lasts until
+    /// data is deleted. Only with [detailed errors](super::Handle::with_detailed_errors).
+    StateFull,
+    /// The node is ready, and had not reached the position of a `read_after` at the deadline. Only
+    /// with [detailed errors](super::Handle::with_detailed_errors).
+    NotReached {
+        /// The position that was asked for.
+        position: Position,
+        /// The index up to which the node had applied the log.
+        applied_index: u64,
+    },
 }
 
 impl Error {
+    /// The error for a caller that has not asked for detailed ones.
+    pub(super) fn without_details(self) -> Self {
+        match self {
+            Error::StateFull => Error::Busy,
+            Error::NotReached { .. } => Error::Unavailable(Waiting::CatchingUp),
+            other => other,
+        }
+    }
+
     /// Whether the command or change has taken effect, or may have.
     #[must_use]
     pub const fn may_have_applied(&self) -> bool {
@@ -58,7 +78,10 @@ impl Error {
     /// Whether nothing was applied, and the same call may succeed later at this node.
     #[must_use]
     pub const fn is_temporary(&self) -> bool {
-        matches!(self, Error::Busy | Error::Unavailable(_))
+        matches!(
+            self,
+            Error::Busy | Error::Unavailable(_) | Error::NotReached { .. }
+        )
     }
 }
 
@@ -86,6 +109,14 @@ impl fmt::Display for Error {
                 "the change is recorded but not finished; check that the node concerned is running, \
                  and look at its status and the leader's",
             ),
+            Error::StateFull => f.write_str(
+                "the state exceeds `state_bytes_max`; delete data, or raise the limit",
+            ),
+            Error::NotReached { position, applied_index } => write!(
+                f,
+                "this node has applied the log up to index {applied_index}, and has not reached the \
+                 position {position}; check where the position came from, or use `read`"
+            ),
         }
     }
 }
@@ -111,7 +142,8 @@ pub enum Refusal {
     TooManyMembers,
     /// The change needs another voter, and there is none.
     LastVoter,
-    /// Too few of the remaining voters answer the leader, so the cluster would stop.
+    /// The change needs a voter that does not answer the leader: for a majority of the remaining
+    /// voters, or as the next leader.
     NoQuorum,
 }
 
@@ -126,7 +158,7 @@ impl fmt::Display for Refusal {
             }
             Refusal::LastVoter => f.write_str("there is no other voter; add one first"),
             Refusal::NoQuorum => f.write_str(
-                "too few of the remaining voters answer; restart or remove the silent ones first",
+                "the change needs a voter that does not answer; restart or remove that voter first",
             ),
         }
     }

@@ -26,13 +26,15 @@ use crate::book::ADDRESS_BYTES_MAX;
 ///
 /// A call waits through elections, and is repeated whenever that is safe, until its deadline.
 /// Calls that are in flight together may take effect in any order. Dropping the last clone
-/// [shuts the node down](Self::shutdown), and blocks until that is done.
+/// [shuts the node down](Self::shutdown), and blocks until that is done, unless a call has given up
+/// waiting for it.
 #[doc(alias("Raft", "NodeHost", "client"))]
 pub struct Handle<S> {
     node: Arc<Running>,
     timeout: Duration,
     key_retention: Duration,
     command_bytes_max: usize,
+    has_details: bool,
     state: PhantomData<fn() -> S>,
 }
 
@@ -70,6 +72,7 @@ impl<S: StateMachine> Handle<S> {
             timeout: settings.call_timeout,
             key_retention: settings.key_retention,
             command_bytes_max: settings.command_bytes_max,
+            has_details: false,
             state: PhantomData,
         }
     }
@@ -80,6 +83,15 @@ impl<S: StateMachine> Handle<S> {
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         let mut handle = self.clone();
         handle.timeout = timeout;
+        handle
+    }
+
+    /// A handle to the same node whose calls tell more causes apart: [`Error::StateFull`] in place
+    /// of `Busy`, and [`Error::NotReached`] in place of `Unavailable`. Prefer it in new programs.
+    #[must_use]
+    pub fn with_detailed_errors(&self) -> Self {
+        let mut handle = self.clone();
+        handle.has_details = true;
         handle
     }
 
@@ -97,7 +109,9 @@ impl<S: StateMachine> Handle<S> {
     }
 
     /// Like [`execute`](Self::execute), but exactly once for each `key`, at whichever members and
-    /// however often it is called. A repetition gets the first answer, whatever its command is.
+    /// however often it is called. A repetition gets the first answer, whatever its command is, and
+    /// even if the state is full. An error describes this call only, so after [`Error::Unknown`] go
+    /// on until there is an answer.
     ///
     /// A key has 1 to 255 bytes, such as a UUID or the `Idempotency-Key` of an HTTP request. The
     /// cluster remembers it for [`Settings::key_retention`], through restarts and snapshots. With
@@ -105,13 +119,17 @@ impl<S: StateMachine> Handle<S> {
     /// of answers are kept. A state on disk also loses those since its last checkpoint when it restarts.
     #[doc(alias("idempotent", "session", "exactly_once"))]
     pub fn execute_once(&self, key: impl AsRef<[u8]>, command: &S::Command) -> Call<S::Answer> {
-        let mut draft = Draft::new();
-        match envelope::keyed(S::VERSION, key.as_ref(), self.key_retention, draft.bytes()) {
-            Some(()) => self.submit(draft, command),
-            None => failed(Error::Invalid(
-                "an idempotency key has 1 to 255 bytes".into(),
-            )),
-        }
+        self.submit_once(key.as_ref(), command)
+    }
+
+    /// Like [`execute_once`](Self::execute_once), and also returns a position for
+    /// [`read_after`](Self::read_after). That of a repetition may be later than the first one.
+    pub fn execute_once_indexed(
+        &self,
+        key: impl AsRef<[u8]>,
+        command: &S::Command,
+    ) -> Call<(S::Answer, Position)> {
+        self.submit_once(key.as_ref(), command)
     }
 
     /// A linearizable read: `look` sees every command that any member had acknowledged before this
@@ -216,7 +234,8 @@ impl<S: StateMachine> Handle<S> {
         self.change(&Change::Remove(id))
     }
 
-    /// Makes this voter the leader, or with `None` any other voter.
+    /// Makes this voter the leader, or with `None` any other voter. One that does not answer the
+    /// leader is refused. While it lags, the call waits and commands go on.
     #[doc(alias = "transfer_leader")]
     pub fn transfer(&self, to: Option<u64>) -> Call<()> {
         self.change(&Change::Transfer(to))
@@ -271,14 +290,18 @@ impl<S: StateMachine> Handle<S> {
     /// Stops the node gracefully. It takes no new calls, lets those in flight end, and transfers its
     /// leadership, each for at most the shortest election timeout. The call ends when the port and the
     /// directory are free and the state is dropped. It fails if the node had failed before.
+    ///
+    /// A job such as `apply` cannot be interrupted. If one outlasts the node by this handle's timeout,
+    /// and by at least five seconds, the call fails with the job's name. End the process then.
     pub fn shutdown(&self) -> Call<()> {
-        self.node.shared.shutdown()
+        self.node.shared.shutdown(self.timeout)
     }
 
     /// Waits, without a deadline, until the node has stopped, and says why. It does not fail. A
-    /// service usually exits then.
+    /// service usually exits then. It waits for a job that hangs only as long as
+    /// [`shutdown`](Self::shutdown) does.
     pub fn stopped(&self) -> Call<Stop> {
-        self.node.shared.stopped()
+        self.node.shared.stopped(self.timeout)
     }
 
     #[inline]
@@ -286,6 +309,16 @@ impl<S: StateMachine> Handle<S> {
         let mut draft = Draft::new();
         envelope::command(S::VERSION, draft.bytes());
         draft
+    }
+
+    fn submit_once<T: Send + 'static>(&self, key: &[u8], command: &S::Command) -> Call<T> {
+        let mut draft = Draft::new();
+        match envelope::keyed(S::VERSION, key, self.key_retention, draft.bytes()) {
+            Some(()) => self.submit(draft, command),
+            None => failed(Error::Invalid(
+                "an idempotency key has 1 to 255 bytes".into(),
+            )),
+        }
     }
 
     #[inline]
@@ -297,10 +330,6 @@ impl<S: StateMachine> Handle<S> {
             return failed(Error::TooLarge { bytes_max });
         }
         let shared = &self.node.shared;
-        if shared.is_state_full.load(Ordering::Relaxed) && !S::frees_space(command) {
-            shared.refused.fetch_add(1, Ordering::Relaxed);
-            return failed(Error::Busy);
-        }
         // An unreadable command in the log would stop every member, at every start.
         if let Err(error) = encoded.and_then(|()| codec::decode::<S::Command>(bytes)) {
             let name = any::type_name::<S::Command>();
@@ -310,9 +339,14 @@ impl<S: StateMachine> Handle<S> {
         let Some(charge) = shared.charge(draft.payload_len()) else {
             return failed(Error::Busy);
         };
-        let slot = Slot::new(Some(charge));
+        let slot = Slot::with_details(Some(charge), self.has_details);
         let call = slot.call();
-        shared.post_command(draft, slot, self.timeout);
+        if shared.may_be_full.load(Ordering::Relaxed) && !S::frees_space(command) {
+            let request = Request::AboveQuota(draft.into_payload());
+            shared.post(Mail::Call(request, slot, self.timeout));
+        } else {
+            shared.post_command(draft, slot, self.timeout);
+        }
         call
     }
 
@@ -352,7 +386,7 @@ impl<S: StateMachine> Handle<S> {
         let Some(charge) = shared.charge(0) else {
             return failed(Error::Busy);
         };
-        let slot = Slot::new(Some(charge));
+        let slot = Slot::with_details(Some(charge), self.has_details);
         let call = slot.call();
         shared.post(Mail::Call(request(&slot), slot, self.timeout));
         call

@@ -162,7 +162,7 @@ fn no_watcher_sleeps_through_the_stop() {
             own.close(&Stop::Removed);
             own.finish();
         });
-        let (changed, shutdown) = (shared.changed(&seen), shared.shutdown());
+        let (changed, shutdown) = (shared.changed(&seen), shared.shutdown(Duration::ZERO));
         assert_eq!(wait(changed).unwrap().stop, Some(Stop::Removed));
         assert_eq!(wait(shutdown), Ok(()));
         node.join().unwrap();

@@ -174,6 +174,7 @@ impl Replica {
             .push(real.saturating_add(timeout.into()), slice::from_ref(&reply));
         match request {
             Request::Command(bytes) => self.proposals.push(bytes, reply),
+            Request::AboveQuota(bytes) => self.store.quota.held.push((bytes, reply)),
             Request::Read(look) => {
                 self.env.counters.reads += 1;
                 self.pacing.is_urgent = true;
@@ -338,6 +339,9 @@ impl Replica {
         if self.env.real() >= self.deadlines.next {
             self.expire();
         }
+        if !self.store.quota.held.is_empty() {
+            self.decide_held();
+        }
         if self.raft().is_some() {
             self.deliver()?;
             let was_behind = self.reads.is_behind(&self.env);
@@ -374,6 +378,7 @@ impl Replica {
         self.pacing.is_urgent = true;
         if let Some(raft) = self.machine.raft_mut() {
             let proposals = &mut self.proposals;
+            env.sample_commit(raft.commit());
             self.membership
                 .review(env, raft, &self.admission, proposals);
             self.membership.invite(env, raft, link, &self.admission);

@@ -13,6 +13,7 @@ use raft_core::{EntryId, GroupId};
 use serde::{Deserialize, Serialize};
 
 use super::Refusal;
+use super::envelope::Verdict;
 use super::prelude::*;
 use crate::member::MEMBERS_MAX;
 
@@ -98,11 +99,11 @@ impl Roster {
     pub(super) fn apply(
         &mut self,
         group: GroupId,
-        is_refused: bool,
+        verdict: Verdict,
         change: &Change,
     ) -> Option<Result<(), Refusal>> {
         if self.is_of(group) {
-            return Some(self.change(is_refused, change));
+            return Some(self.change(verdict, change));
         }
         let Change::Begin(members) = change else {
             return None;
@@ -111,7 +112,7 @@ impl Roster {
         Some(Ok(()))
     }
 
-    fn change(&mut self, is_refused: bool, change: &Change) -> Result<(), Refusal> {
+    fn change(&mut self, verdict: Verdict, change: &Change) -> Result<(), Refusal> {
         let voters = self.members.values().filter(|it| it.is_voter).count();
         let is_full = self.members.len() >= MEMBERS_MAX;
         let stranger = |id: &u64| Refusal::NotAMember(NodeId::new(*id));
@@ -131,7 +132,7 @@ impl Roster {
                 if known.is_voter && voters == 1 {
                     return Err(Refusal::LastVoter);
                 }
-                if is_refused {
+                if verdict == Verdict::Refused {
                     return Err(Refusal::NoQuorum);
                 }
                 known.is_voter = false;
@@ -142,6 +143,9 @@ impl Roster {
             Change::Transfer(Some(id)) => {
                 if !self.members.get(id).ok_or(stranger(id))?.is_voter {
                     return Err(Refusal::NotAVoter(NodeId::new(*id)));
+                }
+                if verdict == Verdict::Refused {
+                    return Err(Refusal::NoQuorum);
                 }
             }
             Change::Transfer(None) if voters == 1 => return Err(Refusal::LastVoter),
@@ -167,7 +171,10 @@ mod tests {
         let (mut roster, group) = (Roster::default(), GroupId::new(1));
         let (moved, old) = (Change::Place(5, vec![1, 4]), Change::Place(3, vec![1, 3]));
         for change in [Change::Begin(BTreeMap::new()), moved, old] {
-            assert_eq!(roster.apply(group, false, &change), Some(Ok(())));
+            assert_eq!(
+                roster.apply(group, Verdict::Accepted, &change),
+                Some(Ok(()))
+            );
         }
         assert!(roster.members.keys().eq(&[1, 4]));
     }

@@ -98,7 +98,7 @@ impl<'a> Run<'a, '_> {
                     // The first answer may be among those that are held back.
                     return Ok(None);
                 }
-                reply.inspect(|reply| repeat::<S>(&seen, reply));
+                reply.inspect(|reply| repeat::<S>(&seen, reply, self.cluster, index));
                 *self.entries = rest;
                 continue;
             }
@@ -156,7 +156,7 @@ impl<'a> Run<'a, '_> {
                 && *index == context.index
             {
                 replies = rest;
-                self.reply(reply, context.index, given);
+                finish(reply, self.cluster, context.index, given);
             }
         }
         (self.entries.encoded, self.entries.replies) = (encoded, replies);
@@ -173,27 +173,33 @@ impl<'a> Run<'a, '_> {
             }
         }
         if let Some(reply) = caller.reply {
-            self.reply(reply, caller.index, given);
-        }
-    }
-
-    #[inline]
-    fn reply<T: Send + 'static>(&self, reply: &Reply, index: u64, given: T) {
-        let slot: &dyn Any = &**reply;
-        match (slot.downcast_ref::<Slot<T>>(), self.cluster) {
-            (Some(slot), _) => slot.finish(Ok(given)),
-            (None, Some(cluster)) => answer(reply, (given, Position { cluster, index })),
-            (None, None) => reply.fail(Error::Unknown),
+            finish(reply, self.cluster, caller.index, given);
         }
     }
 }
 
-/// Answers a command that is not applied because of its key.
-fn repeat<S: StateMachine>(seen: &Seen<'_>, reply: &Reply) {
+/// Gives a call its answer, with the position if it has asked for one.
+#[inline]
+fn finish<T: Send + 'static>(reply: &Reply, cluster: Option<GroupId>, index: u64, given: T) {
+    let slot: &dyn Any = &**reply;
+    match (slot.downcast_ref::<Slot<T>>(), cluster) {
+        (Some(slot), _) => slot.finish(Ok(given)),
+        (None, Some(cluster)) => answer(reply, (given, Position { cluster, index })),
+        (None, None) => reply.fail(Error::Unknown),
+    }
+}
+
+/// Answers a command that is not applied because of its key. The state has reached `index`.
+pub(super) fn repeat<S: StateMachine>(
+    seen: &Seen<'_>,
+    reply: &Reply,
+    cluster: Option<GroupId>,
+    index: u64,
+) {
     match seen {
         Seen::New | Seen::NoRoom => reply.fail(Error::Busy),
         Seen::Applied(bytes) => match bytes.map(codec::decode::<S::Answer>) {
-            Some(Ok(earlier)) => answer(reply, earlier),
+            Some(Ok(earlier)) => finish(reply, cluster, index, earlier),
             Some(Err(_)) | None => reply.fail(Error::AnswerLost),
         },
     }

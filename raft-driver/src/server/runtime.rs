@@ -24,6 +24,7 @@ use super::replica::open::{Found, Parts};
 use super::shared::{Mail, Shared};
 use super::standby::SharedLoop;
 use super::storage::Storage;
+use super::watchdog::Watchdog;
 use crate::book::is_address;
 use crate::data::Data;
 use crate::network::{Inbound, Network, Protocol, Setup};
@@ -78,7 +79,8 @@ impl Drop for Running {
         if self.host.is_none() {
             self.shared.post(Mail::Shutdown);
         }
-        if let Some(thread) = self.thread.take().filter(|_| !IS_NODE_THREAD.get()) {
+        let may_wait = !IS_NODE_THREAD.get() && !self.shared.is_abandoned();
+        if let Some(thread) = self.thread.take().filter(|_| may_wait) {
             // It catches the panics of the node.
             let _ = thread.join();
         }
@@ -124,6 +126,7 @@ pub(crate) fn start(
         quick: VecDeque::new(),
         job_threads: Default::default(),
         stop: None,
+        watchdog: None,
     };
     let thread = Some(spawn("loop", move || run(event_loop, &*wake, tick))?);
     Ok(Running {
@@ -150,6 +153,8 @@ struct JobThread {
     /// A moving average of the jobs that were not known to be long.
     usual: Duration,
     is_measured: bool,
+    /// A job of this kind has begun, here or on the loop's thread, and has not ended.
+    is_running: bool,
 }
 
 /// Runs a job, and returns when it ended.
@@ -178,6 +183,8 @@ struct Loop {
     quick: VecDeque<Job>,
     job_threads: [JobThread; Job::KINDS.len()],
     stop: Option<Stop>,
+    /// It is dropped last, because dropping the state may hang too.
+    watchdog: Option<Watchdog>,
 }
 
 fn network_error(error: io::Error) -> Stop {
@@ -217,6 +224,15 @@ impl Loop {
         }
         self.replica.halt(&stop);
         self.stop = Some(stop);
+        let kinds = Job::KINDS.iter().zip(&self.job_threads);
+        let running: Vec<&str> = kinds
+            .filter_map(|(name, it)| it.is_running.then_some(*name))
+            .collect();
+        let jobs = match running[..] {
+            [] => "closing the journal or dropping the state".into(),
+            _ => format!("the job `{}`", running.join("` or `")),
+        };
+        self.watchdog = Some(Watchdog::start(Arc::clone(&self.shared), jobs));
     }
 
     fn check_peers(&mut self) -> Result<(), Stop> {
@@ -297,6 +313,7 @@ impl Loop {
                 continue;
             };
             job_thread.is_measured = !is_long;
+            job_thread.is_running = true;
             match is_long || job_thread.usual >= QUICK {
                 true => self.send(job)?,
                 false => self.quick.push_back(job),
@@ -349,13 +366,13 @@ impl Loop {
 
     fn handle(&mut self, now: Instant, mail: Mail) -> Result<(), Stop> {
         if let Mail::Done(job) = &mail
-            && let Some(job_thread) = self
-                .job_threads
-                .get_mut(job.kind())
-                .filter(|it| it.is_measured)
+            && let Some(job_thread) = self.job_threads.get_mut(job.kind())
         {
-            // One very slow job should not keep later ones away from the loop for long.
-            job_thread.usual = (job_thread.usual * 7 + job.took.min(QUICK * 16)) / 8;
+            job_thread.is_running = false;
+            if job_thread.is_measured {
+                // One very slow job should not keep later ones away from the loop for long.
+                job_thread.usual = (job_thread.usual * 7 + job.took.min(QUICK * 16)) / 8;
+            }
         }
         let has_only_applied = matches!(&mail, Mail::Done(job) if job.has_only_applied());
         let handled = catch_unwind(AssertUnwindSafe(|| self.replica.handle_mail(now, mail)));

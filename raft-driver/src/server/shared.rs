@@ -29,6 +29,8 @@ pub(crate) type Operation = Box<dyn FnOnce(&mut Machine, Instant) + Send>;
 pub(crate) enum Request {
     /// The payload of an entry.
     Command(Vec<u8>),
+    /// The same for a command that frees no space, while the state may be full.
+    AboveQuota(Vec<u8>),
     Read(Look),
     LocalRead(Look),
     Deferred(Box<Deferred>),
@@ -56,20 +58,20 @@ struct Mailbox {
     closed: Option<Stop>,
 }
 
-/// Calls without a deadline that wait for one thing. Those that were dropped take no memory.
-struct Watchers<T>(Vec<Weak<Slot<T>>>);
+/// Calls that wait for one thing, each with its timeout. Those that were dropped take no memory.
+struct Watchers<T>(Vec<(Weak<Slot<T>>, Duration)>);
 
 impl<T: Clone> Watchers<T> {
     /// A call that waits, unless its result is there.
-    fn add(&mut self, result: Option<Result<T, Error>>) -> Call<T> {
+    fn add(&mut self, result: Option<Result<T, Error>>, timeout: Duration) -> Call<T> {
         let slot = Slot::new(None);
         match result {
             Some(result) => slot.finish(result),
             None => {
                 if self.0.len() == self.0.capacity() {
-                    self.0.retain(|slot| slot.strong_count() > 0);
+                    self.0.retain(|(slot, _)| slot.strong_count() > 0);
                 }
-                self.0.push(Arc::downgrade(&slot));
+                self.0.push((Arc::downgrade(&slot), timeout));
             }
         }
         Call(slot)
@@ -79,9 +81,14 @@ impl<T: Clone> Watchers<T> {
         Watchers(mem::take(&mut self.0))
     }
 
+    fn take_due(&mut self, waited: Duration) -> Self {
+        let due = self.0.extract_if(.., |(_, timeout)| *timeout <= waited);
+        Watchers(due.collect())
+    }
+
     /// Wakers run here, so the board must not be locked.
     fn finish(self, result: &Result<T, Error>) {
-        let slots = self.0.iter().filter_map(Weak::upgrade);
+        let slots = self.0.iter().filter_map(|(slot, _)| slot.upgrade());
         slots.for_each(|slot| slot.finish(result.clone()));
     }
 }
@@ -93,6 +100,8 @@ struct Board {
     first_event: u64,
     /// The port, the directory and the state are released.
     is_finished: bool,
+    /// A call has given up waiting for that.
+    is_abandoned: bool,
     of_status: Watchers<Status>,
     of_events: Watchers<()>,
     of_finish: Watchers<Stop>,
@@ -143,8 +152,8 @@ pub(crate) struct Shared {
     queue_bytes_max: usize,
     pub(super) hosting: Option<Hosting>,
     pub(super) refused: AtomicU64,
-    /// Commands that free no space are refused. Nothing is ordered by it.
-    pub(super) is_state_full: AtomicBool,
+    /// Commands that free no space have to pass the quota. Nothing is ordered by it.
+    pub(super) may_be_full: AtomicBool,
 }
 
 impl Shared {
@@ -157,6 +166,7 @@ impl Shared {
                 events: VecDeque::new(),
                 first_event: 0,
                 is_finished: false,
+                is_abandoned: false,
                 of_status: Watchers(Vec::new()),
                 of_events: Watchers(Vec::new()),
                 of_finish: Watchers(Vec::new()),
@@ -168,7 +178,7 @@ impl Shared {
             queue_bytes_max,
             hosting: None,
             refused: AtomicU64::new(0),
-            is_state_full: AtomicBool::new(false),
+            may_be_full: AtomicBool::new(false),
         }
     }
 
@@ -360,32 +370,55 @@ impl Shared {
         of_shutdown.finish(&shutdown_result(stop));
     }
 
+    /// The node has stopped `waited` ago, and still waits for these jobs. Ends the calls that are due.
+    pub(super) fn give_up_finishing(&self, waited: Duration, jobs: &str) {
+        let mut board = lock(&self.board);
+        let of_finish = board.of_finish.take_due(waited);
+        let of_shutdown = board.of_shutdown.take_due(waited);
+        board.is_abandoned |= !(of_finish.0.is_empty() && of_shutdown.0.is_empty());
+        let stop = board.status.stop.clone().unwrap_or(Stop::Shutdown);
+        drop(board);
+        let why = format!(
+            "{stop}, and {jobs} has not ended {} s later, so the directory is not free; end the \
+             process",
+            waited.as_secs()
+        );
+        of_finish.finish(&Ok(stop));
+        of_shutdown.finish(&Err(Error::Stopped(Stop::State(why))));
+    }
+
+    /// Whether the node's thread may never end.
+    pub(super) fn is_abandoned(&self) -> bool {
+        let board = lock(&self.board);
+        board.is_abandoned && !board.is_finished
+    }
+
     pub(crate) fn changed(&self, seen: &Status) -> Call<Status> {
         let mut board = lock(&self.board);
         let is_news = board.status.revision != seen.revision;
         let result = is_news.then(|| Ok(board.status.clone()));
         let result = result.or_else(|| board.stopped());
-        board.of_status.add(result)
+        board.of_status.add(result, Duration::MAX)
     }
 
-    pub(super) fn stopped(&self) -> Call<Stop> {
+    pub(super) fn stopped(&self, timeout: Duration) -> Call<Stop> {
         let mut board = lock(&self.board);
         let result = board.finished().map(Ok);
-        board.of_finish.add(result)
+        board.of_finish.add(result, timeout)
     }
 
-    pub(super) fn shutdown(&self) -> Call<()> {
+    pub(super) fn shutdown(&self, timeout: Duration) -> Call<()> {
         self.post(Mail::Shutdown);
         let mut board = lock(&self.board);
         let result = board.finished().map(shutdown_result);
-        board.of_shutdown.add(result)
+        board.of_shutdown.add(result, timeout)
     }
 
     /// Ends at the next event, and fails if there will be none.
     pub(super) fn next_event(&self) -> Call<()> {
         let mut board = lock(&self.board);
         let result = board.stopped();
-        board.of_events.add(result)
+        board.of_events.add(result, Duration::MAX)
     }
 
     /// The event with the number `next`, or the oldest one.

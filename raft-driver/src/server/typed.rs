@@ -15,12 +15,13 @@ use raft_core::{EntryId, GroupId, LogIndex, Term};
 use serde::{Deserialize, Serialize};
 
 use super::applier::{App, Content, Entries, Export, Extent, Format, Hasher, Loaded};
-use super::keys::{Keys, read_array, read_section, write_section};
+use super::call::Reply;
+use super::keys::{Keys, Seen, read_array, read_section, write_section};
 use super::prelude::*;
 use super::roster::Roster;
-use super::run::Run;
+use super::run::{self, Run};
 use super::storage::backup;
-use super::{Frozen, SnapshotReader, StateMachine, Stop, digest};
+use super::{Error, Frozen, SnapshotReader, StateMachine, Stop, digest};
 use crate::data::REJOIN;
 use crate::disk::low_half;
 
@@ -134,6 +135,13 @@ impl<S: StateMachine> App for Typed<S> {
             cluster: self.cluster,
         };
         run.apply(&mut self.state)
+    }
+
+    fn repeat(&self, key: &[u8], reply: &Reply) {
+        match self.keys.look_up(key) {
+            Seen::New | Seen::NoRoom => reply.fail(Error::StateFull),
+            seen => run::repeat::<S>(&seen, reply, self.cluster, self.clock.index),
+        }
     }
 
     fn size_bytes(&self) -> Option<u64> {

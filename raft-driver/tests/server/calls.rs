@@ -327,6 +327,26 @@ fn a_shutdown_without_a_cluster_ends_the_waiting_calls() {
     assert_says(ended(change).unwrap_err(), "it was shut down");
 }
 
+#[slow]
+#[test]
+fn shutdown_and_stopped_end_while_apply_hangs() {
+    let mut cluster = Cluster::<Ledger>::switched(1);
+    cluster.probe(1).set(Hook::Apply, Fault::Block);
+    let command = cluster[1].execute(&Command::Push(1));
+    cluster.probe(1).blocked_thread();
+    let hasty = cluster[1].with_timeout(SHORT);
+    let (stopped, patient) = (hasty.stopped(), cluster[1].stopped());
+    assert_says(ended(hasty.shutdown()).unwrap_err(), "`apply`");
+    assert_eq!(ended(stopped), Ok(Stop::Shutdown));
+    assert_eq!(ended(command), Err(Error::Unknown));
+
+    assert!(!patient.is_finished());
+    cluster.probe(1).clear();
+    assert_eq!(ended(patient), Ok(Stop::Shutdown));
+    cluster.restart(1);
+    cluster.assert_holds([1]);
+}
+
 #[test]
 fn dropping_the_last_handle_stops_the_node_even_on_its_own_thread() {
     let site = Site::switched();

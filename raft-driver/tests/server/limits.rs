@@ -106,6 +106,49 @@ fn above_its_limit_a_state_takes_only_commands_that_free_space() {
 }
 
 #[test]
+fn a_full_state_gives_a_known_key_its_first_answer_and_says_that_it_is_full() {
+    let settings = SETTINGS.state_bytes_max(VALUE_BYTES);
+    let mut cluster = Simulated::with_settings(3, settings, 0, |_| Map::<true>::default());
+    let command = Some((0, String::new()));
+    let first = cluster.handle(1).execute_once_indexed("paid", &command);
+    let (_, first) = cluster.block_on(first).unwrap();
+    put(&mut cluster, 1).unwrap();
+    cluster.run_for(SECOND);
+    for id in 1..=3 {
+        let (node, detailed) = (
+            cluster.handle(id),
+            cluster.handle(id).with_detailed_errors(),
+        );
+        assert_eq!(
+            cluster.block_on(node.execute_once("paid", &command)),
+            Ok(())
+        );
+        let (_, again) = cluster
+            .block_on(node.execute_once_indexed("paid", &command))
+            .unwrap();
+        assert!(again.cluster == first.cluster && again.index >= first.index);
+        for (node, error) in [(node, Error::Busy), (detailed, Error::StateFull)] {
+            assert_eq!(cluster.block_on(node.execute(&command)), Err(error.clone()));
+            assert_eq!(
+                cluster.block_on(node.execute_once("new", &command)),
+                Err(error)
+            );
+        }
+    }
+}
+
+#[slow]
+#[test]
+fn commands_wait_for_a_slow_snapshot_that_shows_a_small_state() {
+    let settings = SETTINGS.state_bytes_max(10 * VALUE_BYTES);
+    let mut cluster = Simulated::with_settings(1, settings, 0, |_| Map::<false>::default());
+    cluster.delay_jobs(1, "save", 5 * SECOND);
+    (0..200).for_each(|_| put(&mut cluster, 0).unwrap());
+    // The log was not allowed to grow without a bound meanwhile.
+    assert!(cluster.handle(1).status().counters.snapshots_saved > 0);
+}
+
+#[test]
 fn idempotency_keys_above_the_limit_never_expired() {
     let settings = SETTINGS.state_bytes_max(4000).key_retention(5 * SECOND);
     let mut cluster = Simulated::with_settings(1, settings, 0, |_| Map::<false>::default());

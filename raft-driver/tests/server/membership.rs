@@ -1,11 +1,14 @@
 //! Changes of the members and of the leader.
 
+use std::time::Duration;
+
 use raft_driver::NodeId;
-use raft_driver::server::{Error, Event, Refusal, Status, Stop, Waiting};
+use raft_driver::server::{Call, Error, Event, Refusal, Status, Stop, Waiting};
+use raft_driver::testing::Cluster as Simulated;
 
 use super::cluster::{
-    Client, Cluster, SHORT, Site, assert_says, ended, event, ids, push, seats, snapshot,
-    status_when, stop_of, wait_for,
+    Client, Cluster, ELECTION_TIMEOUT_MAX, SETTINGS, SHORT, Site, assert_says, ended, event, ids,
+    push, seats, snapshot, status_when, stop_of, wait_for,
 };
 use super::ledger::{Command, Ledger};
 
@@ -71,20 +74,43 @@ fn leadership_is_transferred_from_any_member() {
     cluster.assert_holds(client.finish());
 }
 
+/// Commands at `at` take no longer than a round trip while `call` is open.
+fn assert_commands_go_on(cluster: &mut Simulated<Ledger>, at: u64, call: &Call<()>) {
+    let hasty = cluster.handle(at).with_timeout(SHORT);
+    while !call.is_finished() {
+        cluster.block_on(hasty.execute(&Command::Push(0))).unwrap();
+        cluster.run_for(SHORT / 5);
+    }
+}
+
 #[test]
-fn a_transfer_to_a_dead_voter_is_incomplete_and_the_cluster_goes_on() {
-    let mut cluster = Cluster::switched(3);
-    let [_, follower, dead] = cluster.roles();
-    cluster.stop(dead);
-    let error = wait_for(|| {
-        let result = cluster[follower]
-            .with_timeout(SHORT)
-            .transfer(Some(dead))
-            .wait();
-        Some(result.unwrap_err()).filter(|error| *error == Error::Incomplete)
-    });
-    assert!(error.may_have_applied());
-    push(&cluster[follower], 1..=2);
+fn a_transfer_to_a_silent_or_lagging_voter_does_not_stop_commands() {
+    let mut cluster = Simulated::with_settings(3, SETTINGS, 0, |_| Ledger::default());
+    let leader = cluster.leader();
+    let (follower, next) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let node = cluster
+        .handle(follower)
+        .with_timeout(3 * ELECTION_TIMEOUT_MAX);
+    cluster.kill(next);
+    cluster.run_for(2 * ELECTION_TIMEOUT_MAX);
+    let call = node.transfer(Some(next));
+    assert_commands_go_on(&mut cluster, leader, &call);
+    assert_eq!(call.wait(), Err(Error::Refused(Refusal::NoQuorum)));
+
+    cluster.restart(next);
+    cluster.run_for(ELECTION_TIMEOUT_MAX);
+    cluster.delay_jobs(next, "journal", Duration::MAX);
+    cluster.block_on(node.execute(&Command::Push(0))).unwrap();
+    cluster.run_for(ELECTION_TIMEOUT_MAX);
+    let call = node.transfer(Some(next));
+    assert_commands_go_on(&mut cluster, leader, &call);
+    assert_eq!(call.wait(), Err(Error::Unavailable(Waiting::CatchingUp)));
+
+    let call = node.transfer(Some(next));
+    cluster.run_for(ELECTION_TIMEOUT_MAX);
+    cluster.delay_jobs(next, "journal", Duration::ZERO);
+    assert_eq!(cluster.block_on(call), Ok(()));
+    assert_eq!(cluster.leader(), next);
 }
 
 #[test]

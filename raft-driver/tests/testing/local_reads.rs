@@ -39,6 +39,28 @@ fn read_after_waits_for_its_position_and_needs_no_leader() {
 }
 
 #[test]
+fn a_position_beyond_the_log_is_named_in_the_error() {
+    let mut cluster = Cluster::new(1, |_| Sum(0));
+    let node = cluster.handle(1).with_timeout(5 * SECOND);
+    let (_, mut position) = cluster.block_on(node.execute_indexed(&5)).unwrap();
+    position.index += 100;
+    let plain = cluster.block_on(node.read_after(position, |_| ()));
+    assert_eq!(
+        plain,
+        Err(Error::Unavailable(raft_driver::server::Waiting::CatchingUp))
+    );
+    let detailed = cluster.block_on(node.with_detailed_errors().read_after(position, |_| ()));
+    let applied_index = node.status().applied_index;
+    assert_eq!(
+        detailed,
+        Err(Error::NotReached {
+            position,
+            applied_index
+        })
+    );
+}
+
+#[test]
 fn a_position_survives_as_text_and_is_refused_after_a_restore() {
     let folder = tempfile::tempdir().unwrap();
     let (backup, mut cluster) = (folder.path().join("backup"), Cluster::new(1, |_| Sum(0)));

@@ -221,14 +221,15 @@ impl Host {
 
     /// Stops the host gracefully: each replica [shuts down](Handle::shutdown) and hands its leadership
     /// over. The call ends when the port and the directory are free and all states are dropped.
+    /// It gives up on a job that hangs, as that of a single node does.
     pub fn shutdown(&self) -> Call<()> {
-        self.board.life.shutdown()
+        self.board.life.shutdown(self.timeout)
     }
 
     /// Waits, without a deadline, until the whole host has stopped, and says why. A failure of its
     /// journal or its network stops it, and one of a group does not.
     pub fn stopped(&self) -> Call<Stop> {
-        self.board.life.stopped()
+        self.board.life.stopped(self.timeout)
     }
 
     fn relieve(&self, host: u64, duty: Duty) -> Call<()> {

@@ -21,6 +21,7 @@ use crate::server::Stop;
 use crate::server::prelude::*;
 use crate::server::runtime::{open_network, spawn};
 use crate::server::storage::Storage;
+use crate::server::watchdog::Watchdog;
 
 /// How many threads replace those that hang in a state's code, and those that write or read files.
 const HUNG_THREADS_MAX: usize = 32;
@@ -154,10 +155,12 @@ impl Loop {
         };
         let life = Arc::clone(&self.node.board().life);
         self.node.halt(&stop);
+        let watchdog = Watchdog::start(Arc::clone(&life), "a job of a group or the journal".into());
         drop(self.network);
         self.pools.into_iter().for_each(Pool::finish);
         self.node.finish();
         drop(self.data);
+        drop(watchdog);
         life.finish();
     }
 }

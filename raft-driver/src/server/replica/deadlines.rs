@@ -1,6 +1,6 @@
 //! All open calls, wherever they wait, so that each ends at its deadline or when the node stops.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use clocks::{Duration, Instant};
 
 use super::Replica;
 use crate::server::call::Reply;
-use crate::server::{Error, Waiting};
+use crate::server::{Error, Position, Waiting};
 
 pub(super) struct Deadlines {
     /// In the order of their arrival, which is about that in which they end.
@@ -66,7 +66,7 @@ impl Deadlines {
     }
 
     /// Gives up the calls that are due, and counts them.
-    pub(super) fn expire(&mut self, now: Instant, error: &Error) -> u64 {
+    pub(super) fn expire(&mut self, now: Instant, error_of: impl Fn(&Reply) -> Error) -> u64 {
         let (mut expired, mut next) = (0, Instant::MAX);
         self.calls.retain(|(deadline, reply)| {
             if reply.is_done() {
@@ -77,7 +77,7 @@ impl Deadlines {
                 return true;
             }
             expired += 1;
-            reply.give_up(error.clone());
+            reply.give_up(error_of(reply));
             false
         });
         // The search must not take most of the time while many calls expire one after the other.
@@ -94,15 +94,46 @@ impl Deadlines {
     }
 }
 
+fn address(reply: &Reply) -> *const () {
+    Arc::as_ptr(reply).cast()
+}
+
 impl Replica {
+    /// The errors of the calls that wait for something else than this node, by their addresses.
+    fn own_errors(&self) -> BTreeMap<*const (), Error> {
+        let Some(raft) = self.raft() else {
+            return BTreeMap::new();
+        };
+        let (cluster, applied_index) = (raft.group(), self.applying.applied.value());
+        let reads = self.applying.local.awaited().map(|(index, reply)| {
+            let position = Position { cluster, index };
+            (
+                address(reply),
+                Error::NotReached {
+                    position,
+                    applied_index,
+                },
+            )
+        });
+        let lagging = |reply| (address(reply), Error::Unavailable(Waiting::CatchingUp));
+        reads
+            .chain(self.membership.postponed().map(lagging))
+            .collect()
+    }
+
     pub(super) fn expire(&mut self) {
-        let waiting = self.waiting().unwrap_or(Waiting::Backlog);
-        let expired = self
-            .deadlines
-            .expire(self.env.real(), &Error::Unavailable(waiting));
+        let (waiting, own_errors) = match self.waiting() {
+            Some(waiting) => (waiting, BTreeMap::new()),
+            None => (Waiting::Backlog, self.own_errors()),
+        };
+        let expired = self.deadlines.expire(self.env.real(), |reply| {
+            let own = own_errors.get(&address(reply)).cloned();
+            own.unwrap_or_else(|| Error::Unavailable(waiting.clone()))
+        });
         if expired > 0 {
             self.env.counters.calls_timed_out += expired;
             self.proposals.purge();
+            self.store.quota.held.retain(|(_, reply)| !reply.is_done());
             self.reads.purge();
             self.applying.purge();
         }

@@ -38,7 +38,7 @@ impl Replica {
                         self.report.next_review = env.now;
                         continue;
                     } else if is_internal {
-                        let again = self.membership.apply(&entry, proposal.take());
+                        let again = self.membership.apply(env, &entry, proposal.take());
                         self.proposals.retry(again);
                         self.report.next_review = env.now;
                     } else {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clocks::{Duration, Instant};
 use quorum::NodeId;
-use raft_core::MemberProgress;
+use raft_core::{LogIndex, MemberProgress};
 
 use super::peers::{Peers, others};
 use crate::message::{COMMAND_HEADER_BYTES, DriverMessage};
@@ -28,6 +28,8 @@ pub(super) struct Env {
     pub(super) leader_heard: Instant,
     /// On a host of many groups: when the group last fell quiet, and until when it was.
     pub(super) quiet: Option<(Instant, Instant)>,
+    /// The commit index at the last two samples, and when the next one is due.
+    pub(super) commit_samples: ([LogIndex; 2], Instant),
     pub(super) heartbeat: Duration,
     pub(super) election_min: Duration,
     pub(super) election_max: Duration,
@@ -78,6 +80,19 @@ impl Env {
     pub(super) fn silence(&self, at: Instant) -> Duration {
         let quiet = (self.quiet).filter(|(from, _)| at.saturating_add(self.election_max) >= *from);
         self.since(quiet.map_or(at, |(_, until)| at.max(until)))
+    }
+
+    pub(super) fn sample_commit(&mut self, commit: LogIndex) {
+        let ([_, newer], due) = self.commit_samples;
+        if self.now >= due {
+            let next = self.now.saturating_add(self.election_min.saturating_div(2));
+            self.commit_samples = ([newer, commit], next);
+        }
+    }
+
+    /// A member whose log reaches this index lags by less than an election timeout.
+    pub(super) const fn caught_up(&self) -> LogIndex {
+        self.commit_samples.0[0]
     }
 
     pub(super) const fn after_election_min(&self) -> Instant {

@@ -204,7 +204,11 @@ impl Hosted {
         // Forwarding wakes no follower, and this one must notice if its leader does not answer.
         let needs_leader = matches!(
             mail,
-            Mail::Commands(..) | Mail::Call(Request::Command(_) | Request::Verify, ..)
+            Mail::Commands(..)
+                | Mail::Call(
+                    Request::Command(_) | Request::AboveQuota(_) | Request::Verify,
+                    ..
+                )
         );
         let woken = if needs_leader { self.wake(now) } else { Ok(()) };
         let now = self.prepare(now);

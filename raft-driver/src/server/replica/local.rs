@@ -30,6 +30,12 @@ impl LocalReads {
         self.has_news = true;
     }
 
+    /// The reads that wait for an index.
+    pub(super) fn awaited(&self) -> impl Iterator<Item = (u64, &Reply)> {
+        let after = self.after.iter();
+        after.flat_map(|(index, same)| same.iter().map(|(_, reply)| (*index, reply)))
+    }
+
     /// Puts those whose time has come behind all delivered commands.
     pub(super) fn release(&mut self, raft: &Machine, batch: &mut Batch) {
         if self.has_news {

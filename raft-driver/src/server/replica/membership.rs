@@ -18,7 +18,7 @@ use crate::message::DriverMessage;
 use crate::network::Link;
 use crate::server::Machine;
 use crate::server::call::{Phase, Reply, Slot, answer};
-use crate::server::envelope;
+use crate::server::envelope::{self, Verdict};
 use crate::server::prelude::*;
 use crate::server::roster::{Change, Listing, Roster};
 use crate::server::{Error, Event, Refusal, Waiting};
@@ -39,9 +39,8 @@ pub(super) struct Membership {
     transfer: Option<(Option<NodeId>, Term)>,
     /// The term in which this node has proposed the first list.
     begun: Term,
-    /// The commit index at the last two samples, and when the next one is due. A learner that has
-    /// reached the older one has caught up.
-    marks: ([LogIndex; 2], Instant),
+    /// Transfers to members that lag, and when each is proposed again.
+    postponed: Vec<(Instant, Proposal)>,
     /// The leader's last refusal to admit this node, and when it expires.
     refusal: Option<(u8, Instant)>,
     /// Incarnations that this leader has replaced, and until when their late requests are ignored.
@@ -74,13 +73,28 @@ pub(super) fn successor(env: &Env, raft: &Machine) -> Option<NodeId> {
     best.map(|(node, _)| node)
 }
 
-/// At the leader: whether this change would leave too few voters that answer.
-pub(super) fn would_stall(env: &Env, raft: &Machine, payload: &[u8]) -> bool {
-    let Some((Change::Remove(id) | Change::Demote(id), ..)) = envelope::change_in(payload) else {
-        return false;
-    };
-    let others = || voters(raft).filter(|node| node.value() != id);
-    2 * others().filter(|node| env.is_heard(raft, *node)).count() <= others().count()
+/// At the leader: refuses a change that would stop commands, or postpones it.
+pub(super) fn judge(env: &Env, raft: &Machine, payload: &[u8]) -> Verdict {
+    match envelope::change_in(payload) {
+        Some((Change::Remove(id) | Change::Demote(id), ..)) => {
+            let others = || voters(raft).filter(|node| node.value() != id);
+            let heard = others().filter(|node| env.is_heard(raft, *node));
+            if 2 * heard.count() <= others().count() {
+                return Verdict::Refused;
+            }
+        }
+        // The leader takes no commands until its successor has the whole log.
+        Some((Change::Transfer(Some(id)), ..)) if id != raft.identity().node.value() => {
+            if !env.is_heard(raft, NodeId::new(id)) {
+                return Verdict::Refused;
+            }
+            if raft.matched(NodeId::new(id)) < Some(env.caught_up()) {
+                return Verdict::Postponed;
+            }
+        }
+        Some(_) | None => {}
+    }
+    Verdict::Accepted
 }
 
 impl Membership {
@@ -129,11 +143,22 @@ impl Membership {
     }
 
     /// Applies a committed change. Returns its proposal if that has to be made again.
-    pub(super) fn apply(&mut self, entry: &Entry<'_>, own: Option<Proposal>) -> Option<Proposal> {
-        let (change, group, is_refused) = envelope::change_in(entry.payload)?;
-        let Some(result) = self.roster.apply(group, is_refused, &change) else {
+    pub(super) fn apply(
+        &mut self,
+        env: &Env,
+        entry: &Entry<'_>,
+        own: Option<Proposal>,
+    ) -> Option<Proposal> {
+        let (change, group, verdict) = envelope::change_in(entry.payload)?;
+        let Some(result) = self.roster.apply(group, verdict, &change) else {
             return own;
         };
+        if verdict == Verdict::Postponed && result.is_ok() {
+            let due = env.now.saturating_add(env.election_min.saturating_div(2));
+            let open = own.filter(|it| it.reply.enter(Phase::Queued));
+            self.postponed.extend(open.map(|proposal| (due, proposal)));
+            return None;
+        }
         self.has_new_addresses = true;
         if let (Change::Transfer(to), Ok(())) = (&change, result) {
             self.transfer = Some((to.map(NodeId::new), entry.id.term));
@@ -147,6 +172,11 @@ impl Membership {
             Err(refusal) => reply.fail(Error::Refused(refusal)),
         }
         None
+    }
+
+    /// The calls that wait for the next leader to catch up.
+    pub(super) fn postponed(&self) -> impl Iterator<Item = &Reply> {
+        self.postponed.iter().map(|(_, proposal)| &proposal.reply)
     }
 
     /// At the leader: the list, once no earlier leader's change can still be missing from it.
@@ -185,7 +215,7 @@ impl Membership {
         if self.replaced.iter().any(|(old, _)| *old == newcomer) {
             return;
         }
-        let (node, [caught_up, _]) = (newcomer.node, self.marks.0);
+        let (node, caught_up) = (newcomer.node, env.caught_up());
         let is_bootstrapping =
             founders.contains(&node) && self.list(raft).is_none() && voters(raft).count() == 1;
         let changed = match (self.current_list(raft), seat(raft, node)) {
@@ -264,11 +294,8 @@ impl Membership {
             let is_unlisted = self.list(raft).is_some_and(|it| it.get(me.node).is_none());
             self.is_removed |= is_unlisted || !env.format.has_envelopes;
         }
-        if env.now >= self.marks.1 {
-            self.marks = (
-                [self.marks.0[1], raft.commit()],
-                env.now.saturating_add(env.election_min.saturating_div(2)),
-            );
+        for (_, proposal) in self.postponed.extract_if(.., |(due, _)| *due <= env.now) {
+            proposals.retry(Some(proposal));
         }
         if let Some((to, term)) = self.transfer.take()
             && term == raft.term()
@@ -303,7 +330,7 @@ impl Membership {
             return;
         };
         // A learner without the current configuration may yet apply an earlier removal, and stop.
-        let caught_up = self.marks.0[0].max(raft.configuration_index());
+        let caught_up = env.caught_up().max(raft.configuration_index());
         let caught_up = caught_up.max(LogIndex::new(1));
         let step = |seat: Seat| {
             let (node, is_voter) = (seat.identity.node, seat.standing != Standing::Learner);

@@ -91,7 +91,8 @@ pub(super) fn unusable(error: RestoreError) -> io::Error {
             "the journal belongs to another node; give each node a directory of its own".into(),
         ),
         RestoreError::WindowTooSmall { .. } => invalid(format!(
-            "{error}; start the node with the `window_bytes` and `command_bytes_max` that it had"
+            "{error}; start the node with the `window_bytes` and `command_bytes_max` that it had, \
+             and call `snapshot` there just before you lower them"
         )),
         error => invalid(format!("what was stored: {error}")),
     }
@@ -282,6 +283,7 @@ impl Replica {
                 wall_offset: 0,
                 leader_heard: now,
                 quiet: is_hosted.then_some((now, now)),
+                commit_samples: Default::default(),
                 heartbeat: settings.heartbeat_interval.into(),
                 election_min: settings.election_timeout_min.into(),
                 election_max: settings.election_timeout_max.into(),

@@ -174,8 +174,8 @@ impl Proposals {
             if env.format.has_envelopes {
                 envelope::set_clocks(&mut bytes, wall, monotonic);
                 if envelope::is_change(&bytes) {
-                    let is_refused = membership::would_stall(env, raft, &bytes);
-                    envelope::set_verdict(&mut bytes, raft.group(), is_refused);
+                    let verdict = membership::judge(env, raft, &bytes);
+                    envelope::set_verdict(&mut bytes, raft.group(), verdict);
                 }
             }
             let fits = bytes.len() <= env.payload_bytes_max(raft);

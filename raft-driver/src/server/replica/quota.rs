@@ -2,15 +2,20 @@
 //!
 //! A state may report its size. Otherwise the size is that of the last snapshot, and the state is
 //! taken to grow by at most what the log grows. So a snapshot is made early when the sum reaches the
-//! limit, and commands are refused if it gets far beyond the limit before that one is finished.
+//! limit, and commands wait for that snapshot if the sum gets far beyond the limit.
 
 use std::io::{self, ErrorKind};
+use std::mem;
+use std::sync::atomic::Ordering;
 
 use clocks::Instant;
 
+use super::Replica;
 use super::env::Env;
-use crate::server::Settings;
-use crate::server::applier::App;
+use crate::server::applier::{App, Look};
+use crate::server::call::Reply;
+use crate::server::prelude::*;
+use crate::server::{Error, Settings, envelope};
 
 /// Each write takes a whole block of the journal, so a small log says little about the state.
 const UNMEASURED_BYTES_MIN: u64 = 1 << 20;
@@ -25,6 +30,8 @@ pub(super) struct Quota {
     next_measurement: Instant,
     /// When the idempotency keys in a snapshot that exceeds the limit have expired.
     keys_expiry: Option<Instant>,
+    /// Commands that free no space, until it is known whether the state is full.
+    pub(super) held: Vec<(Vec<u8>, Reply)>,
 }
 
 impl Quota {
@@ -41,6 +48,7 @@ impl Quota {
             saved: 0,
             next_measurement: Instant::ZERO,
             keys_expiry: None,
+            held: Vec::new(),
         })
     }
 
@@ -83,12 +91,37 @@ impl Quota {
         self.keys_expiry.take_if(|at| *at <= env.now).is_some()
     }
 
-    /// Whether commands that free no space are refused now.
-    pub(super) fn refuses(&self, log_bytes: impl FnOnce() -> u64) -> bool {
+    /// Whether the state exceeds its limit, or may be far beyond it.
+    pub(super) fn may_be_full(&self, log_bytes: impl FnOnce() -> u64) -> bool {
         let is_far_beyond = |max: u64| {
             let slack = (max / 2).max(UNMEASURED_BYTES_MIN);
             self.saved.saturating_add(log_bytes()) > max.saturating_add(slack)
         };
         self.is_exceeded() || self.unmeasured_max().is_some_and(is_far_beyond)
+    }
+}
+
+impl Replica {
+    /// Proposes or refuses the held commands, once the size of the state is known.
+    pub(super) fn decide_held(&mut self) {
+        let is_full = self.store.quota.is_exceeded();
+        if !is_full && self.store.enforce_quota(&self.env) {
+            return;
+        }
+        for (payload, reply) in mem::take(&mut self.store.quota.held) {
+            if !is_full {
+                self.proposals.push(payload, reply);
+                continue;
+            }
+            self.env.shared.refused.fetch_add(1, Ordering::Relaxed);
+            match envelope::key_in(&payload) {
+                // An earlier attempt may have been applied. Only a linearizable read can tell.
+                Some(key) => {
+                    self.pacing.is_urgent = true;
+                    self.reads.push(Look::Key(key.into()), reply);
+                }
+                None => reply.fail(Error::StateFull),
+            }
+        }
     }
 }

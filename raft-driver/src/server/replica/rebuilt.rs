@@ -116,9 +116,9 @@ impl Rebuilt {
             match envelope.map(|it| it.body) {
                 Some(Body::Change {
                     group,
-                    is_refused,
+                    verdict,
                     change,
-                }) => drop(self.roster.apply(group, is_refused, &change)),
+                }) => drop(self.roster.apply(group, verdict, &change)),
                 Some(Body::Note(Note::Floor(version))) => self.roster.raise_floor(version),
                 Some(Body::Command { .. } | Body::Note(Note::Verify)) | None => {}
             }
@@ -186,8 +186,8 @@ impl Rebuilt {
         let indexes = raft.delivered().value()..raft.last().index.value();
         let entries = indexes.filter_map(|previous| raft.entry(LogIndex::new(previous).next()));
         for entry in entries.filter(|entry| entry.kind == EntryKind::Command) {
-            if let Some((change, group, is_refused)) = envelope::change_in(entry.payload) {
-                roster.apply(group, is_refused, &change);
+            if let Some((change, group, verdict)) = envelope::change_in(entry.payload) {
+                roster.apply(group, verdict, &change);
             }
         }
         roster

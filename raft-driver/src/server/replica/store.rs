@@ -144,11 +144,12 @@ impl Store {
         Some(kept.name).filter(|name| name.last.index >= index)
     }
 
-    /// Tells the handles whether they are to refuse commands.
-    pub(super) fn enforce_quota(&self, env: &Env) {
+    /// Tells the handles whether the state may be full, and returns that.
+    pub(super) fn enforce_quota(&self, env: &Env) -> bool {
         let log_bytes = || self.index.bytes_since(self.snapshot_index());
-        let refuses = self.quota.refuses(log_bytes);
-        env.shared.is_state_full.store(refuses, Ordering::Relaxed);
+        let may_be_full = self.quota.may_be_full(log_bytes);
+        env.shared.may_be_full.store(may_be_full, Ordering::Relaxed);
+        may_be_full
     }
 
     /// Gives out the jobs that have work.
