@@ -293,6 +293,7 @@ impl<S: StateMachine> Handle<S> {
     ///
     /// A job such as `apply` cannot be interrupted. If one outlasts the node by this handle's timeout,
     /// and by at least five seconds, the call fails with the job's name. End the process then.
+    /// On a host, only the calls of the `Host` itself give up like this.
     pub fn shutdown(&self) -> Call<()> {
         self.node.shared.shutdown(self.timeout)
     }

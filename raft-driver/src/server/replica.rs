@@ -174,7 +174,7 @@ impl Replica {
             .push(real.saturating_add(timeout.into()), slice::from_ref(&reply));
         match request {
             Request::Command(bytes) => self.proposals.push(bytes, reply),
-            Request::AboveQuota(bytes) => self.store.quota.held.push((bytes, reply)),
+            Request::AboveQuota(bytes) => self.store.quota.hold(&self.env, bytes, reply),
             Request::Read(look) => {
                 self.env.counters.reads += 1;
                 self.pacing.is_urgent = true;
@@ -339,7 +339,7 @@ impl Replica {
         if self.env.real() >= self.deadlines.next {
             self.expire();
         }
-        if !self.store.quota.held.is_empty() {
+        if self.store.quota.is_holding() {
             self.decide_held();
         }
         if self.raft().is_some() {

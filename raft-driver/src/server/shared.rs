@@ -20,7 +20,7 @@ use super::{Call, Error, Event, Status, Stop};
 use crate::server::Machine;
 
 /// The accounted overhead of a call, in bytes.
-const OVERHEAD_BYTES: usize = 256;
+pub(super) const OVERHEAD_BYTES: usize = 256;
 const EVENTS_MAX: usize = 256;
 
 pub(crate) type Operation = Box<dyn FnOnce(&mut Machine, Instant) + Send>;
@@ -83,7 +83,7 @@ impl<T: Clone> Watchers<T> {
 
     fn take_due(&mut self, waited: Duration) -> Self {
         let due = self.0.extract_if(.., |(_, timeout)| *timeout <= waited);
-        Watchers(due.collect())
+        Watchers(due.filter(|(slot, _)| slot.strong_count() > 0).collect())
     }
 
     /// Wakers run here, so the board must not be locked.
@@ -383,8 +383,11 @@ impl Shared {
              process",
             waited.as_secs()
         );
-        of_finish.finish(&Ok(stop));
-        of_shutdown.finish(&Err(Error::Stopped(Stop::State(why))));
+        let hung = Stop::State(why);
+        // A caller must not take this for a clean end. The reason of a failure matters more.
+        let is_clean = shutdown_result(stop.clone()).is_ok();
+        of_finish.finish(&Ok(if is_clean { hung.clone() } else { stop }));
+        of_shutdown.finish(&Err(Error::Stopped(hung)));
     }
 
     /// Whether the node's thread may never end.

@@ -337,7 +337,7 @@ fn shutdown_and_stopped_end_while_apply_hangs() {
     let hasty = cluster[1].with_timeout(SHORT);
     let (stopped, patient) = (hasty.stopped(), cluster[1].stopped());
     assert_says(ended(hasty.shutdown()).unwrap_err(), "`apply`");
-    assert_eq!(ended(stopped), Ok(Stop::Shutdown));
+    assert_says(ended(stopped).unwrap(), "it was shut down, and the job");
     assert_eq!(ended(command), Err(Error::Unknown));
 
     assert!(!patient.is_finished());

@@ -148,6 +148,26 @@ fn commands_wait_for_a_slow_snapshot_that_shows_a_small_state() {
     assert!(cluster.handle(1).status().counters.snapshots_saved > 0);
 }
 
+#[slow]
+#[test]
+fn commands_that_wait_for_a_snapshot_leave_room_for_reads_and_deletions() {
+    let settings = SETTINGS
+        .state_bytes_max(10 * VALUE_BYTES)
+        .queue_bytes_max(1 << 20);
+    let mut cluster = Simulated::with_settings(1, settings, 0, |_| Map::<false>::default());
+    cluster.delay_jobs(1, "save", Duration::MAX);
+    let (node, command) = (cluster.handle(1), Some((0, "x".repeat(8000))));
+    cluster.leader();
+    let calls = Vec::from_iter((0..400).map(|_| {
+        let call = node.execute(&command);
+        cluster.run_for(SECOND / 100);
+        call
+    }));
+    assert!(calls.iter().any(|call| !call.is_finished()));
+    cluster.block_on(node.read(|_| ())).unwrap();
+    cluster.block_on(node.execute(&None)).unwrap();
+}
+
 #[test]
 fn idempotency_keys_above_the_limit_never_expired() {
     let settings = SETTINGS.state_bytes_max(4000).key_retention(5 * SECOND);

@@ -44,7 +44,7 @@ enum Command {
     Join(Remote<setup::NewServer>),
     /// Run a server.
     Serve(Box<Options>),
-    /// Show the servers, and how many chunks lack copies. Fail if an object is lost.
+    /// Show the servers, and how many chunks lack copies. Fail if an object cannot be read.
     Status(Remote<operate::Show>),
     /// Add, list and remove access keys.
     Key(Remote<keys::Keys>),

@@ -25,7 +25,9 @@ pub async fn unless_stalled<T>(
         }
         let before = mem::replace(&mut sent, sent_bytes());
         if sent == before || before >= own_end {
-            return Err(Error::Unavailable(format!("no answer in {time:?}")));
+            return Err(Error::Unavailable(format!(
+                "no answer and no progress in {time:?}"
+            )));
         }
     }
 }

@@ -133,7 +133,7 @@ impl Replica {
         if expired > 0 {
             self.env.counters.calls_timed_out += expired;
             self.proposals.purge();
-            self.store.quota.held.retain(|(_, reply)| !reply.is_done());
+            self.store.quota.purge();
             self.reads.purge();
             self.applying.purge();
         }

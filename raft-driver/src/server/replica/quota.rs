@@ -15,6 +15,7 @@ use super::env::Env;
 use crate::server::applier::{App, Look};
 use crate::server::call::Reply;
 use crate::server::prelude::*;
+use crate::server::shared::OVERHEAD_BYTES;
 use crate::server::{Error, Settings, envelope};
 
 /// Each write takes a whole block of the journal, so a small log says little about the state.
@@ -31,7 +32,8 @@ pub(super) struct Quota {
     /// When the idempotency keys in a snapshot that exceeds the limit have expired.
     keys_expiry: Option<Instant>,
     /// Commands that free no space, until it is known whether the state is full.
-    pub(super) held: Vec<(Vec<u8>, Reply)>,
+    held: Vec<(Vec<u8>, Reply)>,
+    held_bytes: usize,
 }
 
 impl Quota {
@@ -49,7 +51,29 @@ impl Quota {
             next_measurement: Instant::ZERO,
             keys_expiry: None,
             held: Vec::new(),
+            held_bytes: 0,
         })
+    }
+
+    /// Held commands take at most half of the queue, so that reads and deletions still get in.
+    pub(super) fn hold(&mut self, env: &Env, payload: Vec<u8>, reply: Reply) {
+        if self.held_bytes >= env.settings.queue_bytes_max.min(env.queued_bytes_max) / 2 {
+            env.shared.refused.fetch_add(1, Ordering::Relaxed);
+            return reply.fail(Error::Busy);
+        }
+        self.held_bytes += payload.len() + OVERHEAD_BYTES;
+        self.held.push((payload, reply));
+    }
+
+    pub(super) const fn is_holding(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Frees the held commands whose calls have ended.
+    pub(super) fn purge(&mut self) {
+        for (payload, _) in self.held.extract_if(.., |(_, reply)| reply.is_done()) {
+            self.held_bytes -= payload.len() + OVERHEAD_BYTES;
+        }
     }
 
     /// Zero if it is not known.
@@ -108,6 +132,7 @@ impl Replica {
         if !is_full && self.store.enforce_quota(&self.env) {
             return;
         }
+        self.store.quota.held_bytes = 0;
         for (payload, reply) in mem::take(&mut self.store.quota.held) {
             if !is_full {
                 self.proposals.push(payload, reply);

@@ -14,7 +14,7 @@ use raft_driver::server::{Handle, Waiting};
 use super::disk::Disk;
 use super::network::Network;
 use crate::agent::Host;
-use crate::chunk::ServerId;
+use crate::chunk::{BLOCK_BYTES, ServerId};
 use crate::names::{Names, Profile};
 use crate::stall::unless_stalled;
 use crate::wire::{Reply, Request};
@@ -195,7 +195,7 @@ impl Host for Io {
     ) -> BoxFuture<'_, Result<(Reply, Bytes)>> {
         match to == self.id {
             true => Box::pin(within(CALL_TIMEOUT, self.answer(request, data))),
-            false if data.is_empty() => {
+            false if data.len() <= BLOCK_BYTES => {
                 Box::pin(within(CALL_TIMEOUT, self.network.call(to, request, data)))
             }
             false => Box::pin(unless_stalled(
