@@ -8,7 +8,7 @@ use raft_driver::testing::Cluster as Simulated;
 
 use super::cluster::{
     Client, Cluster, ELECTION_TIMEOUT_MAX, SETTINGS, SHORT, Site, assert_says, ended, event, ids,
-    push, seats, snapshot, status_when, stop_of, wait_for,
+    padding, push, seats, snapshot, status_when, stop_of, wait_for,
 };
 use super::ledger::{Command, Ledger};
 
@@ -97,10 +97,14 @@ fn a_transfer_to_a_silent_or_lagging_voter_does_not_stop_commands() {
     assert_commands_go_on(&mut cluster, leader, &call);
     assert_eq!(call.wait(), Err(Error::Refused(Refusal::NoQuorum)));
 
+    // The entries that it lacks leave the window, and cannot be read from a disk.
+    for _ in 0..30 {
+        cluster.block_on(node.execute(&padding())).unwrap();
+    }
+    for id in [leader, follower] {
+        cluster.delay_jobs(id, "fetch", Duration::MAX);
+    }
     cluster.restart(next);
-    cluster.run_for(ELECTION_TIMEOUT_MAX);
-    cluster.delay_jobs(next, "journal", Duration::MAX);
-    cluster.block_on(node.execute(&Command::Push(0))).unwrap();
     cluster.run_for(ELECTION_TIMEOUT_MAX);
     let call = node.transfer(Some(next));
     assert_commands_go_on(&mut cluster, leader, &call);
@@ -108,7 +112,9 @@ fn a_transfer_to_a_silent_or_lagging_voter_does_not_stop_commands() {
 
     let call = node.transfer(Some(next));
     cluster.run_for(ELECTION_TIMEOUT_MAX);
-    cluster.delay_jobs(next, "journal", Duration::ZERO);
+    for id in [leader, follower] {
+        cluster.delay_jobs(id, "fetch", Duration::ZERO);
+    }
     assert_eq!(cluster.block_on(call), Ok(()));
     assert_eq!(cluster.leader(), next);
 }

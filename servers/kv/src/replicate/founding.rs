@@ -6,7 +6,7 @@
 //! join a smaller one, and because a smaller one needs all its members for every write anyway.
 //!
 //! Each node keeps its phase in the file `founding`. A node that joins copies it from `RAFT.STATUS`,
-//! and a node that has missed the end of a phase learns that from the [health](super::health) reports.
+//! and a node that has missed the end of a phase learns that from the health reports.
 
 use core::fmt;
 use core::str::FromStr;
