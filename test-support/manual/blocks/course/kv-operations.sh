@@ -19,7 +19,7 @@ rm -r n1 n2
 eventually redis-cli -p 7003 set recovered 1
 stop
 @run --members
-eventually redis-cli -p 7003 set restored 1
+eventually redis-cli -c -p 7003 set restored 1
 prints hello eventually redis-cli -p 7002 get greeting
 stop
 
