@@ -20,7 +20,7 @@ eventually redis-cli -p 7003 set recovered 1
 stop
 @run --members
 eventually redis-cli -c -p 7003 set restored 1
-prints hello eventually redis-cli -p 7002 get greeting
+prints hello eventually redis-cli -c -p 7002 get greeting
 stop
 
 @page servers/kv/docs/operations.md
